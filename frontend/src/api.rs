@@ -1,5 +1,7 @@
 //! The HTTP API of the console.
 
+use std::cell::Cell;
+
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
@@ -38,6 +40,12 @@ const INVITATIONS: &str = "/api/v1/invitations";
 const RECIPES: &str = "/api/v1/recipes";
 const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
+
+thread_local! {
+    // A step-up replaces the session, so requests that overlap with it may arrive with a cookie that has just ended.
+    static STARTED_STEP_UPS: Cell<u32> = const { Cell::new(0) };
+    static FINISHED_STEP_UPS: Cell<u32> = const { Cell::new(0) };
+}
 
 #[derive(Clone, Debug, PartialEq)]
 pub(crate) enum ApiError {
@@ -339,7 +347,11 @@ pub(crate) async fn sign_out() -> Result<()> {
 }
 
 pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
-    post("/api/v1/session/step-up", body).await
+    STARTED_STEP_UPS.set(STARTED_STEP_UPS.get() + 1);
+    let answer = post("/api/v1/session/step-up", body).await;
+    FINISHED_STEP_UPS.set(FINISHED_STEP_UPS.get() + 1);
+
+    answer.inspect_err(redirect_if_signed_out)
 }
 
 pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
@@ -447,16 +459,23 @@ async fn successful_response(
     body: Option<Body>,
     accept: &str,
 ) -> Result<web_sys::Response> {
+    let earlier_step_ups = FINISHED_STEP_UPS.get();
     let response = fetch(method, url, body, accept).await?;
     if response.ok() {
         return Ok(response);
     }
 
     let error = parse_error(&read_text(response).await?);
+    if STARTED_STEP_UPS.get() == earlier_step_ups {
+        redirect_if_signed_out(&error);
+    }
+    Err(error)
+}
+
+fn redirect_if_signed_out(error: &ApiError) {
     if error.code() == Some(RefusalCode::NotSignedIn) {
         redirect_to_sign_in();
     }
-    Err(error)
 }
 
 fn parse_error(response: &Response) -> ApiError {

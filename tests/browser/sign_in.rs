@@ -231,6 +231,22 @@ async fn freeze_disables_actions_for_all_users() {
     bob.close().await;
 }
 
+/// Holds the next read of the timeline back until a step-up has ended its session, and lets it fail before the step-up is answered.
+const DELAY_TIMELINE: &str = "
+    const send = window.fetch;
+    window.fetch = async (target, options) => {
+        const url = target.url ?? target;
+        if (url.includes('/history/lock') && !window.sendTimeline) {
+            return new Promise(answer => {
+                window.sendTimeline = () => send(target, {...options, credentials: 'omit'}).then(answer);
+            });
+        }
+
+        const response = await send(target, options);
+        if (url.includes('/step-up') && response.ok) await window.sendTimeline();
+        return response;
+    }";
+
 #[tokio::test]
 pub(crate) async fn plan_asks_for_ticket_and_password() {
     let rules = "[[policy]]\npath = '/pay/**'\nrequire = { ticket = 'INC-*', step_up = '4s' }\n";
@@ -242,6 +258,7 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     open_as(&browser, &fixture.console, "ann", "lock?path=/pay/lock").await;
 
     let signed_in = std::time::Instant::now();
+    browser.script(DELAY_TIMELINE).await;
     browser.click_selector(RELEASE_BUTTON).await;
     browser
         .fill("plan-reason", "the payment worker hangs")
@@ -278,6 +295,11 @@ pub(crate) async fn plan_asks_for_ticket_and_password() {
     browser.screenshot("sheet-prove").await;
     // Nothing was done.
     zookeeper::wait_for_children(&observer, "/pay/lock", 1).await;
+
+    let is_held_back = async || browser.script("return 'sendTimeline' in window").await;
+    browser
+        .wait_for_value("a read is held back", true, is_held_back)
+        .await;
     browser.fill("prove-password", PASSWORD).await;
     browser.click("prove-execute").await;
     wait_until_done(&browser).await;
