@@ -9,6 +9,7 @@ ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow frontend dist soak bench pictures sbom
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
+.PHONY: build-arm64 build-windows check-macos
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -52,12 +53,31 @@ test-actions test-problems test-servers test-applications test-campaigns test-pa
 
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
+# Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
+NO_DEBUG_INFO := CARGO_PROFILE_DEV_DEBUG=false
+CROSS := --locked --bin zooscope --features rust-embed/debug-embed
+build-arm64:
+	.ci/install frontend arm64
+	cargo bundle
+	$(NO_DEBUG_INFO) $(ZIG) zigbuild $(CROSS) --target aarch64-unknown-linux-musl
+
+build-windows:
+	.ci/install frontend windows
+	cargo bundle
+	$(NO_DEBUG_INFO) cargo build $(CROSS) --target x86_64-pc-windows-gnu
+
 # Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
 	.ci/install check
 	cargo fmt --all --check
 	cargo clippy --locked --workspace --all-targets -- --deny warnings
 	cargo clippy --locked --package zooscope-frontend --target wasm32-unknown-unknown --profile browser -- --deny warnings
+
+# Clippy for macOS, on Linux. It links nothing, because that needs Apple's frameworks.
+ZIG := PYTHONPATH=$(CARGO_TARGET_DIR)/peers/zig $(CARGO_TARGET_DIR)/peers/zig/bin/cargo-zigbuild
+check-macos:
+	.ci/install macos
+	$(ZIG) clippy --locked --bin zooscope --target aarch64-apple-darwin -- --deny warnings
 
 # Licences and sources of all crates, by .cargo/deny.toml.
 TOOLS := PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/linters/bin"
