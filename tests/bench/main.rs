@@ -49,10 +49,9 @@ fn main() -> ExitCode {
     let markdown = table::markdown(&rows, &machine);
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    let mut written = std::fs::write(target.join("bench.md"), markdown);
+    let mut written = std::fs::write(target.join("bench.md"), &markdown);
     if update_readme {
         let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/README.md");
-        let markdown = table::markdown(rows.iter().filter(|row| row.belongs_in_readme()), &machine);
         written = written.and_then(|()| table::replace_between_markers(&readme, &markdown));
     }
 

@@ -17,10 +17,16 @@ pub(crate) struct Row {
     /// Measured divided by reference.
     ratio: Option<f64>,
     target: String,
-    /// The first target, and why it was lowered.
-    lowered: Option<(&'static str, &'static str)>,
+    kind: TargetKind,
     met: bool,
-    is_against_other_build: bool,
+}
+
+#[derive(Debug, Clone)]
+enum TargetKind {
+    /// It has never been lowered.
+    Goal,
+    /// It was derived from measurements, and only guards against regressions.
+    Limit { origin: String },
 }
 
 impl Row {
@@ -38,9 +44,8 @@ impl Row {
             reference: String::new(),
             ratio: None,
             target,
-            lowered: None,
+            kind: TargetKind::Goal,
             met,
-            is_against_other_build: false,
         }
     }
 
@@ -52,23 +57,18 @@ impl Row {
         }
     }
 
-    pub(crate) fn lowered_from(self, first_target: &'static str, reason: &'static str) -> Self {
+    /// Marks the target as a limit. `origin` says in whole sentences where it comes from.
+    pub(crate) fn into_limit(self, origin: impl Into<String>) -> Self {
+        let origin = origin.into();
         Self {
-            lowered: Some((first_target, reason)),
+            kind: TargetKind::Limit { origin },
             ..self
         }
     }
 
-    /// Keeps the row out of the README, whose readers do not have that build.
-    pub(crate) fn against_other_build(self) -> Self {
-        Self {
-            is_against_other_build: true,
-            ..self
-        }
-    }
-
-    pub(crate) fn belongs_in_readme(&self) -> bool {
-        !self.is_against_other_build
+    /// Marks the target as a limit that has replaced a missed goal.
+    pub(crate) fn lowered_from(self, goal: &str, reason: &str) -> Self {
+        self.into_limit(format!("**Goal given up: {goal}.** {reason}"))
     }
 
     /// The row's name, if it missed its target.
@@ -82,7 +82,12 @@ impl Row {
             0.1..10.0 => format!("{ratio:.2}"),
             _ => format!("{ratio:.0}"),
         });
-        let met = if self.met { "met" } else { "missed" };
+        let verdict = match (&self.kind, self.met) {
+            (TargetKind::Goal, true) => "reached",
+            (TargetKind::Goal, false) => "MISSED",
+            (TargetKind::Limit { .. }, true) => "within",
+            (TargetKind::Limit { .. }, false) => "EXCEEDED",
+        };
 
         [
             self.name.clone(),
@@ -90,24 +95,39 @@ impl Row {
             self.reference.clone(),
             ratio,
             self.target.clone(),
-            met.to_owned(),
+            verdict.to_owned(),
         ]
     }
 }
 
-pub(crate) fn markdown<'a>(rows: impl IntoIterator<Item = &'a Row>, machine: &str) -> String {
-    let mut text = format!(
-        "Measured on {machine}.\n\n| {} | first target, and why it was lowered |\n|{}\n",
-        COLUMNS.join(" | "),
-        "---|".repeat(COLUMNS.len() + 1)
-    );
+/// One table for the goals, and one for the limits. Both keep the order of the rows, because a name may refer to the row above.
+pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
+    let columns = COLUMNS.join(" | ");
+    let rule = "---|".repeat(COLUMNS.len());
+    let mut goals = format!("| {columns} |\n|{rule}\n");
+    let mut limits = format!("| {columns} | origin of the limit |\n|{rule}---|\n");
+
+    let mut reached = 0;
+    let mut missed = 0;
     for row in rows {
-        let lowered = row.lowered.map_or_else(String::new, |(first, reason)| {
-            format!("**{first}**. {reason}")
-        });
-        let _ = writeln!(text, "| {} | {lowered} |", row.cells().join(" | "));
+        let cells = row.cells().join(" | ");
+        match &row.kind {
+            TargetKind::Goal => {
+                reached += usize::from(row.met);
+                missed += usize::from(!row.met);
+                let _ = writeln!(goals, "| {cells} |");
+            }
+            TargetKind::Limit { origin } => {
+                let _ = writeln!(limits, "| {cells} | {origin} |");
+            }
+        }
     }
-    text
+
+    format!(
+        "Measured on {machine}.\n\n\
+         ### Goals: {reached} reached, {missed} missed\n\n{goals}\n\
+         ### Limits that only guard against regressions\n\n{limits}"
+    )
 }
 
 pub(crate) fn plain(rows: &[Row]) -> String {

@@ -52,7 +52,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
             pages.frames.over_50_ms * 1_000 <= pages.frames.count,
         )
         .lowered_from(
-            "none",
+            "no such frame",
             "The browser shares two cores with the load. The same frontend had 0 to 12 from run to run.",
         ),
         row(

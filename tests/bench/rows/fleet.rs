@@ -25,6 +25,10 @@ const SPEED_ROUNDS: usize = 10;
 const MIN_LOAD_SHARE: f64 = 0.97;
 /// The default limit of the container.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
+const LIMIT_ORIGIN: &str =
+    "Derived from a measurement of 7b7cad76, so that a run without that console has a target.";
+const PROCESSOR_LIMIT_ORIGIN: &str =
+    "It stands in for the goal against 7b7cad76, because processor time depends on the machine.";
 
 #[derive(Clone, Copy)]
 struct Quantity {
@@ -148,7 +152,7 @@ pub(super) async fn speed() -> Result<Vec<Row>, Box<dyn Error>> {
     let changes = changes.map(|times| Quantiles::of(times).percentile(50.0));
     let row = |name: &str, [took, older]: [Duration; 2], format: fn(Duration) -> String| {
         let name = format!("fleet: {name}; against the older console");
-        duration_row(name, took, older, 1.1, format).against_other_build()
+        duration_row(name, took, older, 1.1, format)
     };
 
     Ok(vec![
@@ -275,9 +279,9 @@ impl Phase {
             format!("at most {} {}", format_count(limit), quantity.unit),
             flaw(&self.costs).is_none() && (quantity.value)(&self.costs) <= limit as f64,
         )
+        .into_limit(LIMIT_ORIGIN)
     }
 
-    /// A ratio, because processor time depends on the machine.
     fn processor_row(&self) -> Row {
         let server = self.costs.server_cpu;
         let ratio = self.costs.console_cpu / server;
@@ -288,6 +292,7 @@ impl Phase {
             "at most 1",
             flaw(&self.costs).is_none() && ratio <= 1.0,
         )
+        .into_limit(PROCESSOR_LIMIT_ORIGIN)
         .with_reference(format!("{server:.1} {}", PROCESSOR.unit), Some(ratio))
     }
 
@@ -310,8 +315,7 @@ impl Phase {
             target,
             is_valid && value * f64::from(divisor) <= older_value,
         );
-        let row = row.with_reference(quantity.format(older), Some(value / older_value));
-        Some(row.against_other_build())
+        Some(row.with_reference(quantity.format(older), Some(value / older_value)))
     }
 }
 

@@ -423,7 +423,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
             None,
         ),
         Row::new(
-            "memory after 99 % of them are deleted",
+            format!("memory after 99 % of {count} znodes are deleted"),
             format!("{} ({:.0} % freed)", format_mebibytes(after), freed * 100.0),
             "at least 75 % freed",
             freed >= 0.75,
