@@ -4,22 +4,37 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
 use std::path::{Path, PathBuf};
 
-use harness::data_folder::{Start, Trial, UsedFolder, read_files};
+use harness::console::NO_ZOOKEEPER;
+use harness::data_folder::{LOCK, Start, Trial, UsedFolder, read_files};
 use harness::requirements::package_file;
 use harness::zookeeper::{self, options};
-use harness::{ApiClient, TIMEOUT};
+use harness::{ApiClient, TIMEOUT, eventually};
 use rusqlite::Connection;
 use serde_json::{Value, json};
+use zooscope_protocol::Timestamp;
+use zooscope_protocol::api::LockBody;
 use zooscope_protocol::cluster_settings::ClusterList;
-use zooscope_protocol::history::RecordedPeriod;
+use zooscope_protocol::history::{
+    ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
+};
 
-/// Not that of the saved cluster in the old folders.
+/// The folders of releases were recorded at this address. A cluster at another one would start a new recording.
 const UNUSED_ADDRESS: &str = "127.0.0.1:2";
+/// The only folder from before the first release. Its history cannot be upgraded.
+const UNRELEASED_FOLDER: &str = "data-folders/layout-5";
 
 fn old_folders() -> Vec<PathBuf> {
     let entries = fs::read_dir(package_file("data-folders")).unwrap();
     let paths = entries.map(|entry| entry.unwrap().path());
     let folders: Vec<_> = paths.filter(|path| path.is_dir()).collect();
+
+    assert!(!folders.is_empty());
+    folders
+}
+
+fn release_folders() -> Vec<PathBuf> {
+    let mut folders = old_folders();
+    folders.retain(|folder| !folder.ends_with(UNRELEASED_FOLDER));
 
     assert!(!folders.is_empty());
     folders
@@ -52,6 +67,10 @@ async fn old_folder_keeps_log_undos_recipes_and_clusters() {
         let console = trial.start_listening().await;
         console.wait_until_live(TIMEOUT).await;
         assert_upgraded(&trial, &console).await;
+
+        let unfreeze = json!({"on": false, "reason": "the undos need actions"});
+        let reply = console.post("/freeze", &unfreeze).await;
+        assert_eq!(reply.status, 200, "{}", reply.text);
 
         for entry in console
             .audit()
@@ -86,14 +105,87 @@ async fn old_folder_keeps_log_undos_recipes_and_clusters() {
     }
 }
 
+/// The holders and the waiters of the lock at a moment.
+async fn contenders_at(console: &ApiClient, at: Timestamp) -> [Vec<String>; 2] {
+    let url = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
+    let lock = console.get_json::<LockBody>(&url).await.lock;
+
+    [lock.holders, lock.waiters].map(|members| {
+        let members = members.into_iter();
+        members.filter_map(|member| member.identity).collect()
+    })
+}
+
+/// The story is in `data-folders/README.md`.
+async fn assert_history(console: &ApiClient) {
+    let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
+    let from = period.since.unwrap();
+    let to = Timestamp(from.0 + 600_000);
+    let url = |view: &str| format!("/clusters/test/history/{view}from={from}&to={to}");
+    assert_eq!(period.full_since, Some(from));
+
+    let timeline: LockTimeline = console.get_json(&url(&format!("lock?path={LOCK}&"))).await;
+    let [first, second, third] = timeline.contenders.as_slice() else {
+        panic!("{timeline:?}");
+    };
+    assert_eq!(first.ended, second.acquired);
+    assert!(second.ended.is_some() && third.ended.is_none());
+
+    for (at, holder, waiters) in [
+        (first.joined, "worker-1", vec![]),
+        (second.joined, "worker-1", vec!["worker-2"]),
+        (second.acquired.unwrap(), "worker-2", vec![]),
+        (third.joined, "worker-3", vec![]),
+    ] {
+        let [found_holders, found_waiters] = contenders_at(console, at).await;
+        assert_eq!(found_holders, [holder], "{at}");
+        assert_eq!(found_waiters, waiters, "{at}");
+    }
+
+    let queue: QueueHistory = console.get_json(&url("queue?path=/queues/mail&")).await;
+    assert!(queue.depth.contains(&Some(3.0)), "{queue:?}");
+    let contention: ContentionMap = console.get_json(&url("contention?")).await;
+    assert!(contention.row(LOCK).unwrap().blocked_ms > 10_000);
+
+    let incidents: IncidentPage = console.get_json("/clusters/test/incidents").await;
+    let holder = first.session.unwrap();
+    let mut incidents = incidents.items.iter();
+    assert!(incidents.any(|incident| incident.sessions.contains(&holder)));
+}
+
+#[tokio::test]
+async fn folder_of_a_release_keeps_history_alerts_and_freeze() {
+    for folder in release_folders() {
+        let receiver = format!("[[alert]]\nurl = 'http://{NO_ZOOKEEPER}'\n");
+        let mut trial = Trial::new(&folder, &(config(UNUSED_ADDRESS) + &receiver));
+        let console = trial.start_listening().await;
+        assert_history(&console).await;
+
+        let session: Value = console.get_json("/session").await;
+        assert_eq!(session["frozen"]["code"], "frozen");
+
+        eventually("a saved alert is sent", TIMEOUT, async || {
+            let output = trial.output();
+            let is_sent = output.contains("cannot deliver an alert");
+            is_sent.then_some(()).ok_or(output)
+        })
+        .await;
+
+        // The sessions, invitations and failed sign-ins have expired, so only the log shows that their files are readable.
+        let output = trial.output();
+        assert!(!output.contains("cannot read"), "{output}");
+    }
+}
+
 #[tokio::test]
 async fn upgrade_completes_after_a_kill_in_each_step() {
     for folder in old_folders() {
         for step in 1.. {
             let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
             if let (Start::Listens(_), _) = trial.start(Some(("upgrade", step))).await {
+                // The folder of the newest release may need no step.
                 assert!(
-                    step > 3,
+                    step > 3 || !folder.ends_with(UNRELEASED_FOLDER),
                     "the layout, the audit log and the history have steps"
                 );
                 break;
@@ -103,6 +195,9 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
             assert_upgraded(&trial, &console).await;
             let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
             assert!(period.since.is_some(), "step {step}");
+            if !folder.ends_with(UNRELEASED_FOLDER) {
+                assert_history(&console).await;
+            }
         }
     }
 }
@@ -110,10 +205,7 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
 /// The first consoles of layout 5 had no tables for the servers.
 #[tokio::test]
 async fn summary_without_server_tables_is_completed() {
-    let mut trial = Trial::new(
-        &package_file("data-folders/layout-5"),
-        &config(UNUSED_ADDRESS),
-    );
+    let mut trial = Trial::new(&package_file(UNRELEASED_FOLDER), &config(UNUSED_ADDRESS));
     let summary = Connection::open(trial.data_dir().join("history/test/summary.db")).unwrap();
     summary
         .execute_batch("DROP TABLE ensemble; DROP TABLE load")
@@ -153,7 +245,7 @@ async fn folder_of_an_unknown_version_is_refused_unchanged() {
         ("history/test/summary.db", 999, "a newer version"),
         ("history/test/000001.db", 999, "a newer version"),
     ] {
-        let mut trial = Trial::new(&old_folders()[0], &config(UNUSED_ADDRESS));
+        let mut trial = Trial::new(&release_folders()[0], &config(UNUSED_ADDRESS));
         set_version(&trial.data_dir().join(file), version);
         let before = read_files(&trial.data_dir());
 
