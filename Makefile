@@ -7,7 +7,7 @@ export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist soak bench pictures sbom
+.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist chart soak bench pictures sbom
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: build-arm64 build-windows check-macos
 .NOTPARALLEL:
@@ -108,6 +108,11 @@ dist:
 	cargo bundle --release
 	cargo build --locked --release --bin zooscope --target $(STATIC)
 	server/packaging/build $(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope $(CARGO_TARGET_DIR)/dist
+
+# The Helm chart, in target/dist. IMAGE=REPOSITORY[:TAG] becomes its default image, instead of the local one of `make dist`.
+chart:
+	.ci/install chart
+	PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/helm/bin" server/packaging/build-chart $(CARGO_TARGET_DIR)/dist $(IMAGE)
 
 # `make test-packages` packs the debug build, to save time. This runs the same tests on the real packages.
 test-dist: dist

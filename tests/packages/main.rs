@@ -55,6 +55,6 @@ fn documented_container_commands_work() {
 }
 
 #[test]
-fn kubernetes_accepts_manifests_and_names_pods() {
+fn kubernetes_accepts_chart_and_names_pods() {
     run_script("kubernetes.sh", "kube-apiserver");
 }

@@ -42,7 +42,7 @@ pub(super) struct ApiServer {
 #[derive(Debug, thiserror::Error)]
 pub(super) enum Failure {
     #[error(
-        "the service account may not list pods in all namespaces; apply pod-reader.yaml, or remove [cluster.kubernetes]"
+        "the service account may not list pods in all namespaces; allow it (in the Helm chart: rbac.listPods), or remove [cluster.kubernetes]"
     )]
     Forbidden,
     #[error("the API server does not accept the token; check cluster.kubernetes.token_file")]

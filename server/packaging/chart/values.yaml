@@ -1,0 +1,91 @@
+# See docs/install/kubernetes.md for examples, and docs/reference/configuration-keys.md for the keys of `clusters` and `config`.
+
+image:
+  repository: localhost/zooscope
+  # If it is empty, the version of the chart.
+  tag: "latest"
+  pullPolicy: IfNotPresent
+# Such as [{name: registry}].
+imagePullSecrets: []
+
+# The ZooKeeper ensembles, with the keys of [[cluster]], such as [{name: prod, zookeeper: "zk1:2181,zk2:2181"}].
+clusters: []
+
+# All other keys of zooscope.toml. They go into a ConfigMap, so name files of `secrets` instead of writing secrets here.
+config:
+  # If pods have only IPv6 addresses, write "[::]:9180" and "[::]:9181".
+  listen: 0.0.0.0:9180
+  ops_listen: 0.0.0.0:9181
+  drain_s: 5
+  auth:
+    # One-time links sign in viewers, who cannot change anything. Actions need "static", "oidc" or "proxy".
+    mode: key
+
+# The names of existing Secrets. Each key of a Secret becomes the file /secrets/NAME/KEY.
+secrets: []
+
+# More variables of the container, such as [{name: ZOOSCOPE_LOG, value: zooscope=debug}].
+env: []
+
+service:
+  # NodePort and LoadBalancer need `config.tls`.
+  type: ClusterIP
+  annotations: {}
+
+# Serves the console at https://HOST, below `config.base_path`. It needs the network of the ingress controller in `config.trusted_proxies`.
+ingress:
+  enabled: false
+  host: ""
+  className: ""
+  # The Secret with the certificate. If it is empty, the ingress controller must have a certificate for the host.
+  tlsSecret: ""
+  annotations: {}
+
+# The data folder, with the audit log and the history. `helm uninstall` keeps the claim.
+persistence:
+  # With false, the data ends with the pod. That is only allowed for a console without actions.
+  enabled: true
+  # The history takes up to 1 GiB for each cluster.
+  size: 5Gi
+  # If it is empty, the default class.
+  storageClass: ""
+  # Use this claim instead of creating one.
+  existingClaim: ""
+
+resources:
+  requests:
+    cpu: 100m
+  limits:
+    # The console reads this limit, and does not mirror a tree that exceeds it. A million znodes with 64 bytes of data each need about
+    # 400 MiB. Without a request for memory, Kubernetes reserves the whole limit.
+    memory: 1Gi
+
+rbac:
+  # Lets the console list the pods of all namespaces, for clusters with the key `kubernetes`. That list contains the environment
+  # variables that are written into the pods. The console keeps none of them.
+  listPods: false
+# Use this service account instead of creating one.
+serviceAccountName: ""
+
+# For the Prometheus Operator.
+serviceMonitor:
+  enabled: false
+  interval: 15s
+  # Those by which your Prometheus selects its ServiceMonitors.
+  labels: {}
+
+podSecurityContext:
+  runAsNonRoot: true
+  runAsUser: 65532
+  runAsGroup: 65532
+  # The console reads its secrets through this group.
+  fsGroup: 65532
+  # With "Always", each start makes the files in the data folder writable by the group, and the console no longer trusts its saved keys.
+  fsGroupChangePolicy: OnRootMismatch
+  seccompProfile:
+    type: RuntimeDefault
+podAnnotations: {}
+podLabels: {}
+nodeSelector: {}
+tolerations: []
+affinity: {}
