@@ -1,4 +1,6 @@
 //! URLs of the pages. Each page, filter and sort order has one that can be shared.
+//!
+//! Unlike in `leptos_router`, a URL is a typed value that needs no browser, so links are checked by the compiler and by native tests.
 
 mod declaration;
 #[cfg(target_arch = "wasm32")]

@@ -3,6 +3,8 @@
 //! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, builds the editor's script, adds a
 //! content hash to the name of each asset and writes compressed copies. The frontend is built in a temporary directory and
 //! moved into place at the end. Nothing happens if no input has changed.
+//!
+//! It replaces Trunk, whose inline loader the content security policy forbids, and which would be one more program to install.
 
 mod assets;
 mod editor;
