@@ -22,6 +22,7 @@ use std::time::Duration;
 use clap::Args;
 use clap::builder::FalseyValueParser;
 use serde::Deserialize;
+use zooscope_host::desktop;
 use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::action::refusal::ClusterRefusal;
@@ -56,7 +57,7 @@ pub struct Flags {
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
     pub listen: Option<String>,
-    /// The folder for the audit log and other data. Default: `zooscope-data` in the current folder.
+    /// The folder for the audit log and other data. Default: `zooscope` in the user's standard folder for data, such as ~/.local/share.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
     /// The configuration file. Default: `zooscope.toml` in the current folder, if it exists.
@@ -154,9 +155,14 @@ fn invalid<T>(key: impl Into<String>, why: impl Into<String>) -> Result<T, Error
     Err(Error::value(key, why))
 }
 
-fn choose_data_dir(flags: &Flags, configured: Option<PathBuf>) -> PathBuf {
+fn choose_data_dir(flags: &Flags, configured: Option<PathBuf>) -> Result<PathBuf, Error> {
     let chosen = flags.data_dir.clone().or(configured);
-    chosen.unwrap_or_else(|| "zooscope-data".into())
+
+    chosen.or_else(desktop::data_folder).ok_or_else(|| {
+        let why =
+            "this user has no home folder; choose a folder with --data-dir or ZOOSCOPE_DATA_DIR";
+        Error::value("data_dir", why)
+    })
 }
 
 fn is_loopback(host: &str) -> bool {
@@ -186,7 +192,7 @@ impl Config {
         }
 
         let file: File = Sources::read(flags)?.parse()?;
-        Ok(choose_data_dir(flags, file.data_dir))
+        choose_data_dir(flags, file.data_dir)
     }
 
     fn load_with(
@@ -208,7 +214,7 @@ impl Config {
         })
     }
 
-    /// For commands that read ZooKeeper directly: only the settings about its contents apply.
+    /// For commands that read ZooKeeper directly: only the settings about its contents apply. The caller must replace `data_dir`.
     pub fn load_for_reading(flags: &Flags) -> Result<Self, Error> {
         let File {
             cluster,
@@ -232,6 +238,7 @@ impl Config {
                 thresholds,
                 history,
                 read_only: true,
+                data_dir: Some(PathBuf::new()),
                 ..File::default()
             },
         )
@@ -275,7 +282,7 @@ impl Config {
             policy,
             listen,
             auth,
-            data_dir: choose_data_dir(flags, file.data_dir),
+            data_dir: choose_data_dir(flags, file.data_dir)?,
             read_only,
             clusters,
             edit_clusters: file.edit_clusters,

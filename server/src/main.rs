@@ -548,7 +548,10 @@ async fn serve_files(
             .permissions(Permissions::from_mode(0o700))
             .tempdir_in(parent)
             .context("cannot create a temporary folder; set TMPDIR")?;
-        Recipes::copy_saved(&config.data_dir, created.path());
+        // A user without a home has no saved recipes.
+        if let Ok(saved) = Config::load_data_dir(&config.flags) {
+            Recipes::copy_saved(&saved, created.path());
+        }
         config.data_dir = folder.insert(created).path().to_owned();
 
         Ok(serve(config, Some(files), ready).await?)
@@ -606,7 +609,7 @@ fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
     let data_dir = std::path::absolute(data_dir).unwrap_or_else(|_| data_dir.clone());
     format!(
         "to print that link, run: zooscope link --data-dir {}\n",
-        data_dir.display()
+        zooscope_host::shell_word(&data_dir.to_string_lossy())
     )
 }
 

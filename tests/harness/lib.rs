@@ -5,6 +5,7 @@ use std::io::Write as _;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::sync::LazyLock;
+use std::sync::atomic::{AtomicU32, Ordering};
 use std::time::Duration;
 
 pub mod alert_receiver;
@@ -72,13 +73,23 @@ pub fn print_line(line: &str) {
 }
 
 /// A command without the variables that configure the tests. The console would refuse them as unknown.
+///
+/// It cannot reach the developer's data folder or browser.
 pub fn command(program: impl AsRef<std::ffi::OsStr>) -> std::process::Command {
+    static COUNT: AtomicU32 = AtomicU32::new(0);
+
     let mut command = std::process::Command::new(program);
     for (name, _) in
         std::env::vars_os().filter(|(name, _)| name.to_string_lossy().starts_with("ZOOSCOPE_"))
     {
         command.env_remove(name);
     }
+    command.env_remove("DISPLAY").env_remove("WAYLAND_DISPLAY");
+
+    // Nothing removes this folder, so a test that starts a console chooses another one.
+    let number = COUNT.fetch_add(1, Ordering::Relaxed);
+    let unused = format!("zooscope-unused-{}-{number}", std::process::id());
+    command.env("XDG_DATA_HOME", std::env::temp_dir().join(unused));
     command
 }
 

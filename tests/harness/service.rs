@@ -37,7 +37,8 @@ impl Service {
         command
             .args(words)
             .current_dir(folder.path())
-            .env("HOME", folder.path());
+            .env("HOME", folder.path())
+            .env("XDG_DATA_HOME", folder.path());
         command
             .stdin(Stdio::null())
             .stdout(log.try_clone().expect("a log file"))

@@ -175,7 +175,7 @@ async fn key_is_printed_only_to_a_terminal() {
         let output = std::fs::File::create(&log).unwrap();
 
         let mut command = tokio::process::Command::from(harness::command(program));
-        command.args(arguments).current_dir(folder.path());
+        command.args(arguments).env("XDG_DATA_HOME", folder.path());
         command
             .stdin(Stdio::piped())
             .stderr(output.try_clone().unwrap())
@@ -216,7 +216,10 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))";
         command.args(["-c", TERMINAL]).arg(binary());
         command.args(["--listen", "127.0.0.1:0"]);
 
-        let output = command.current_dir(folder.path()).output().unwrap();
+        let output = command
+            .env("XDG_DATA_HOME", folder.path())
+            .output()
+            .unwrap();
         assert!(output.status.success(), "{output:?}");
     }
 }

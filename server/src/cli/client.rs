@@ -48,7 +48,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Args)]
 pub(super) struct ConnectionFlags {
-    /// The address of a running console. Default: $ZOOSCOPE_URL, or http://127.0.0.1:9180.
+    /// The address of a running console. Default: $ZOOSCOPE_URL, or the console in this user's data folder, or http://127.0.0.1:9180.
     #[arg(long, conflicts_with_all = ["zookeeper", "config"])]
     url: Option<String>,
     /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN, or the key in the data folder of a console on this machine.
@@ -204,6 +204,8 @@ impl Client {
             .transpose()
             .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
+        // A `zooscope.toml` in the current folder must not decide where a token is sent.
+        let url = url.or_else(|| token.is_none().then(find_console_url).flatten());
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let token = token.or_else(|| find_access_key(&url));
         let http = zooscope::http_client::new().map_err(Failure::runtime)?;
@@ -580,13 +582,24 @@ impl Transport {
     }
 }
 
-/// The key of the console at this address, if this user can read its data folder.
-fn find_access_key(url: &Url) -> Option<Secret> {
-    let configured = Config::load_data_dir(&config::Flags {
+fn configured_data_dir() -> Option<PathBuf> {
+    let flags = config::Flags {
         data_dir: std::env::var_os("ZOOSCOPE_DATA_DIR").map(PathBuf::from),
         config: std::env::var_os("ZOOSCOPE_CONFIG").map(PathBuf::from),
         ..config::Flags::default()
-    });
+    };
+    Config::load_data_dir(&flags).ok()
+}
+
+/// Finds only a console that has a key.
+fn find_console_url() -> Option<String> {
+    let saved = SavedAccess::read(&configured_data_dir()?).ok()?;
+    Some(saved.url)
+}
+
+/// The key of the console at this address, if this user can read its data folder.
+fn find_access_key(url: &Url) -> Option<Secret> {
+    let configured = configured_data_dir();
 
     let folders = configured.into_iter().chain([PACKAGE_DATA_DIR.into()]);
     let mut saved = folders.filter_map(|folder| SavedAccess::read(&folder).ok());

@@ -1,6 +1,7 @@
 //! The configuration of a console that shows a data directory instead of its clusters.
 
 use std::mem::take;
+use std::path::PathBuf;
 
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{AuthMode, PathPattern};
@@ -51,6 +52,7 @@ impl Config {
     fn merge_for_files(flags: &Flags, mut file: File) -> Result<Self, Error> {
         let policy = take_policy(flags, &mut file)?;
         file.alert.clear();
+        file.data_dir = Some(PathBuf::new());
 
         let config = Self::merge(flags, file)?.into_files()?;
         Ok(Self { policy, ..config })

@@ -194,6 +194,11 @@ impl Config {
             self.check_cluster_editing().is_ok().into(),
             "default",
         );
+        add(
+            "data_dir",
+            self.data_dir.display().to_string().into(),
+            "default",
+        );
         add("auth.mode", self.auth.mode.to_string().into(), "default");
         add(
             "auth.idle",

@@ -55,6 +55,7 @@ impl Driver {
         // Chromium writes to its home directory.
         command
             .env("HOME", directory.path())
+            .env_remove("XDG_DATA_HOME")
             .env("TMPDIR", directory.path());
 
         // It picks a free IPv6 port, and exits if another test uses the same IPv4 port.

@@ -108,6 +108,7 @@ pub async fn run_command_with_env(
     let directory = tempfile::tempdir().expect("a directory");
     let output = tokio::process::Command::from(crate::command(binary()))
         .args(arguments)
+        .env("XDG_DATA_HOME", directory.path())
         .envs(variables.iter().copied())
         .current_dir(directory.path())
         .stdin(Stdio::null())

@@ -2,6 +2,7 @@
 
 pub mod certificates;
 pub mod clock;
+pub mod desktop;
 pub mod failpoint;
 pub mod resources;
 pub mod retention;

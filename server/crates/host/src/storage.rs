@@ -55,8 +55,7 @@ impl FileError {
 /// # Errors
 /// If another process has the lock, or the folder is not writable.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
-    std::fs::create_dir_all(data_dir)
-        .map_err(|source| FileError::new("create", data_dir, source))?;
+    create_private_folder(data_dir)?;
     let path = data_dir.join(LOCK_FILE);
     let file = private_file().truncate(false).open(&path);
     let file = file.map_err(|source| FileError::new("open", &path, source))?;
