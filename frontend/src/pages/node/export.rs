@@ -89,7 +89,8 @@ fn backup_command(user: CurrentUser, url: &str) -> String {
         .is_some_and(|session| session.mode != AuthMode::None);
 
     match needs_token {
-        true => format!("curl -fsSOJ -H \"Authorization: Bearer $TOKEN\" {url}"),
+        // Other users can read the arguments of a process.
+        true => format!("echo \"Authorization: Bearer $TOKEN\" | curl -fsSOJ -H @- {url}"),
         false => format!("curl -fsSOJ {url}"),
     }
 }
