@@ -23,6 +23,7 @@ pub mod policy;
 mod proxy;
 pub mod sessions;
 pub mod settings;
+pub mod sign_in_page;
 pub(crate) mod throttle;
 pub mod visibility;
 

@@ -2,6 +2,7 @@
 
 mod actions;
 pub(crate) mod audit;
+pub(crate) mod browser;
 mod changes;
 mod client;
 mod completeness;

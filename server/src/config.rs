@@ -27,7 +27,7 @@ use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::action::refusal::ClusterRefusal;
 use zooscope_protocol::link::LinkTemplate;
-use zooscope_protocol::{Declaration, PathPattern};
+use zooscope_protocol::{AuthMode, Declaration, PathPattern};
 
 use self::sources::Sources;
 use crate::access::policy::Policy;
@@ -334,6 +334,19 @@ impl Config {
             public_url: self.public_url(address),
             links: self.links.clone(),
         }
+    }
+
+    /// The address for a browser on this machine. `address` is the one on which the console listens.
+    pub fn browser_url(&self, address: SocketAddr) -> String {
+        if !matches!(self.auth.mode, AuthMode::None | AuthMode::Key) {
+            return self.public_url(address);
+        }
+
+        // A container does not know the address at which it is published.
+        if address.ip().is_unspecified() {
+            return self.listen.url(format!("localhost:{}", address.port()));
+        }
+        self.listen.url(address)
     }
 
     /// The address at which users reach the console. `address` is the one on which it listens.

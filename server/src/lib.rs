@@ -189,6 +189,7 @@ pub async fn run(
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
 
+    access::sign_in_page::remove(&app.config.data_dir);
     tasks.close();
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
         .await

@@ -45,6 +45,7 @@ use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
 
+use crate::cli::browser::BrowserFlag;
 use crate::cli::terminal::{self, Stream, Tone};
 use crate::cli::{Failure, help, print, say};
 
@@ -59,13 +60,13 @@ struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
     #[command(flatten)]
-    serve: config::Flags,
+    serve: ServeFlags,
 }
 
 #[derive(Debug, Subcommand)]
 enum Command {
     /// Serve the console (default).
-    Serve(config::Flags),
+    Serve(ServeFlags),
     /// Serve the console for ZooKeeper's snapshots and logs, without a running server.
     Open(OpenFlags),
     #[command(flatten)]
@@ -143,6 +144,14 @@ enum AuditCommand {
 }
 
 #[derive(Debug, Args)]
+struct ServeFlags {
+    #[command(flatten)]
+    console: config::Flags,
+    #[command(flatten)]
+    browser: BrowserFlag,
+}
+
+#[derive(Debug, Args)]
 struct DataDirFlags {
     /// The data folder of the console. Default: that of the configuration.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
@@ -189,6 +198,8 @@ struct OpenFlags {
     /// The clusters of the running console, whose chroots matter for its rules.
     #[arg(long, env = "ZOOSCOPE_ZOOKEEPER", value_delimiter = ';', hide = true)]
     zookeeper: Vec<String>,
+    #[command(flatten)]
+    browser: BrowserFlag,
 }
 
 #[derive(Debug, Args)]
@@ -210,6 +221,8 @@ struct DemoFlags {
     python: Option<PathBuf>,
     #[command(flatten)]
     pace: PaceFlag,
+    #[command(flatten)]
+    browser: BrowserFlag,
 }
 
 #[derive(Debug, Clone, Copy, Args)]
@@ -257,7 +270,7 @@ fn main() -> ExitCode {
 
 fn run(command: Command) -> Result<(), Failure> {
     match command {
-        Command::Serve(flags) => block_on(serve(Config::load(&flags)?, None, announce))?,
+        Command::Serve(flags) => block_on(run_serve(&flags))?,
         Command::Open(flags) => run_open(flags)?,
         Command::Demo(flags) => block_on(run_demo(flags))?,
         Command::Client(command) => run_client(command)?,
@@ -511,6 +524,13 @@ async fn serve(
     zooscope::run(config, files, ready).await
 }
 
+async fn run_serve(flags: &ServeFlags) -> Result<(), Failure> {
+    let config = Config::load(&flags.console)?;
+    let ready = |app: &App, address| announce(app, address, flags.browser);
+
+    Ok(serve(config, None, ready).await?)
+}
+
 fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     let config = Config::load_for_files(&config::Flags {
         listen: flags.listen,
@@ -525,20 +545,22 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
 
     // The folder must outlive all tasks, which could create it again.
     let mut folder = None;
-    block_on(serve_files(config, listing, &options.folder, &mut folder))
+    let serving = serve_files(config, listing, flags.browser, &options.folder, &mut folder);
+    block_on(serving)
 }
 
 /// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
 async fn serve_files(
     mut config: Config,
     files: DirectoryListing,
+    browser: BrowserFlag,
     parent: &Path,
     folder: &mut Option<TempDir>,
 ) -> Result<(), Failure> {
     let listening = CancellationToken::new();
     let ready = |app: &App, address| {
         listening.cancel();
-        announce(app, address);
+        announce(app, address, browser);
     };
 
     let serving = async {
@@ -574,7 +596,7 @@ async fn purge_free_memory() {
     }
 }
 
-fn announce(app: &App, address: SocketAddr) {
+fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
     let url = app.config.listen.url(address);
 
     let mut text = format!("listening on {url}\n");
@@ -597,6 +619,7 @@ fn announce(app: &App, address: SocketAddr) {
     if app.config.auth.mode == AuthMode::Key {
         announce_one_time_keys(app, address);
     }
+    browser.open_own(app, address);
 }
 
 /// The key lasts, so it must not get into a log.
@@ -614,14 +637,7 @@ fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
 }
 
 fn announce_one_time_keys(app: &App, address: SocketAddr) {
-    let listen = &app.config.listen;
-
-    // A container does not know the address at which it is published.
-    let url = if address.ip().is_unspecified() {
-        listen.url(format!("localhost:{}", address.port()))
-    } else {
-        listen.url(address)
-    };
+    let url = app.config.browser_url(address);
 
     let public_url = app.config.public_url.as_ref().unwrap_or(&url);
     if let Err(error) = invitations::socket::listen(app.clone(), public_url.clone()) {
@@ -680,6 +696,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
         ..workload::Options::new(ensemble.connect(), client_log)
     };
 
+    let browser = flags.browser;
     let flags = config::Flags {
         zookeeper: vec![format!("demo={}", ensemble.connect())],
         listen: flags.listen,
@@ -691,7 +708,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     let (send_cluster, cluster) = oneshot::channel();
     let ready = |app: &App, address| {
         send_cluster.send(app.cluster("demo")).ok();
-        announce(app, address);
+        announce(app, address, browser);
         println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");
         println!("  The clients' log is {}\n", log_path.display());
     };

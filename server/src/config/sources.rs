@@ -286,7 +286,7 @@ fn is_within(key: &str, parent: &str) -> bool {
 
 /// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
 fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
-    const KNOWN: [&str; 12] = [
+    const KNOWN: [&str; 13] = [
         "CLIENT_LOG",
         "CLUSTER",
         "CONFIG",
@@ -294,6 +294,7 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
         "LISTEN",
         "LOG",
         "LOG_FORMAT",
+        "NO_BROWSER",
         "PYTHON",
         "READ_ONLY",
         "TOKEN",

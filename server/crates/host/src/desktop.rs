@@ -1,7 +1,15 @@
 //! The surroundings of a user who starts the console in a terminal. All facts come from environment variables.
 
 use std::env;
-use std::path::PathBuf;
+use std::ffi::OsStr;
+use std::io;
+use std::net::{IpAddr, SocketAddr};
+use std::path::{Path, PathBuf};
+use std::process::{Child, Command, Stdio};
+
+use crate::shell_word;
+
+const TEXT_BROWSERS: [&str; 6] = ["elinks", "links", "links2", "lynx", "w3m", "www-browser"];
 
 /// The console's folder within the user's standard folder for data. It may not exist yet. `None` if the user has no home.
 ///
@@ -23,4 +31,155 @@ pub fn data_folder() -> Option<PathBuf> {
         variable("XDG_DATA_HOME").or_else(|| in_home(".local/share"))
     };
     standard.map(|folder| folder.join("zooscope"))
+}
+
+/// Whether this process belongs to a login over SSH, by the variables of `ssh(1)`.
+pub fn is_over_ssh() -> bool {
+    is_set("SSH_CONNECTION") || is_set("SSH_TTY")
+}
+
+/// The command that makes a loopback address of this machine reachable on the SSH client's machine, at the same port. It names this
+/// machine by the address at which the login arrived, which differs from the client's view behind NAT or a jump host.
+pub fn tunnel_command(address: SocketAddr) -> String {
+    let connection = env::var("SSH_CONNECTION").unwrap_or_default();
+    let user = env::var(if cfg!(windows) { "USERNAME" } else { "USER" }).ok();
+    format_tunnel(address, &connection, user.as_deref())
+}
+
+/// `connection` has the address and the port of the client, then those of the server.
+fn format_tunnel(address: SocketAddr, connection: &str, user: Option<&str>) -> String {
+    let mut server = connection.split(' ').skip(2);
+    let host = server.next().and_then(|host| host.parse::<IpAddr>().ok());
+    let host = host.map_or_else(|| "HOST".to_owned(), |host| host.to_string());
+    let port_flag = match server.next().and_then(|port| port.parse::<u16>().ok()) {
+        None | Some(22) => String::new(),
+        Some(port) => format!("-p {port} "),
+    };
+
+    let login = user.map_or_else(String::new, |user| format!("{}@", shell_word(user)));
+    // Shells take the brackets of an IPv6 address for a pattern.
+    let quote = if address.is_ipv6() { "'" } else { "" };
+    let port = address.port();
+    format!("ssh -L {quote}{port}:{address}{quote} {port_flag}{login}{host}")
+}
+
+/// Whether a browser could show a window. Always true on macOS and Windows.
+pub fn has_display() -> bool {
+    cfg!(any(target_os = "macos", windows)) || is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")
+}
+
+/// Whether the console can tell that a browser of its own user is one. Only Linux names the owner of a socket, and under WSL the
+/// browser runs on Windows.
+pub fn recognizes_own_browser() -> bool {
+    cfg!(target_os = "linux") && !is_set("WSL_DISTRO_NAME")
+}
+
+/// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or else with the system's default
+/// browser. Text browsers are skipped. Other users can read `target` in the list of processes, so it must not contain a secret.
+///
+/// The returned process may run as long as the browser. It has no access to the terminal, and survives Ctrl-C there.
+///
+/// # Errors
+/// That of the last command, if none of them starts.
+pub fn open_in_browser(target: &OsStr) -> io::Result<Child> {
+    let list = env::var_os("BROWSER").unwrap_or_default();
+    let chosen = env::split_paths(&list).filter_map(|entry| browser_command(&entry, target));
+
+    let mut last_error = io::Error::from(io::ErrorKind::NotFound);
+    for mut command in chosen.chain(open::commands(target)) {
+        match detach(&mut command).spawn() {
+            Ok(child) => return Ok(child),
+            Err(error) => last_error = error,
+        }
+    }
+    Err(last_error)
+}
+
+/// An entry of `$BROWSER` is a program, or a command line in which `%s` may stand for the target (`man(1)`, `xdg-open(1)`).
+fn browser_command(entry: &Path, target: &OsStr) -> Option<Command> {
+    let line = entry.to_str()?;
+    let words: Vec<&str> = match entry.is_file() {
+        true => vec![line],
+        false => line.split_whitespace().collect(),
+    };
+
+    let (program, arguments) = words.split_first()?;
+    let name = Path::new(program).file_stem()?.to_str()?;
+    if TEXT_BROWSERS.contains(&name) {
+        return None;
+    }
+
+    let mut command = Command::new(program);
+    for argument in arguments {
+        command.arg(argument.replace("%s", &target.to_string_lossy()));
+    }
+    if !arguments.iter().any(|argument| argument.contains("%s")) {
+        command.arg(target);
+    }
+    Some(command)
+}
+
+fn detach(command: &mut Command) -> &mut Command {
+    // Only the foreground group gets Ctrl-C. The kernel stops any other group that reads from the terminal or changes its mode.
+    #[cfg(unix)]
+    std::os::unix::process::CommandExt::process_group(command, 0);
+
+    // `CREATE_NO_WINDOW`: the process does not share this console window.
+    #[cfg(windows)]
+    std::os::windows::process::CommandExt::creation_flags(command, 0x0800_0000);
+
+    command
+        .stdin(Stdio::null())
+        .stdout(Stdio::null())
+        .stderr(Stdio::null())
+}
+
+fn is_set(name: &str) -> bool {
+    env::var_os(name).is_some_and(|value| !value.is_empty())
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn tunnel_repeats_the_login() {
+        for (address, connection, user, expected) in [
+            (
+                "127.0.0.1:9180",
+                "10.0.0.1 50000 10.0.0.2 22",
+                Some("ann"),
+                "ssh -L 9180:127.0.0.1:9180 ann@10.0.0.2",
+            ),
+            (
+                "[::1]:80",
+                "fd00::1 50000 fd00::2 2222",
+                Some("ann lee"),
+                "ssh -L '80:[::1]:80' -p 2222 'ann lee'@fd00::2",
+            ),
+            ("127.0.0.1:80", "", None, "ssh -L 80:127.0.0.1:80 HOST"),
+        ] {
+            let command = format_tunnel(address.parse().unwrap(), connection, user);
+            assert_eq!(command, expected);
+        }
+    }
+
+    #[test]
+    fn browser_entry_gets_the_target_once() {
+        let words = |entry: &str| {
+            let command = browser_command(Path::new(entry), OsStr::new("URL"))?;
+            let words = std::iter::once(command.get_program()).chain(command.get_args());
+            let words: Vec<_> = words.map(OsStr::to_string_lossy).collect();
+            Some(words.join("|"))
+        };
+
+        assert_eq!(words("firefox -P work").unwrap(), "firefox|-P|work|URL");
+        assert_eq!(words("chromium --app=%s").unwrap(), "chromium|--app=URL");
+        assert_eq!(words("/usr/bin/w3m %s"), None);
+        assert_eq!(words(""), None);
+
+        let file = tempfile::NamedTempFile::with_prefix("my browser").unwrap();
+        let program = file.path().to_str().unwrap();
+        assert_eq!(words(program).unwrap(), format!("{program}|URL"));
+    }
 }

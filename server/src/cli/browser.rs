@@ -1,0 +1,107 @@
+//! Brings a user who starts the console in a terminal to its pages: with the browser, or over SSH with a tunnel.
+
+use std::ffi::OsString;
+use std::io::IsTerminal as _;
+use std::net::SocketAddr;
+use std::process::Child;
+
+use anyhow::Context as _;
+use clap::Args;
+use clap::builder::FalseyValueParser;
+use zooscope::access::{access_key, sign_in_page};
+use zooscope::app::App;
+use zooscope::config::Config;
+use zooscope_host::desktop;
+use zooscope_host::secret::Secret;
+use zooscope_protocol::AuthMode;
+
+use super::{print, terminal};
+
+#[derive(Debug, Clone, Copy, Args)]
+pub(crate) struct BrowserFlag {
+    /// Don't open the browser. It is opened only from a terminal, and never over SSH.
+    #[arg(long, env = "ZOOSCOPE_NO_BROWSER", value_parser = FalseyValueParser::new())]
+    no_browser: bool,
+}
+
+impl BrowserFlag {
+    /// For the console of this process.
+    pub(crate) fn open_own(self, app: &App, address: SocketAddr) {
+        let authenticator = &app.authenticator;
+        let key = if authenticator.mode == AuthMode::Key {
+            let printed = authenticator.keys.printed();
+            Some(Secret::clone(&printed.borrow()))
+        } else {
+            authenticator.access_key.clone()
+        };
+
+        self.open(&app.config, address, key.as_ref());
+    }
+
+    /// Does not wait for the browser. A failure is only a warning, because the caller has printed the link.
+    pub(super) fn open(self, config: &Config, address: SocketAddr, key: Option<&Secret>) {
+        if !std::io::stdout().is_terminal() {
+            return;
+        }
+        if desktop::is_over_ssh() {
+            print_tunnel(config, address);
+            return;
+        }
+        if self.no_browser || !desktop::has_display() {
+            return;
+        }
+
+        match start_browser(config, address, key) {
+            Ok(browser) => {
+                print("opening the browser; --no-browser turns this off\n").ok();
+                std::thread::Builder::new()
+                    .spawn(move || report_failure(browser))
+                    .ok();
+            }
+            Err(error) => terminal::warn(format_args!("{error:#}")),
+        }
+    }
+}
+
+fn print_tunnel(config: &Config, address: SocketAddr) {
+    let listen = &config.listen;
+    if listen.is_reachable_remotely() || !listen.trusted_proxies.is_empty() {
+        return;
+    }
+
+    let command = desktop::tunnel_command(address);
+    print(format!(
+        "  To reach the console from your own computer, run this there first:\n  {command}\n\n"
+    ))
+    .ok();
+}
+
+fn start_browser(
+    config: &Config,
+    address: SocketAddr,
+    key: Option<&Secret>,
+) -> anyhow::Result<Child> {
+    let url = config.browser_url(address);
+
+    // Prefer the plain address: a browser in a Snap or a Flatpak may not read the data folder.
+    let needs_key = config.auth.mode == AuthMode::Key || !desktop::recognizes_own_browser();
+    let target: OsString = match key.filter(|_| needs_key) {
+        Some(key) => sign_in_page::write(&config.data_dir, &access_key::link(&url, key))
+            .context("cannot sign in the browser, so open the link yourself")?
+            .into(),
+        None => url.into(),
+    };
+
+    desktop::open_in_browser(&target)
+        .context("cannot start a browser, so open the link yourself or set BROWSER")
+}
+
+fn report_failure(mut browser: Child) {
+    if let Ok(status) = browser.wait()
+        && !status.success()
+    {
+        terminal::warn(format_args!(
+            "the browser has failed ({status}); open the link yourself, or set BROWSER"
+        ));
+    }
+}
