@@ -18,6 +18,7 @@ pub(crate) mod log;
 mod moment;
 mod plans;
 mod problems;
+pub(crate) mod second_start;
 mod source;
 mod table;
 pub(crate) mod terminal;

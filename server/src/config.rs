@@ -7,6 +7,7 @@ pub(crate) mod auth;
 pub mod cluster;
 pub mod dead_letter;
 mod files;
+mod fingerprint;
 pub mod limits;
 mod link;
 pub mod listen;
@@ -36,6 +37,7 @@ use crate::alerts::{Addresses, Receiver};
 
 pub use cluster::{Cluster, LoginFlags};
 pub use dead_letter::DeadLetters;
+pub use fingerprint::Fingerprint;
 pub use limits::{Audit, History, Limits};
 pub use listen::{Certificate, Listen};
 pub use sources::Setting;
@@ -98,6 +100,8 @@ pub struct Config {
     pub flags: Flags,
     /// SHA-256 of the configuration file and the users file, in hexadecimal.
     pub hash: String,
+    /// Empty after [`Self::load_for_reading`].
+    pub fingerprint: Fingerprint,
 }
 
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
@@ -207,10 +211,14 @@ impl Config {
             read_private_file(path).map_err(|why| Error::value("auth.user", why))?;
         }
 
-        let hash = sha256_hex((sources.text + &file.auth.users_text()?).as_bytes());
+        let hash = sha256_hex((sources.text.clone() + &file.auth.users_text()?).as_bytes());
+        let config = merge(flags, file)?;
+        let fingerprint = Fingerprint::new(&config, sources);
+
         Ok(Self {
             hash,
-            ..merge(flags, file)?
+            fingerprint,
+            ..config
         })
     }
 
@@ -306,6 +314,7 @@ impl Config {
             metric_paths: alert::parse_metric_paths(&file.metric)?,
             flags: flags.clone(),
             hash: String::new(),
+            fingerprint: Fingerprint::default(),
         })
     }
 

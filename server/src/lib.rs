@@ -12,6 +12,7 @@ pub mod config;
 pub mod data_dir;
 pub mod http;
 pub mod http_client;
+pub mod instance;
 pub mod invitations;
 pub mod locations;
 pub mod metrics;
@@ -42,6 +43,7 @@ use zooscope_cluster::{Files, MemoryBudget, Recordings, Services};
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
+use zooscope_host::socket_owner::{PeerUser, listener_user};
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::Capabilities;
@@ -87,6 +89,11 @@ pub enum Error {
         address: SocketAddr,
         cause: std::io::Error,
     },
+    #[error(
+        "listen: `{address}` is in use by {}; stop that, or choose another address with --listen or ZOOSCOPE_LISTEN (port 0 takes any free one)",
+        describe_listener(.user)
+    )]
+    PortInUse { address: SocketAddr, user: PeerUser },
     #[error(transparent)]
     DataDir(#[from] data_dir::Error),
     #[error("data_dir: cannot open the audit log; check the owner of its files and the free space")]
@@ -105,6 +112,14 @@ pub enum Error {
     Certificate(#[from] config::Error),
     #[error(transparent)]
     Cluster(#[from] clusters::StartError),
+}
+
+fn describe_listener(user: &PeerUser) -> &'static str {
+    match user {
+        PeerUser::Same => "one of your programs, perhaps a console with another data folder",
+        PeerUser::Other => "a program of another user",
+        PeerUser::Unknown => "another program, perhaps another console",
+    }
 }
 
 fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
@@ -136,6 +151,7 @@ pub async fn run(
     ready: impl FnOnce(&App, SocketAddr),
 ) -> Result<(), Error> {
     let _lock = data_dir::open(&config.data_dir)?;
+    instance::remove(&config.data_dir);
     let (listener, address) = bind("listen", config.listen.address).await?;
     let ops_listener = match config.listen.ops_address {
         Some(address) => Some(bind("ops_listen", address).await?.0),
@@ -178,6 +194,7 @@ pub async fn run(
     let url = app.config.listen.url(address);
     let has_key = app.config.auth.has_access_key();
     access::access_key::save_url(&app.config.data_dir, has_key.then_some(&url));
+    instance::publish(&app, address);
 
     ready(&app, address);
     let reading = files.map(|listing| read_files(&console, listing));
@@ -221,10 +238,16 @@ fn read_files(
 }
 
 async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, SocketAddr), Error> {
-    let failed = |cause| Error::Bind {
-        key,
-        address,
-        cause,
+    let failed = |cause: std::io::Error| {
+        if key == "listen" && cause.kind() == std::io::ErrorKind::AddrInUse {
+            let user = listener_user(address).unwrap_or(PeerUser::Unknown);
+            return Error::PortInUse { address, user };
+        }
+        Error::Bind {
+            key,
+            address,
+            cause,
+        }
     };
     let listener = TcpListener::bind(address).await.map_err(failed)?;
     let address = listener.local_addr().map_err(failed)?;

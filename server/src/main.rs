@@ -528,7 +528,8 @@ async fn run_serve(flags: &ServeFlags) -> Result<(), Failure> {
     let config = Config::load(&flags.console)?;
     let ready = |app: &App, address| announce(app, address, flags.browser);
 
-    Ok(serve(config, None, ready).await?)
+    let served = serve(config.clone(), None, ready).await;
+    served.or_else(|error| cli::second_start::open_running(error, &config, flags.browser))
 }
 
 fn run_open(flags: OpenFlags) -> Result<(), Failure> {

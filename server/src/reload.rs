@@ -13,6 +13,7 @@ use crate::app::App;
 use crate::audit::{self, Author};
 use crate::clusters::ClusterManager;
 use crate::config::Config;
+use crate::instance;
 
 /// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
 pub fn reload_on_sighup(app: App, clusters: Arc<ClusterManager>) -> impl Future<Output = ()> {
@@ -87,7 +88,10 @@ async fn reload(
     app.audit
         .record_event_outcome(entry, ended_sessions.as_ref().err().map(audit::failure))
         .await;
-    Ok((ended_sessions?, needs_restart))
+    let ended_sessions = ended_sessions?;
+
+    instance::record_reload(&app.config.data_dir, &config);
+    Ok((ended_sessions, needs_restart))
 }
 
 fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {

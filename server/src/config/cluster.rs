@@ -83,6 +83,27 @@ impl LoginFlags {
         }
         Ok(())
     }
+
+    /// For each flag that is set: its key within `[[cluster]]`, its value, and its name.
+    pub(super) fn settings(&self) -> Vec<(&'static str, toml::Value, &'static str)> {
+        let mut settings = Vec::new();
+
+        if let Some(user) = &self.user {
+            settings.push(("auth.user", user.clone().into(), "--user"));
+        }
+        if let Some(file) = &self.password_file {
+            let path = file.display().to_string();
+            settings.push(("auth.password_file", path.into(), "--password-file"));
+        }
+        if let Some(scheme) = self.scheme.and_then(|scheme| scheme.to_possible_value()) {
+            settings.push(("auth.scheme", scheme.get_name().into(), "--scheme"));
+        }
+        if self.allow_unencrypted_password {
+            let flag = "--allow-unencrypted-password";
+            settings.push(("allow_unencrypted_password", true.into(), flag));
+        }
+        settings
+    }
 }
 
 impl Cluster {

@@ -36,6 +36,13 @@ pub struct Setting {
     pub source: String,
 }
 
+impl Setting {
+    /// The last part of the key.
+    pub(super) fn name(&self) -> &str {
+        self.key.rsplit('.').next().unwrap_or_default()
+    }
+}
+
 impl Sources {
     pub(super) fn read(flags: &Flags) -> Result<Self, Error> {
         let default = || Some(PathBuf::from(DEFAULT_FILE)).filter(|path| path.exists());
@@ -151,8 +158,18 @@ impl Sources {
 impl Config {
     /// The values that are in force, without secrets.
     pub fn settings(&self) -> Result<Vec<Setting>, Error> {
+        let mut settings = self.settings_with_secrets(Sources::read(&self.flags)?);
+
+        for setting in &mut settings {
+            if SECRET_KEYS.contains(&setting.name()) {
+                setting.value = "(hidden)".into();
+            }
+        }
+        Ok(settings)
+    }
+
+    pub(super) fn settings_with_secrets(&self, mut sources: Sources) -> Vec<Setting> {
         let flags = &self.flags;
-        let mut sources = Sources::read(&self.flags)?;
         if !flags.zookeeper.is_empty() {
             sources.table.remove("cluster");
         }
@@ -170,12 +187,6 @@ impl Config {
         // A later value replaces an earlier one: defaults, then the file and variables, then flags.
         let mut settings = BTreeMap::new();
         let mut add = |key: &str, value: Value, source: &str| {
-            let is_secret = key
-                .rsplit('.')
-                .next()
-                .is_some_and(|name| SECRET_KEYS.contains(&name));
-            let value = if is_secret { "(hidden)".into() } else { value };
-
             settings.insert(
                 key.to_owned(),
                 Setting {
@@ -243,11 +254,15 @@ impl Config {
             );
         }
 
+        for (key, value, flag) in flags.login.settings() {
+            add(&format!("cluster.0.{key}"), value, flag);
+        }
+
         if self.auth.mode != AuthMode::None {
             settings.remove("auth.loopback_role");
             settings.remove("auth.trust_local_users");
         }
-        Ok(settings.into_values().collect())
+        settings.into_values().collect()
     }
 }
 

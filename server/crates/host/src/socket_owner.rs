@@ -65,6 +65,23 @@ pub fn is_only_listener(address: SocketAddr, user: u32) -> io::Result<bool> {
     Ok(own.is_some() && other.is_none())
 }
 
+/// The user of a listener that keeps this process from listening at an address. `None` if no such listener exists.
+pub fn listener_user(address: SocketAddr) -> Option<PeerUser> {
+    let address = canonical(address);
+    let overlaps = |socket: &Socket| {
+        let hosts = [socket.local.ip(), address.ip()];
+        let shares_host = hosts[0] == hosts[1] || hosts.iter().any(IpAddr::is_unspecified);
+        socket.remote.port() == 0 && socket.local.port() == address.port() && shares_host
+    };
+
+    match find_user(overlaps) {
+        Ok(Some(user)) if user == own_user() => Some(PeerUser::Same),
+        Ok(Some(_)) => Some(PeerUser::Other),
+        Ok(None) => None,
+        Err(_) => Some(PeerUser::Unknown),
+    }
+}
+
 /// The effective user id of this process.
 pub fn own_user() -> u32 {
     rustix::process::geteuid().as_raw()

@@ -1,0 +1,92 @@
+//! A start in a terminal that finds its data folder locked: it opens the running console, or says how that one differs.
+
+use std::io::IsTerminal as _;
+use std::path::Path;
+
+use zooscope::access::access_key::{self, SavedAccess};
+use zooscope::config::Config;
+use zooscope::data_dir;
+use zooscope::instance::{self, Mismatch};
+use zooscope_host::storage;
+use zooscope_protocol::AuthMode;
+
+use super::browser::BrowserFlag;
+use super::{Failure, print};
+
+const MAX_KEYS_SHOWN: usize = 4;
+const START_ANOTHER: &str = "start this one with another --data-dir and --listen";
+
+/// Passes on any other error. Without a terminal it passes on all, because a service manager must not count this as a start.
+pub(crate) fn open_running(
+    error: zooscope::Error,
+    config: &Config,
+    browser: BrowserFlag,
+) -> Result<(), Failure> {
+    let is_locked = matches!(
+        error,
+        zooscope::Error::DataDir(data_dir::Error::Storage(storage::Error::InUse(_)))
+    );
+    if !is_locked || !std::io::stdout().is_terminal() {
+        return Err(error.into());
+    }
+
+    let folder = &config.data_dir;
+    let address = instance::find_same(config)
+        .map_err(|mismatch| Failure::usage(describe(mismatch, folder)))?;
+    let saved = config
+        .auth
+        .has_access_key()
+        .then(|| SavedAccess::read(folder));
+    let key = saved
+        .transpose()
+        .map_err(Failure::runtime)?
+        .map(|saved| saved.key);
+
+    let url = config.browser_url(address);
+    let link = match &key {
+        Some(key) => access_key::link(&url, key),
+        None => url,
+    };
+    let hint = if config.auth.mode == AuthMode::Key {
+        "  A browser that is not signed in needs the last link that the console has printed.\n"
+    } else {
+        ""
+    };
+    print(format!(
+        "this console is already running\n\n  Open {link}\n{hint}\n"
+    ))?;
+
+    browser.open(config, address, key.as_ref());
+    Ok(())
+}
+
+fn describe(mismatch: Mismatch, folder: &Path) -> String {
+    let detail = match mismatch {
+        Mismatch::NotListening => format!(
+            "but it is starting, stopping or on another machine; try again, or {START_ANOTHER}"
+        ),
+        Mismatch::OtherUser => format!("and it belongs to another user; {START_ANOTHER}"),
+        Mismatch::Version { url, version } => {
+            format!("at {url}, but it has version {version}; stop it, or {START_ANOTHER}")
+        }
+        Mismatch::Settings { url, keys } => format!(
+            "at {url}, but with other settings ({}); use it as it is, stop it, or {START_ANOTHER}",
+            list_keys(&keys)
+        ),
+    };
+
+    format!(
+        "data_dir: another console is running on `{}`, {detail}",
+        folder.display()
+    )
+}
+
+fn list_keys(keys: &[String]) -> String {
+    let shown = keys.iter().take(MAX_KEYS_SHOWN);
+    let list: Vec<String> = shown.map(|key| format!("`{key}`")).collect();
+
+    match keys.len() - list.len() {
+        0 => list.join(", "),
+        more => format!("{} and {more} more", list.join(", ")),
+    }
+}

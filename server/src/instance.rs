@@ -1,0 +1,119 @@
+//! Describes the running console in a file of its data folder, so that a second start can tell whether that console would do.
+
+use std::net::SocketAddr;
+use std::path::Path;
+
+use serde::{Deserialize, Serialize};
+use zooscope_host::error_chain;
+use zooscope_host::socket_owner::{PeerUser, listener_user};
+use zooscope_host::storage::write_atomic_unsynced;
+
+use crate::app::App;
+use crate::config::{Config, Fingerprint};
+use crate::{COMMIT, VERSION, data_dir};
+
+/// It describes one run, so it has no schema and is never upgraded.
+const FILE: &str = "console-instance";
+
+#[derive(Debug, Serialize, Deserialize)]
+struct Instance {
+    version: String,
+    address: SocketAddr,
+    url: String,
+    /// The settings in force, which a reload changes.
+    fingerprint: Fingerprint,
+}
+
+/// Why the console that has locked a data folder is not the one that a second start asks for.
+#[derive(Debug)]
+pub enum Mismatch {
+    /// It is starting or stopping, or runs on another machine that shares the folder.
+    NotListening,
+    OtherUser,
+    Version {
+        url: String,
+        version: String,
+    },
+    /// `keys` are those of the configuration.
+    Settings {
+        url: String,
+        keys: Vec<String>,
+    },
+}
+
+/// The address of the console that has locked the data folder of `config`. The caller must have found the folder locked, because a
+/// crash leaves the description behind.
+///
+/// # Errors
+/// Unless that console is this user's, and has this version and this configuration.
+pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
+    let instance = read(&config.data_dir).ok_or(Mismatch::NotListening)?;
+    if !data_dir::is_own(&config.data_dir.join(FILE)) {
+        return Err(Mismatch::OtherUser);
+    }
+    if matches!(
+        listener_user(instance.address),
+        None | Some(PeerUser::Other)
+    ) {
+        return Err(Mismatch::NotListening);
+    }
+
+    let Instance { url, version, .. } = instance;
+    if version != own_version() {
+        return Err(Mismatch::Version { url, version });
+    }
+
+    let keys = instance.fingerprint.differences(&config.fingerprint);
+    if !keys.is_empty() {
+        return Err(Mismatch::Settings { url, keys });
+    }
+    Ok(instance.address)
+}
+
+/// Describes this console until it begins to stop.
+pub(crate) fn publish(app: &App, address: SocketAddr) {
+    let config = &app.config;
+    let instance = Instance {
+        version: own_version(),
+        address,
+        url: config.browser_url(address),
+        fingerprint: config.fingerprint.clone(),
+    };
+    write(&config.data_dir, &instance);
+
+    let draining = app.draining.clone();
+    let folder = config.data_dir.clone();
+    app.tasks.spawn(async move {
+        draining.cancelled().await;
+        remove(&folder);
+    });
+}
+
+pub(crate) fn record_reload(folder: &Path, reloaded: &Config) {
+    if let Some(mut instance) = read(folder) {
+        instance.fingerprint.apply_reload(&reloaded.fingerprint);
+        write(folder, &instance);
+    }
+}
+
+pub(crate) fn remove(folder: &Path) {
+    std::fs::remove_file(folder.join(FILE)).ok();
+}
+
+fn own_version() -> String {
+    format!("{VERSION} (commit {COMMIT})")
+}
+
+fn read(folder: &Path) -> Option<Instance> {
+    serde_json::from_slice(&std::fs::read(folder.join(FILE)).ok()?).ok()
+}
+
+fn write(folder: &Path, instance: &Instance) {
+    let json = serde_json::to_vec(instance).unwrap_or_default();
+
+    if let Err(error) = write_atomic_unsynced(&folder.join(FILE), &json) {
+        // The previous description may be outdated.
+        remove(folder);
+        tracing::warn!(error = %error_chain(&error), "a second start will not find this console");
+    }
+}
