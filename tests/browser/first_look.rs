@@ -2,6 +2,7 @@
 
 use harness::browser::Browser;
 use harness::console::run_with_config;
+use harness::laptop::Laptop;
 use harness::service::Service;
 use harness::tls_server::CertificateAuthority;
 use harness::user::PASSWORD;
@@ -48,4 +49,24 @@ async fn link_opens_console_with_warning_and_next_steps() {
         run_with_config("check-config", &format!("listen = '0.0.0.0:9180'\n{lines}")).await;
     assert_eq!(code, Some(0), "{output}");
     browser.close().await;
+}
+
+#[tokio::test]
+async fn file_from_a_start_in_a_terminal_signs_in() {
+    let zookeeper = zookeeper::start(zookeeper::options()).await;
+    let browser = Browser::start().await;
+    let laptop = Laptop::create();
+    let arguments = format!("--listen 127.0.0.1:0 --zookeeper {}", zookeeper.connect());
+    let console = laptop.start_with(&arguments, |command| {
+        command.env("ZOOSCOPE__AUTH__MODE", "key")
+    });
+
+    // In this mode, the frontend is served only with the cookie.
+    let started = laptop.wait_for_browser(0).await;
+    let page = started.strip_prefix("browser ").unwrap();
+    browser.open(&format!("file://{page}")).await;
+    wait_until_live(&browser).await;
+
+    browser.close().await;
+    console.interrupt().await;
 }

@@ -23,6 +23,7 @@ pub mod idp;
 pub mod job;
 pub mod jump_host;
 pub mod kdc;
+pub mod laptop;
 pub mod lock_fixture;
 pub mod malicious_site;
 pub mod operation;

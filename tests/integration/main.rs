@@ -29,6 +29,7 @@ mod invitations;
 mod kazoo_recipes;
 mod keystores;
 mod lapses;
+mod laptop;
 mod left_out;
 mod log_command;
 mod member_folders;

@@ -6,6 +6,7 @@ use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 
 use harness::console::{NO_ZOOKEEPER, binary, run_command, run_command_with_env};
+use harness::laptop::Laptop;
 use harness::user::session_cookie;
 use harness::zookeeper;
 use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
@@ -160,6 +161,29 @@ async fn command_keeps_the_key_from_another_users_listener() {
         request.starts_with("get ") && !request.contains("authorization"),
         "{request}"
     );
+}
+
+#[tokio::test]
+async fn second_start_does_not_open_another_users_console() {
+    let console = Console::start_sandboxed(NO_ZOOKEEPER).await;
+    let same_folder = format!(
+        "--listen 127.0.0.1:0 --data-dir {}",
+        console.data_dir().display()
+    );
+    let same_port = format!("--listen {}", console.address());
+
+    let laptop = Laptop::create();
+    for (flags, expected) in [
+        (same_folder, "it belongs to another user"),
+        (same_port, "is in use by a program of another user"),
+    ] {
+        let second = laptop.start(&format!("--zookeeper test={NO_ZOOKEEPER} {flags}"));
+        let (code, output) = second.wait_for_exit().await;
+
+        assert!(code == Some(2) && output.contains(expected), "{output}");
+        assert!(!output.contains("key="), "{output}");
+    }
+    assert!(laptop.browser_log().is_empty());
 }
 
 #[tokio::test]

@@ -1,6 +1,6 @@
 //! The console as `nobody` on a read-only file system, as the packages run it.
 
-use harness::console::{run_command, run_command_with_env};
+use harness::console::{binary, run_command, run_command_with_env};
 use harness::queue_fixture::{create_items, dead_letter_action};
 use harness::zookeeper::{self, options};
 use harness::{Console, TIMEOUT};
@@ -78,4 +78,20 @@ async fn console_acts_without_privileges() {
     .await;
     assert_eq!(code, Some(0), "{output}");
     console.assert_no_panic();
+}
+
+#[test]
+fn user_without_a_home_must_choose_a_data_folder() {
+    for (flags, code) in [(&[][..], 2), (&["--data-dir", "/data"][..], 0)] {
+        // As in a container, this user is not in /etc/passwd.
+        let mut command = harness::command("unshare");
+        command.arg("--map-user=54321").arg(binary());
+        command.arg("check-config").args(flags);
+        command.env_remove("HOME").env_remove("XDG_DATA_HOME");
+
+        let output = command.output().unwrap();
+        let error = String::from_utf8_lossy(&output.stderr);
+        assert_eq!(output.status.code(), Some(code), "{error}");
+        assert_eq!(error.contains("no home folder"), code == 2, "{error}");
+    }
 }
