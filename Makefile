@@ -9,7 +9,7 @@ ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: demo check check-dependencies check-advisories check-workflow frontend dist chart soak bench pictures sbom
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
-.PHONY: build-arm64 build-windows check-macos
+.PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -52,6 +52,22 @@ test-actions test-problems test-servers test-applications test-campaigns test-pa
 	$(TEST) --test $*
 
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
+
+# Other systems, as far as Linux can run them. It builds the server three times, so it is not part of `make test-all`.
+test-platforms: test-arm64 test-windows check-macos
+
+test-arm64: build-arm64
+	.ci/install platform-peers
+	tests/platforms/run.py $(CARGO_TARGET_DIR)/aarch64-unknown-linux-musl/debug/zooscope --runner qemu-aarch64-static
+
+test-windows: build-windows
+	.ci/install platform-peers
+	tests/platforms/with-wine tests/platforms/run.py $(CARGO_TARGET_DIR)/x86_64-pc-windows-gnu/debug/zooscope.exe --runner wine
+
+# The same test for a finished binary of this machine's system. Needs no Rust.
+test-binary:
+	.ci/install platform-peers
+	tests/platforms/run.py "$(or $(BINARY),$(error name the program to test: make test-binary BINARY=FILE))"
 
 # Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
 NO_DEBUG_INFO := CARGO_PROFILE_DEV_DEBUG=false
