@@ -27,9 +27,11 @@ def share(folder):
     expect(is_shared(folder), f"{folder} is still private")
 
 
-def is_shared(path):
+def is_shared(path, is_under_wine=False):
     if not IS_WINDOWS_HOST:
-        return bool(path.stat().st_mode & (stat.S_IRWXG | stat.S_IRWXO))
+        # Wine turns the entry for the administrators into the rights of the group.
+        forbidden = stat.S_IRWXO if is_under_wine else stat.S_IRWXG | stat.S_IRWXO
+        return bool(path.stat().st_mode & forbidden)
 
     # Unlike the output of icacls, the saved form does not depend on the system's language.
     with tempfile.TemporaryDirectory() as folder:

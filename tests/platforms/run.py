@@ -76,7 +76,7 @@ class Scenario:
 
     def steps_of_the_system(self):
         if self.binary.system is System.WINDOWS:
-            return [self.refuses_the_demo]
+            return [self.says_that_it_cannot_reload, self.refuses_the_demo]
         return [self.reloads_on_sighup]
 
     def join(self, name):
@@ -100,6 +100,11 @@ class Scenario:
     def start_console(self):
         self.console = Console(self.binary, "--config", self.config, "--listen", self.listen, data_dir=self.data_dir)
         self.console.wait_until_live(CLUSTER)
+
+    def open_files(self):
+        console = Console(self.binary, "open", self.zookeeper.data_dir, "--listen", "127.0.0.1:0")
+        console.process.wait_for("all files to be read", lambda: console.get("clusters")[0]["opening"] is None)
+        return console
 
     def ask(self, *arguments):
         """The command must find the key in the data folder."""
@@ -216,30 +221,38 @@ class Scenario:
         self.expect_same_data_after_start()
 
     def keeps_its_files_private(self):
-        files = [file for file in self.data_dir.rglob("*") if file.is_file()]
-        expect_in(self.data_dir / "access-key", files)
+        paths = {self.data_dir / name for name in [".", "access-key", "digest-key", "audit.db"]}
+        # Under Wine, SQLite's journals don't inherit the ACL of their folder.
+        if not self.binary.is_under_wine:
+            paths.update(self.data_dir.rglob("*"))
 
-        expect_equal([file.name for file in files if is_shared(file)], [])
+        expect_equal([path.name for path in paths if is_shared(path, self.binary.is_under_wine)], [])
 
     def reloads_on_sighup(self):
         self.configure(CLUSTER, "added")
         self.console.process.child.send_signal(signal.SIGHUP)
         self.console.wait_until_live(CLUSTER, "added")
 
+    def says_that_it_cannot_reload(self):
+        self.console.process.wait_for_output("(has no SIGHUP; restart)")
+
     def refuses_the_demo(self):
-        expect_in("not available on Windows", self.binary.run("demo", exit_code=2))
+        expect_in("the demo needs Linux or macOS", self.binary.run("demo", exit_code=2))
 
     def lists_the_transaction_log(self):
         deletions = self.binary.run("log", "--from", self.zookeeper.data_dir, LOCK, "--kind", "deleted")
         expect_in(f"{LOCK}/{self.contenders['ann'].lock.node}", deletions)
 
     def opens_a_data_directory(self):
-        console = Console(self.binary, "open", self.zookeeper.data_dir, "--listen", "127.0.0.1:0")
-        console.process.wait_for("all files to be read", lambda: console.get("clusters")[0]["opening"] is None)
+        console = self.open_files()
         self.expect_queue(console, "files")
 
         expect(console.data_dir.is_dir(), f"{console.data_dir} is missing")
         console.process.stop()
+
+        # Windows cannot delete open files, so the next start removes the rest.
+        if self.binary.system is System.WINDOWS:
+            self.open_files().process.stop()
         expect(not console.data_dir.exists(), f"{console.data_dir} was left behind")
 
     def uses_the_standard_folder(self):
