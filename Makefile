@@ -7,9 +7,10 @@ export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo check check-dependencies check-advisories check-workflow frontend dist chart soak bench pictures sbom
+.PHONY: demo check check-dependencies check-advisories check-workflow frontend soak bench pictures
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
+.PHONY: dist binary pack sbom image image-files chart checksums test-archive test-packed
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -64,10 +65,10 @@ test-windows: build-windows
 	.ci/install platform-peers
 	tests/platforms/with-wine tests/platforms/run.py $(CARGO_TARGET_DIR)/x86_64-pc-windows-gnu/debug/zooscope.exe --runner wine
 
-# The same test for a finished binary of this machine's system. Needs no Rust.
+# The same test for a finished binary of this machine's system: BINARY, by default that of `make binary`. Needs no Rust.
 test-binary:
 	.ci/install platform-peers
-	tests/platforms/run.py "$(or $(BINARY),$(error name the program to test: make test-binary BINARY=FILE))"
+	tests/platforms/run.py "$(BINARY)"
 
 # Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
 NO_DEBUG_INFO := CARGO_PROFILE_DEV_DEBUG=false
@@ -115,26 +116,75 @@ frontend:
 	.ci/install frontend
 	cargo bundle --release
 
-# The tar ball, the Debian package and the container image, in target/dist.
-# The binary uses musl, because a static glibc still loads libraries of the host to resolve names.
-STATIC := $(shell uname -m)-unknown-linux-musl
-dist:
-	.ci/install dist
-	rustup target add $(STATIC)
-	cargo bundle --release
-	cargo build --locked --release --bin zooscope --target $(STATIC)
-	server/packaging/build $(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope $(CARGO_TARGET_DIR)/dist
+# The steps of a release, see .github/RELEASING.md. They write into target/dist, by default for this machine.
+# On Linux the binary uses musl, because a static glibc still loads libraries of the host to resolve names.
+DIST := $(CARGO_TARGET_DIR)/dist
+ON_MACOS := $(filter Darwin,$(shell uname -s))
+NATIVE := $(subst arm64,aarch64,$(shell uname -m))-$(if $(ON_MACOS),apple-darwin,unknown-linux-musl)
+TARGET := $(NATIVE)
+BINARY := $(CARGO_TARGET_DIR)/$(TARGET)/release/zooscope$(if $(findstring windows,$(TARGET)),.exe)
+COMPILE := cargo build
+PLATFORM_TEST := tests/platforms/run.py
 
-# The Helm chart, in target/dist. IMAGE=REPOSITORY[:TAG] becomes its default image, instead of the local one of `make dist`.
+ifeq ($(TARGET),$(NATIVE))
+  TOOLCHAIN := $(if $(ON_MACOS),,musl)
+else ifeq ($(ON_MACOS)$(TARGET),aarch64-unknown-linux-musl)
+  TOOLCHAIN := musl arm64
+  COMPILE := $(ZIG) zigbuild
+  PLATFORM_TEST := $(PLATFORM_TEST) --runner qemu-aarch64-static
+else ifeq ($(ON_MACOS)$(TARGET),x86_64-pc-windows-gnu)
+  TOOLCHAIN := windows
+  PLATFORM_TEST := tests/platforms/with-wine $(PLATFORM_TEST) --runner wine
+else
+  $(error this machine cannot build for $(TARGET): .github/RELEASING.md lists the targets)
+endif
+
+dist: frontend binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
+
+# Embeds target/frontend as it is, so that one frontend serves all targets.
+binary:
+	@test -f $(CARGO_TARGET_DIR)/frontend/index.html || { echo 'the frontend is missing: run `make frontend`' >&2; exit 1; }
+	.ci/install pack $(TOOLCHAIN)
+	$(COMPILE) --locked --release --bin zooscope --target $(TARGET)
+
+# The archive, and for Linux the Debian package. Compiles nothing: BINARY may name any build for TARGET.
+pack:
+	.ci/install pack $(TOOLCHAIN)
+	server/packaging/build $(TARGET) $(BINARY) $(DIST)
+
+sbom:
+	.ci/install pack $(TOOLCHAIN)
+	server/packaging/sbom $(TARGET) $(DIST)
+
+# One image for all processors that have an archive for Linux in target/dist.
+image:
+	.ci/install image
+	server/packaging/image $(DIST)
+
+# For the Containerfile's build from source: the files of the image, in target/image.
+image-files:
+	rm -rf $(CARGO_TARGET_DIR)/image
+	server/packaging/image-files $(TARGET) $(DIST) $(CARGO_TARGET_DIR)/image
+
+# The Helm chart. IMAGE=REPOSITORY[:TAG] becomes its default image, instead of the local one of `make dist`.
 chart:
 	.ci/install chart
-	PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/helm/bin" server/packaging/build-chart $(CARGO_TARGET_DIR)/dist $(IMAGE)
+	PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/helm/bin" server/packaging/build-chart $(DIST) $(IMAGE)
 
-# `make test-packages` packs the debug build, to save time. This runs the same tests on the real packages.
-test-dist: dist
+checksums:
+	cd $(DIST) && $(if $(ON_MACOS),shasum -a 256,sha256sum) zooscope* >SHA256SUMS
+
+# The platform test and the package tests, with the files that are in target/dist. `make test-packages` packs the debug build instead.
+UNPACK = server/packaging/unpack $(TARGET) $(DIST) $(CARGO_TARGET_DIR)/unpacked
+test-archive:
+	.ci/install platform-peers $(filter-out musl,$(TOOLCHAIN))
+	binary=$$($(UNPACK)) && $(PLATFORM_TEST) "$$binary"
+
+test-packed:
 	.ci/install packages
-	ZOOSCOPE_DIST=$(CARGO_TARGET_DIR)/dist ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/$(STATIC)/release/zooscope \
-		cargo test --locked --test packages -- --nocapture
+	binary=$$($(UNPACK)) && ZOOSCOPE_DIST=$(DIST) ZOOSCOPE_BIN="$$binary" cargo test --locked --test packages -- --nocapture
+
+test-dist: dist test-archive test-packed
 
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked
@@ -177,16 +227,3 @@ pictures:
 	cargo bundle
 	cargo build --locked --bin zooscope
 	cargo test --locked --workspace --test pictures
-
-# Software bills of materials (CycloneDX 1.5): target/sbom/server.json, frontend.json and editor.json.
-SBOM := $(CARGO_TARGET_DIR)/tools/bin/cargo-cyclonedx cyclonedx --format json --spec-version 1.5 --override-filename part.sbom
-sbom:
-	.ci/install frontend
-	cargo install --locked --quiet --root $(CARGO_TARGET_DIR)/tools cargo-cyclonedx@0.5.9
-	mkdir -p $(CARGO_TARGET_DIR)/sbom
-	$(SBOM) --manifest-path server/Cargo.toml
-	sed 's|file://$(CURDIR)|file://.|g' server/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/server.json
-	$(SBOM) --manifest-path frontend/Cargo.toml --target wasm32-unknown-unknown
-	sed 's|file://$(CURDIR)|file://.|g' frontend/part.sbom.json > $(CARGO_TARGET_DIR)/sbom/frontend.json
-	cd frontend/editor && npx --yes npm@10.9.4 sbom --sbom-format cyclonedx --package-lock-only --omit dev > $(CARGO_TARGET_DIR)/sbom/editor.json
-	rm -f server/part.sbom.json server/crates/*/part.sbom.json frontend/part.sbom.json frontend/*/part.sbom.json tests/part.sbom.json

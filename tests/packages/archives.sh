@@ -4,7 +4,7 @@ start_zookeeper
 
 mkdir tar
 cp -r zooscope tar/usr
-dpkg-deb --extract target/dist/zooscope.deb deb
+dpkg-deb --extract "target/dist/$packages.deb" deb
 for root in tar deb; do
   for file in doc/zooscope/LICENSE man/man1/zooscope-who.1.gz bash-completion/completions/zooscope; do
     test -s $root/usr/share/$file
@@ -40,4 +40,4 @@ other prometheus --config.file=prometheus.yml --storage.tsdb.path=prometheus 2>p
 within 30 prints '"cluster":"default"' other curl -s 'localhost:9090/api/v1/query?query=zooscope_live==1'
 
 # Only the debug build links to the C library.
-lintian --fail-on error,warning ${libraries:+--suppress-tags missing-dependency-on-libc} target/dist/zooscope.deb
+lintian --fail-on error,warning ${libraries:+--suppress-tags missing-dependency-on-libc} "target/dist/$packages.deb"

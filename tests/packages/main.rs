@@ -17,8 +17,10 @@ static PACKAGES: LazyLock<PathBuf> = LazyLock::new(|| {
         .unwrap_or_else(|| {
             let folder = Path::new(env!("CARGO_TARGET_TMPDIR")).join("dist");
             run(Command::new(package_file("../server/packaging/build"))
+                .arg(format!("{}-unknown-linux-musl", std::env::consts::ARCH))
                 .arg(binary())
                 .arg(&folder));
+            run(Command::new(package_file("../server/packaging/image")).arg(&folder));
             folder
         })
 });

@@ -13,7 +13,8 @@ cd /run/test
 cp -r "$PACKAGES" target/dist
 cp -r "$repository/server/packaging" server
 mount -t tmpfs tmpfs /dev/shm
-tar -xzf target/dist/zooscope.tar.gz
+packages=zooscope-linux-$(dpkg --print-architecture)
+tar -xzf "target/dist/$packages.tar.gz"
 
 ip link set lo up
 ip address add 10.1.2.3/32 dev lo
@@ -51,7 +52,7 @@ prints() { grep -q -- "$1" <<<"$("${@:2}" 2>&1)"; }
 # documented PAGE…: the commands of these pages of server/docs. `every_page_with_commands_is_run` reads the calls.
 documented() {
   for page; do
-    sed -n '/```sh/,/```$/{/```/!p}' "$repository/server/docs/$page" | grep ''
+    sed -n '/```sh/,/```$/{/```/!p}' "$repository/server/docs/$page" | sed "s/zooscope-linux-amd64/$packages/" | grep ''
   done
 }
 
