@@ -10,7 +10,7 @@ ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 .PHONY: demo check check-dependencies check-advisories check-workflow frontend soak bench pictures
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
-.PHONY: dist binary pack sbom image image-files chart checksums test-archive test-packed
+.PHONY: dist binary pack sbom image image-files chart checksums test-archive test-packed test-compose
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -185,6 +185,11 @@ test-packed:
 	binary=$$($(UNPACK)) && ZOOSCOPE_DIST=$(DIST) ZOOSCOPE_BIN="$$binary" cargo test --locked --test packages -- --nocapture
 
 test-dist: dist test-archive test-packed
+
+# Builds the images from source, and starts the playground. Needs Docker, and access to a registry for the base images.
+test-compose:
+	docker compose --file server/packaging/compose.yaml build
+	tests/packages/compose.sh
 
 # Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
 SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked

@@ -1,4 +1,6 @@
 # A ZooKeeper, clients that use it, and the console. The log of the console has the link to open.
+# Missing images of Zooscope are built from source, see docs/install/playground.md.
+name: zooscope
 services:
   zookeeper:
     image: ${ZOOKEEPER_IMAGE:-zookeeper:3.9}
@@ -6,16 +8,21 @@ services:
       ZOO_4LW_COMMANDS_WHITELIST: srvr,mntr,conf,cons,dirs,dump,wchs,wchp
       ZOO_MAX_CLIENT_CNXNS: "200"
   clients:
-    image: localhost/zooscope
+    image: localhost/zooscope-clients
+    pull_policy: never
+    build: { context: ../.., dockerfile: server/packaging/Containerfile, target: clients }
     command: [demo-clients, --zookeeper, "zookeeper:2181"]
     read_only: true
+    cap_drop: [ALL]
     depends_on: [zookeeper]
   console:
     image: localhost/zooscope
+    pull_policy: never
+    build: { context: ../.., dockerfile: server/packaging/Containerfile, target: console }
     command: [serve, --zookeeper, "demo=zookeeper:2181"]
     read_only: true
     cap_drop: [ALL]
-    ports: ["9180:9180"]
+    ports: ["127.0.0.1:9180:9180"]
     volumes: ["data:/data"]
     depends_on: [zookeeper]
 volumes:

@@ -16,7 +16,7 @@ size=$(podman image inspect --format '{{.Size}}' localhost/zooscope)
 echo "the image has $size bytes"
 [ -n "$libraries" ] || test "$size" -lt 45000000
 
-# Tests download no images. This one runs the ZooKeeper of this machine.
+# Tests download no images, so compose.sh tests the build from source. This image runs the ZooKeeper of this machine.
 share /lib /lib64 /usr/lib /usr/share/java /usr/share/maven-repo /etc/java*
 image=$(buildah from scratch)
 buildah config --cmd "${zookeeper_command[*]} /data" "$image"
@@ -26,3 +26,4 @@ bash -eux commands.sh
 within 60 prints acquired podman logs playground_clients_1
 within 60 prints 'scanned the tree' podman logs playground_console_1
 cluster=demo shows_locks podman logs playground_console_1
+test "$(podman port playground_console_1 9180)" = 127.0.0.1:9180
