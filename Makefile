@@ -10,7 +10,7 @@ ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 .PHONY: demo check check-dependencies check-advisories check-workflow frontend soak bench pictures
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
-.PHONY: dist binary pack sbom image image-files chart checksums test-archive test-packed test-compose
+.PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
 .NOTPARALLEL:
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
@@ -173,6 +173,16 @@ chart:
 
 checksums:
 	cd $(DIST) && $(if $(ON_MACOS),shasum -a 256,sha256sum) zooscope* >SHA256SUMS
+
+# Writes target/release-notes.md, if TAG agrees with Cargo.toml and the changelog.
+release-notes:
+	mkdir -p $(CARGO_TARGET_DIR)
+	server/packaging/release-notes "$(TAG)" >$(CARGO_TARGET_DIR)/release-notes.md
+
+# Pushes the image as IMAGE:VERSION, after `skopeo login`.
+push-image:
+	.ci/install push-image
+	server/packaging/push-image $(DIST) "$(IMAGE)"
 
 # The platform test and the package tests, with the files that are in target/dist. `make test-packages` packs the debug build instead.
 UNPACK = server/packaging/unpack $(TARGET) $(DIST) $(CARGO_TARGET_DIR)/unpacked
