@@ -1,4 +1,4 @@
-//! Finds the commit. Also makes the frontend's folder, because the server resolves its path when it is compiled.
+//! Finds the commit, and sets the size of the stack. Also makes the frontend's folder, because the server resolves its path when it is compiled.
 
 use std::path::Path;
 use std::process::Command;
@@ -14,6 +14,13 @@ fn main() {
         "cargo::rerun-if-changed={}",
         if is_release { frontend } else { "build.rs" }
     );
+
+    // The main thread gets the 8 MiB of Linux and macOS. With Windows' default, the futures of a debug build could overflow it.
+    if std::env::var_os("CARGO_CFG_WINDOWS").is_some() {
+        let is_msvc = std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "msvc");
+        let option = if is_msvc { "/STACK:" } else { "-Wl,--stack," };
+        println!("cargo::rustc-link-arg-bins={option}{}", 8 * 1024 * 1024);
+    }
 
     let commit = git(&["rev-parse", "--short=12", "HEAD"]);
     println!(

@@ -33,6 +33,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope::config;
 use zooscope_host::error_chain;
+use zooscope_host::signals;
 use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_replay::{FindError, LoadError};
@@ -370,7 +371,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
 
     tokio::select! {
         result = show(&client, &view, flags, is_past) => result,
-        () = zooscope::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
+        () = signals::interrupted() => if flags.watch { Ok(()) } else { Err(Failure::runtime("interrupted")) },
     }
 }
 
@@ -381,7 +382,7 @@ async fn until_interrupted<T>(
     // The handlers must be in place before the command creates a folder.
     tokio::select! {
         biased;
-        () = zooscope::interrupted() => Err(Failure::runtime("interrupted")),
+        () = signals::interrupted() => Err(Failure::runtime("interrupted")),
         result = command => result,
     }
 }

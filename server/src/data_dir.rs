@@ -1,13 +1,11 @@
 //! The data folder as a whole: which stores it has, and whether this program can read all of them.
 
 use std::fs::File;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 
 use zooscope_cluster::Recordings;
 use zooscope_host::failpoint;
 use zooscope_host::schema::{DocumentSchema, UPGRADE_FAILPOINT, VersionError, check_version};
-use zooscope_host::socket_owner::own_user;
 use zooscope_host::storage::{self, list_folder, lock_data_dir, write_atomic};
 use zooscope_protocol::path_pattern::glob_matches;
 
@@ -86,13 +84,6 @@ pub fn check_versions(data_dir: &Path) -> Result<(), Error> {
         Recordings::check_versions(data_dir)
     };
     check().map_err(Error::Version)
-}
-
-/// Whether the folder belongs to this user. A command of another user, such as root, would create files that the console cannot open.
-pub fn is_own(data_dir: &Path) -> bool {
-    data_dir
-        .metadata()
-        .is_ok_and(|folder| folder.uid() == own_user())
 }
 
 /// `None` if the file is missing or damaged.

@@ -4,13 +4,13 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zooscope_host::error_chain;
 use zooscope_host::socket_owner::{PeerUser, listener_user};
 use zooscope_host::storage::write_atomic_unsynced;
+use zooscope_host::{error_chain, private};
 
 use crate::app::App;
 use crate::config::{Config, Fingerprint};
-use crate::{COMMIT, VERSION, data_dir};
+use crate::{COMMIT, VERSION};
 
 /// It describes one run, so it has no schema and is never upgraded.
 const FILE: &str = "console-instance";
@@ -48,7 +48,7 @@ pub enum Mismatch {
 /// Unless that console is this user's, and has this version and this configuration.
 pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     let instance = read(&config.data_dir).ok_or(Mismatch::NotListening)?;
-    if !data_dir::is_own(&config.data_dir.join(FILE)) {
+    if !private::is_own(&config.data_dir.join(FILE)) {
         return Err(Mismatch::OtherUser);
     }
     if matches!(

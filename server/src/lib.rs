@@ -28,23 +28,20 @@ mod testing;
 pub mod tree_file;
 pub mod uploads;
 
-use std::io::IsTerminal as _;
 use std::net::SocketAddr;
 use std::sync::Arc;
 use std::time::Duration;
 
 use tokio::net::TcpListener;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_cluster::{Files, MemoryBudget, Recordings, Services};
 use zooscope_host::clock::Clock;
-use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
-use zooscope_host::socket_owner::{PeerUser, listener_user};
-use zooscope_host::storage;
+use zooscope_host::socket_owner::{PeerUser, listener_user, mark_listening};
+use zooscope_host::{error_chain, signals, storage};
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::Capabilities;
 use zooscope_replay::DirectoryListing;
@@ -143,7 +140,7 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
     ))
 }
 
-/// Runs the server until SIGINT, SIGTERM or the end of its terminal. Calls `ready` when it listens.
+/// Runs the server until an [interrupt](signals::interrupted) or the end of its terminal. Calls `ready` when it listens.
 /// With `files`, it shows them instead of a running cluster.
 pub async fn run(
     config: Config,
@@ -175,7 +172,7 @@ pub async fn run(
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
-    tokio::spawn(stop_on_signal(app.clone(), terminal_hangups()));
+    tokio::spawn(stop_on_signal(app.clone(), signals::terminal_closed()));
     tasks.spawn(reload::reload_on_sighup(
         app.clone(),
         console.clusters.clone(),
@@ -194,6 +191,9 @@ pub async fn run(
     let url = app.config.listen.url(address);
     let has_key = app.config.auth.has_access_key();
     access::access_key::save_url(&app.config.data_dir, has_key.then_some(&url));
+    let listening = mark_listening(&app.config.data_dir).inspect_err(|error| {
+        tracing::warn!(%error, "cannot lock a file in the data folder, so commands will not find the console");
+    });
     instance::publish(&app, address);
 
     ready(&app, address);
@@ -205,6 +205,7 @@ pub async fn run(
         () = serving => {}
         () = async { stop.cancelled().await; tokio::time::sleep(SHUTDOWN_TIMEOUT).await } => {}
     }
+    drop(listening);
 
     access::sign_in_page::remove(&app.config.data_dir);
     tasks.close();
@@ -254,50 +255,18 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
     Ok((listener, address))
 }
 
-async fn stop_on_signal(app: App, hangups: Option<Signal>) {
+async fn stop_on_signal(app: App, terminal_closed: impl Future<Output = ()>) {
     let drain = async {
-        terminated().await;
+        signals::terminated().await;
         app.draining.cancel();
         tokio::time::sleep(app.config.listen.drain).await;
     };
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
         () = drain => {}
-        () = terminal_closed(hangups) => {}
+        () = terminal_closed => {}
     }
     app.stop.cancel();
-}
-
-fn has_terminal() -> bool {
-    std::io::stdout().is_terminal() || std::io::stderr().is_terminal()
-}
-
-/// Call it before any other handler of SIGHUP is installed. Otherwise the console would survive a terminal that closes in between.
-fn terminal_hangups() -> Option<Signal> {
-    has_terminal().then(|| signal(SignalKind::hangup()).ok())?
-}
-
-/// SIGHUP also asks for a reload. Only after a real hangup does the output stop being a terminal.
-async fn terminal_closed(hangups: Option<Signal>) {
-    let Some(mut hangups) = hangups else {
-        return std::future::pending().await;
-    };
-    while hangups.recv().await.is_some() && has_terminal() {}
-}
-
-/// Waits for SIGINT or SIGTERM.
-pub async fn interrupted() {
-    tokio::select! {
-        _ = tokio::signal::ctrl_c() => {}
-        () = terminated() => {}
-    }
-}
-
-async fn terminated() {
-    match signal(SignalKind::terminate()) {
-        Ok(mut signal) => drop(signal.recv().await),
-        Err(_) => std::future::pending().await,
-    }
 }
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.

@@ -11,10 +11,8 @@ macro_rules! note {
 
 mod cli;
 
-use std::fs::Permissions;
 use std::io::IsTerminal as _;
 use std::net::SocketAddr;
-use std::os::unix::fs::PermissionsExt as _;
 use std::path::{Path, PathBuf};
 use std::process::ExitCode;
 use std::sync::Arc;
@@ -22,9 +20,6 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
-use rustix::process::{Resource, Rlimit, Signal, setrlimit};
-use tempfile::TempDir;
-use tokio::signal::unix::{SignalKind, signal};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use zooscope::access::access_key::{self, SavedAccess};
@@ -40,7 +35,8 @@ use zooscope_demo::ensemble::PrivateEnsemble;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
 use zooscope_host::secret::Secret;
-use zooscope_host::storage;
+use zooscope_host::temporary::TemporaryFolder;
+use zooscope_host::{private, process, signals, socket_owner, storage};
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
@@ -74,6 +70,8 @@ enum Command {
     /// List or sum up the transactions in ZooKeeper's files, or find a deletion.
     Log(cli::log::LogFlags),
     /// Start a private ensemble, clients that use it, and the console.
+    ///
+    /// This needs Linux or macOS.
     Demo(DemoFlags),
     /// Run only the clients of the demo.
     ///
@@ -249,13 +247,15 @@ const VERSION: &str = concat!(
 );
 
 fn main() -> ExitCode {
+    terminal::enable_colours();
+
     // Exits with 2 if a flag is wrong.
     let cli = help::with_pages(Cli::command())
         .try_get_matches()
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|stop| help::exit(&stop));
     telemetry::start(matches!(cli.command, Some(Command::Client(_))));
-    protect_memory();
+    process::protect_memory();
 
     match run(cli.command.unwrap_or(Command::Serve(cli.serve))) {
         Ok(()) => ExitCode::SUCCESS,
@@ -319,26 +319,6 @@ fn run(command: Command) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Secrets must not get into a core dump, nor to other processes of the same user.
-fn protect_memory() {
-    #[cfg(target_os = "linux")]
-    if let Err(error) =
-        rustix::process::set_dumpable_behavior(rustix::process::DumpableBehavior::NotDumpable)
-    {
-        tracing::warn!(%error, "other processes of this user can read the console's memory");
-    }
-
-    if let Err(error) = setrlimit(
-        Resource::Core,
-        Rlimit {
-            current: Some(0),
-            maximum: Some(0),
-        },
-    ) {
-        tracing::warn!(%error, "a crash may write the console's memory to a core dump");
-    }
-}
-
 fn check_config(config: &Config) -> Result<(), Failure> {
     data_dir::check_versions(&config.data_dir).map_err(zooscope::Error::from)?;
     let clusters = KnownClusters::load(config).map_err(zooscope::Error::from)?;
@@ -389,7 +369,7 @@ fn describe_cluster(cluster: &config::Cluster) -> String {
 }
 
 async fn remove_cluster(name: &str, folder: &Path) -> Result<(), Failure> {
-    if !data_dir::is_own(folder) {
+    if !private::is_own(folder) {
         return Err(Failure::usage(format!(
             "`{}` is not a data folder of this user; run this as the console's user, with its --data-dir or --config",
             folder.display()
@@ -436,6 +416,10 @@ fn setting_lines(Setting { key, value, source }: &Setting, columns: usize) -> St
 
 fn describe_auth_mode(config: &Config) -> String {
     match config.auth.mode {
+        AuthMode::None if config.auth.has_access_key() && !socket_owner::is_supported() => format!(
+            "no sign-in: every user needs a link with a key, which gives the role {}",
+            config.auth.loopback_role
+        ),
         AuthMode::None if config.auth.has_access_key() => format!(
             "no sign-in: the console's own user has the role {}, and other users need a link with a key",
             config.auth.loopback_role
@@ -518,8 +502,7 @@ async fn serve(
     files: Option<DirectoryListing>,
     ready: impl FnOnce(&App, SocketAddr),
 ) -> Result<(), zooscope::Error> {
-    // Without a handler, the process would end when a file reaches the size limit. With it, the write fails.
-    let _file_size = signal(SignalKind::from_raw(Signal::XFSZ.as_raw()));
+    signals::survive_file_size_limit();
     tokio::spawn(purge_free_memory());
     zooscope::run(config, files, ready).await
 }
@@ -546,8 +529,7 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
 
     // The folder must outlive all tasks, which could create it again.
     let mut folder = None;
-    let serving = serve_files(config, listing, flags.browser, &options.folder, &mut folder);
-    block_on(serving)
+    block_on(serve_files(config, listing, flags.browser, &mut folder))
 }
 
 /// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
@@ -555,8 +537,7 @@ async fn serve_files(
     mut config: Config,
     files: DirectoryListing,
     browser: BrowserFlag,
-    parent: &Path,
-    folder: &mut Option<TempDir>,
+    folder: &mut Option<TemporaryFolder>,
 ) -> Result<(), Failure> {
     let listening = CancellationToken::new();
     let ready = |app: &App, address| {
@@ -565,12 +546,7 @@ async fn serve_files(
     };
 
     let serving = async {
-        // The recording has the data of locks and queues.
-        let created = tempfile::Builder::new()
-            .prefix("zooscope-open-")
-            .permissions(Permissions::from_mode(0o700))
-            .tempdir_in(parent)
-            .context("cannot create a temporary folder; set TMPDIR")?;
+        let created = zooscope::open::create_data_dir()?;
         // A user without a home has no saved recipes.
         if let Ok(saved) = Config::load_data_dir(&config.flags) {
             Recipes::copy_saved(&saved, created.path());
@@ -582,7 +558,7 @@ async fn serve_files(
 
     tokio::select! {
         biased;
-        Some(()) = listening.run_until_cancelled(zooscope::interrupted()) => Err(Failure::runtime("interrupted")),
+        Some(()) = listening.run_until_cancelled(signals::interrupted()) => Err(Failure::runtime("interrupted")),
         result = serving => result,
     }
 }
@@ -661,12 +637,18 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
 async fn run_demo_clients(zookeeper: String, pace: Pace) -> anyhow::Result<()> {
     let options = workload::Options::new(zookeeper, ClientLog::to_stdout()?);
     let workload = Workload::start(workload::Options { pace, ..options }).await;
-    zooscope::interrupted().await;
+    signals::interrupted().await;
     workload.stop().await;
     Ok(())
 }
 
 async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
+    if !zooscope_demo::child::IS_SUPPORTED {
+        return Err(Failure::usage(
+            "the demo needs Linux or macOS; on Windows, run it in WSL, or start a ZooKeeper and run `zooscope demo-clients`",
+        ));
+    }
+
     let started = Instant::now();
     let folder = tempfile::tempdir().context("cannot create the demo's folder")?;
     let data_dir = flags.data_dir.unwrap_or_else(|| folder.path().to_owned());

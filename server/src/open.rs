@@ -3,12 +3,12 @@
 mod needs;
 
 use std::ops::ControlFlow;
-use std::path::PathBuf;
 use std::sync::Arc;
 
+use anyhow::Context as _;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use zooscope_cluster::Files;
-use zooscope_host::resources::is_in_memory;
+use zooscope_host::temporary::{self, TemporaryFolder};
 use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, LoadOptions, Moment, Outline};
 
 pub use needs::{Shortage, shortages};
@@ -16,20 +16,22 @@ pub use needs::{Shortage, shortages};
 /// The name of the only cluster of a console that shows files.
 pub const CLUSTER: &str = "files";
 
-/// The folder for the index and the timelines. Without `TMPDIR`, it avoids a `/tmp` that is in memory.
-pub fn temporary_folder() -> PathBuf {
-    let usual = std::env::temp_dir();
-    let on_disk = PathBuf::from("/var/tmp");
-
-    let prefers_disk = std::env::var_os("TMPDIR").is_none()
-        && is_in_memory(&usual)
-        && tempfile::tempfile_in(&on_disk).is_ok();
-    if prefers_disk { on_disk } else { usual }
+/// A data folder for one run of a console. It is private, because the recording has the data of locks and queues.
+///
+/// # Errors
+/// If the folder for temporary files is missing or not writable.
+pub fn create_data_dir() -> anyhow::Result<TemporaryFolder> {
+    TemporaryFolder::create_in(&temporary::parent()).with_context(|| {
+        format!(
+            "cannot create a temporary folder; set {}",
+            temporary::VARIABLE
+        )
+    })
 }
 
 pub fn select_all() -> LoadOptions {
     LoadOptions {
-        folder: temporary_folder(),
+        folder: temporary::parent(),
         ..LoadOptions::default()
     }
 }

@@ -1,11 +1,12 @@
 //! Reloads the configuration on `SIGHUP`. Clusters, users, tokens, roles and rules take effect; all other settings require a restart.
 
+use std::io;
 use std::net::{IpAddr, Ipv4Addr};
 use std::sync::Arc;
 
 use anyhow::anyhow;
-use tokio::signal::unix::{Signal, SignalKind, signal};
 use zooscope_host::error_chain;
+use zooscope_host::signals::ReloadRequests;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
@@ -17,12 +18,18 @@ use crate::instance;
 
 /// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
 pub fn reload_on_sighup(app: App, clusters: Arc<ClusterManager>) -> impl Future<Output = ()> {
-    reload_on(signal(SignalKind::hangup()), app, clusters)
+    reload_on(ReloadRequests::listen(), app, clusters)
 }
 
-async fn reload_on(hangups: std::io::Result<Signal>, app: App, clusters: Arc<ClusterManager>) {
+async fn reload_on(hangups: io::Result<ReloadRequests>, app: App, clusters: Arc<ClusterManager>) {
     let mut hangups = match hangups {
         Ok(hangups) => hangups,
+        Err(error) if error.kind() == io::ErrorKind::Unsupported => {
+            tracing::info!(
+                "this system has no SIGHUP; restart the console after a change of its configuration"
+            );
+            return;
+        }
         Err(error) => {
             tracing::warn!(%error, "cannot handle SIGHUP, so the configuration is never reloaded");
             return;

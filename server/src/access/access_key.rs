@@ -1,13 +1,13 @@
 //! The key with which other users of the machine reach a console in the mode `none`. It is in the data folder, beside the console's
 //! address, so that commands and `zooscope link` find both.
 
-use std::os::unix::fs::MetadataExt as _;
+use std::net::SocketAddr;
 use std::path::Path;
 
 use reqwest::Url;
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
-use zooscope_host::socket_owner::is_only_listener;
+use zooscope_host::socket_owner::is_served_by_owner;
 use zooscope_host::storage::write_atomic_unsynced;
 
 const KEY_FILE: &str = "access-key";
@@ -24,7 +24,7 @@ pub(super) fn load_or_create(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(KEY_FILE))
 }
 
-/// `url` is `None` for a console that has no key. A failure is only logged, because the console's own user needs neither file.
+/// `url` is `None` for a console that has no key. A failure is only logged, because the console runs without the file.
 pub fn save_url(data_dir: &Path, url: Option<&str>) {
     let path = data_dir.join(URL_FILE);
     let Some(url) = url else {
@@ -33,6 +33,8 @@ pub fn save_url(data_dir: &Path, url: Option<&str>) {
     };
 
     if let Err(error) = write_atomic_unsynced(&path, url.as_bytes()) {
+        // The key must not be sent to the address of an earlier run.
+        std::fs::remove_file(&path).ok();
         tracing::warn!(error = %error_chain(&error), "`zooscope link` will not find the console");
     }
 }
@@ -57,7 +59,7 @@ impl SavedAccess {
 
         let key_file = data_dir.join(KEY_FILE);
         let key = Secret::from_file(&key_file)?;
-        if !is_served_by_owner(&url, &key_file) {
+        if !socket_address(&url).is_some_and(|address| is_served_by_owner(address, &key_file)) {
             return Err(format!(
                 "the console of `{}` does not listen at {url}; start it first",
                 data_dir.display()
@@ -72,14 +74,6 @@ impl SavedAccess {
     }
 }
 
-/// Also on systems that don't tell, because nobody could get in there otherwise.
-fn is_served_by_owner(url: &str, key_file: &Path) -> bool {
-    let address = Url::parse(url)
-        .ok()
-        .and_then(|url| url.socket_addrs(|| None).ok()?.pop());
-    let owner = key_file.metadata().map(|file| file.uid()).ok();
-
-    address
-        .zip(owner)
-        .is_some_and(|(address, owner)| is_only_listener(address, owner).unwrap_or(true))
+fn socket_address(url: &str) -> Option<SocketAddr> {
+    Url::parse(url).ok()?.socket_addrs(|| None).ok()?.pop()
 }

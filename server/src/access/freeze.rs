@@ -5,9 +5,9 @@ use std::sync::atomic::{AtomicU64, Ordering};
 
 use parking_lot::Mutex;
 use serde::{Deserialize, Serialize};
-use zooscope_host::error_chain;
 use zooscope_host::schema::{DocumentError, DocumentSchema};
-use zooscope_host::storage::{FileError, private_file, write_atomic};
+use zooscope_host::storage::{FileError, write_atomic};
+use zooscope_host::{error_chain, private};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::FreezeNotice;
 use zooscope_protocol::fact::Verbatim;
@@ -95,7 +95,7 @@ impl FreezeSwitch {
 
             if let Err(error) = write_atomic(&self.path, &SCHEMA.encode(&record)) {
                 // An empty file fits on a full disk and counts as a freeze.
-                private_file().open(&self.path).ok();
+                private::open(&self.path).ok();
                 tracing::error!(error = %error_chain(&error), "actions are frozen, but a restart may lift the freeze");
                 record.unsaved = true;
             }

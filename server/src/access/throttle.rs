@@ -382,8 +382,6 @@ mod tests {
 
     #[test]
     fn failures_survive_restart() {
-        use std::os::unix::fs::PermissionsExt as _;
-
         let folder = tempfile::tempdir().unwrap();
         let open =
             || LoginThrottle::open(["ann".to_owned(), "bob".to_owned()].iter(), folder.path());
@@ -407,11 +405,13 @@ mod tests {
         }
 
         assert_eq!(restarted.check("bob", address(1)), Ok(()));
-        let mode = std::fs::metadata(folder.path().join(FILE))
-            .unwrap()
-            .permissions()
-            .mode();
-        assert_eq!(mode & 0o777, 0o600);
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::PermissionsExt as _;
+
+            let file = std::fs::metadata(folder.path().join(FILE)).unwrap();
+            assert_eq!(file.permissions().mode() & 0o777, 0o600);
+        }
 
         std::fs::write(folder.path().join(FILE), "{").unwrap();
         assert_eq!(

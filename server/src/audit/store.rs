@@ -15,11 +15,9 @@ use prometheus_client::metrics::counter::Counter;
 use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
 use zooscope_changes::ZnodeSnapshot;
-use zooscope_host::error_chain;
 use zooscope_host::schema::DatabaseSchema;
-use zooscope_host::storage::{
-    FileError, open_read_only, private_file, sync_folder, write_atomic_unsynced,
-};
+use zooscope_host::storage::{FileError, open_read_only, sync_folder, write_atomic_unsynced};
+use zooscope_host::{error_chain, private};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::AuditEntry;
 
@@ -80,7 +78,7 @@ pub(super) struct Store {
     /// How often the file was set aside.
     generation: AtomicU64,
     /// Of the file that `writer` has open.
-    inode: AtomicU64,
+    identity: AtomicU64,
     /// The oldest first. It is locked before `writer`.
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
@@ -111,7 +109,7 @@ impl Store {
             writer: Mutex::new(writer),
             damage: Arc::default(),
             generation: AtomicU64::new(0),
-            inode: AtomicU64::new(0),
+            identity: AtomicU64::new(0),
             pending_outcomes: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             write_failures: Counter::default(),
@@ -238,10 +236,7 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
     };
 
     SCHEMA.check_file(path)?;
-    private_file()
-        .append(true)
-        .open(path)
-        .map_err(|source| FileError::new("open", path, source))?;
+    private::open(path).map_err(|source| FileError::new("open", path, source))?;
 
     // Commits return when they are on disk.
     SCHEMA.open(path, "full").map_err(database_error)

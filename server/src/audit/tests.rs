@@ -617,6 +617,7 @@ async fn denials_above_the_limit_are_counted() {
 }
 
 #[test]
+#[cfg(unix)]
 fn log_files_are_readable_by_owner_only() {
     use std::os::unix::fs::PermissionsExt as _;
     let (folder, audit) = new_log();

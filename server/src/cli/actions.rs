@@ -6,6 +6,7 @@ use std::io::{BufRead, BufReader, IsTerminal as _};
 use anyhow::Context as _;
 use clap::Args;
 use serde_json::json;
+use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
@@ -431,6 +432,6 @@ fn open_terminal() -> Option<Box<dyn BufRead>> {
         return None;
     }
 
-    let terminal = File::open("/dev/tty").ok()?;
+    let terminal = File::open(TERMINAL_FILE).ok()?;
     Some(Box::new(BufReader::new(terminal)))
 }

@@ -5,6 +5,7 @@ use std::time::{Duration, Instant};
 
 use zooscope::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
 use zooscope::{config, data_dir};
+use zooscope_host::private;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry};
 
 use super::{Failure, say};
@@ -67,7 +68,7 @@ pub(crate) fn set_aside(folder: &Path) -> Result<(), Failure> {
     audit::request_set_aside(folder).map_err(anyhow::Error::from)?;
 
     // Without a running console, this process answers the request.
-    if data_dir::is_own(folder)
+    if private::is_own(folder)
         && let Ok(_lock) = data_dir::open(folder)
     {
         AuditLog::open(folder, &config::Audit::default()).map_err(anyhow::Error::from)?;

@@ -15,7 +15,6 @@ use parking_lot::Mutex;
 use reqwest::{RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use tempfile::TempDir;
 use tower::ServiceExt as _;
 use zooscope::access::access_key::SavedAccess;
 use zooscope::clock;
@@ -23,6 +22,7 @@ use zooscope::config::{self, Config};
 use zooscope::http::server::Peer;
 use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
+use zooscope_host::temporary::TemporaryFolder;
 use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
 };
@@ -124,7 +124,7 @@ enum Transport {
     },
     InProcess {
         router: Router,
-        _data_dir: TempDir,
+        _data_dir: TemporaryFolder,
     },
 }
 
@@ -292,8 +292,7 @@ impl Client {
         cluster: &str,
         source_cluster: Option<&str>,
     ) -> Result<Self, Failure> {
-        let data_dir = tempfile::tempdir_in(zooscope::open::temporary_folder())
-            .context("cannot create a temporary folder; set TMPDIR")?;
+        let data_dir = zooscope::open::create_data_dir()?;
         config.data_dir = data_dir.path().to_owned();
 
         let address = config.listen.address;

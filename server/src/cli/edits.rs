@@ -3,7 +3,6 @@
 use std::ffi::OsString;
 use std::fs::File;
 use std::io::Read;
-use std::os::unix::ffi::OsStrExt as _;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
@@ -149,7 +148,7 @@ impl DataFlags {
     fn read(&self) -> Result<Bytes, Failure> {
         let file = match (&self.data, &self.file) {
             (Some(data), _) if data == STANDARD_INPUT => Path::new(STANDARD_INPUT),
-            (Some(data), _) => return Ok(Bytes(data.as_bytes().to_vec())),
+            (Some(data), _) => return Ok(Bytes(data.as_encoded_bytes().to_vec())),
             (None, Some(file)) => file.as_path(),
             (None, None) => return Ok(Bytes::default()),
         };

@@ -7,6 +7,7 @@ use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
+use zooscope_host::signals;
 use zooscope_protocol::job::{JobOutcome, JobProgress, JobState};
 use zooscope_protocol::operation::Operation;
 use zooscope_protocol::request::OperationRequest;
@@ -25,7 +26,7 @@ pub(super) struct Interrupt(BoxFuture<'static, ()>);
 
 impl Interrupt {
     pub(super) fn listen() -> Self {
-        let mut signal = zooscope::interrupted().boxed();
+        let mut signal = signals::interrupted().boxed();
 
         // The first poll installs the handlers.
         match (&mut signal).now_or_never() {

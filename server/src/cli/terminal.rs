@@ -64,6 +64,13 @@ impl From<Severity> for Tone {
     }
 }
 
+/// The classic console of Windows shows escape sequences as text until a program turns them on. This query does that.
+pub(crate) fn enable_colours() {
+    for terminal in [Term::stdout(), Term::stderr()] {
+        terminal.features().colors_supported();
+    }
+}
+
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Stream {
     Output,

@@ -7,8 +7,8 @@ use anyhow::Context as _;
 use axum::body::Bytes;
 use clap::Args;
 use serde_json::json;
-use tempfile::NamedTempFile;
 use zooscope::tree_file::{MAX_FILE_BYTES, Trailer};
+use zooscope_host::private;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 use zooscope_protocol::compare::{Comparison, DifferenceKind, TreeSource, Upload};
 use zooscope_protocol::operation::PlanRequest;
@@ -221,7 +221,8 @@ fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     }
 
     let path = path.canonicalize().unwrap_or_else(|_| path.to_owned());
-    let mut file = NamedTempFile::new_in(path.parent().unwrap_or(Path::new(".")))?;
+    let folder = path.parent().unwrap_or(Path::new("."));
+    let mut file = tempfile::Builder::new().make_in(folder, private::create_new)?;
     file.write_all(bytes)?;
     file.as_file().sync_all()?;
     file.persist(path)?;

@@ -14,6 +14,8 @@ use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::Registry;
 use zooscope_cluster::MirrorStats;
+use zooscope_host::process;
+use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
@@ -157,54 +159,35 @@ fn counter_at(value: u64) -> Counter {
     counter
 }
 
-/// The standard metrics of a process. `None` on systems without `/proc`.
-fn register_process(registry: &mut Registry) -> Option<()> {
-    /// `USER_HZ`, which is the same for all programs on Linux.
-    const TICKS_PER_SECOND: f64 = 100.0;
+/// The standard metrics of a process, as far as the system reports them.
+fn register_process(registry: &mut Registry) {
+    let usage = process::usage();
+    if let Some(usage) = usage {
+        let cpu = ConstCounter::new(usage.cpu_seconds);
+        registry.register("process_cpu_seconds", "User and system time", cpu);
+    }
 
-    let read = |file: &str| std::fs::read_to_string(file).ok();
-    let stat = read("/proc/self/stat")?;
-    let status = read("/proc/self/status")?;
-
-    // The numbers are those of proc(5). The second field may contain spaces.
-    let field = |number: usize| {
-        stat.rsplit_once(')')?
-            .1
-            .split_whitespace()
-            .nth(number - 3)?
-            .parse::<f64>()
-            .ok()
-    };
-
-    let after = |text: &str, key: &str| {
-        text.split_once(key)?
-            .1
-            .split_whitespace()
-            .next()?
-            .parse::<f64>()
-            .ok()
-    };
-
-    let cpu = ConstCounter::new((field(14)? + field(15)?) / TICKS_PER_SECOND);
-    registry.register("process_cpu_seconds", "User and system time", cpu);
-    let start = after(&read("/proc/stat")?, "btime")? + field(22)? / TICKS_PER_SECOND;
     for (name, help, value) in [
         (
             "process_resident_memory_bytes",
             "Resident memory",
-            after(&status, "VmRSS:")? * 1_024.0,
+            resident_memory().map(|bytes| bytes as f64),
         ),
         (
             "process_start_time_seconds",
             "When the process started, in Unix time",
-            start,
+            usage.map(|usage| usage.start_seconds),
         ),
-        ("process_threads", "Threads", field(20)?),
+        (
+            "process_threads",
+            "Threads",
+            usage.map(|usage| usage.threads),
+        ),
     ] {
-        registry.register(name, help, ConstGauge::new(value));
+        if let Some(value) = value {
+            registry.register(name, help, ConstGauge::new(value));
+        }
     }
-
-    Some(())
 }
 
 /// Converts the text to the older format of Prometheus, in which the name of a counter ends in `_total` everywhere.

@@ -21,7 +21,9 @@ use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use tower::ServiceExt as _;
+use zooscope_host::process::raise_file_limit;
 use zooscope_host::socket_owner::{PeerUser, peer_user};
+use zooscope_host::tcp::limit_stalls;
 
 use crate::access::settings::{client_network, contains_address};
 use crate::config::Config;
@@ -80,10 +82,11 @@ pub async fn serve(
     stop: CancellationToken,
 ) {
     let tasks = TaskTracker::new();
+
+    // Each connection needs a file descriptor.
     raise_file_limit();
 
-    #[cfg(target_os = "linux")]
-    if let Err(error) = limit_stalls(&listener) {
+    if let Err(error) = limit_stalls(&listener, STALL_TIMEOUT, MAX_UNSENT_BYTES) {
         tracing::warn!(%error, "cannot set a timeout for clients that stop reading");
     }
 
@@ -189,32 +192,6 @@ impl ConnectionLimits {
             .acquire((!shared).then(|| client_network(peer)), self.per_address)?;
         let total = self.total.clone().try_acquire_owned().ok()?;
         Some((total, address))
-    }
-}
-
-/// Makes the kernel close connections whose client stops reading, and bounds its send buffers. Accepted connections inherit both.
-///
-/// A timeout on writes could not tell such a client from a slow one: a write succeeds only after a third of the send buffer is free.
-#[cfg(target_os = "linux")]
-fn limit_stalls(listener: &TcpListener) -> std::io::Result<()> {
-    let socket = socket2::SockRef::from(listener);
-    socket.set_tcp_user_timeout(Some(STALL_TIMEOUT))?;
-    socket.set_tcp_notsent_lowat(MAX_UNSENT_BYTES)
-}
-
-/// Each connection needs a file descriptor, and the default limit is often 1,024.
-fn raise_file_limit() {
-    use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
-
-    let maximum = getrlimit(Resource::Nofile).maximum;
-    if let Err(error) = setrlimit(
-        Resource::Nofile,
-        Rlimit {
-            current: maximum,
-            maximum,
-        },
-    ) {
-        tracing::warn!(%error, "cannot raise the limit of open files");
     }
 }
 

@@ -1,5 +1,5 @@
-//! The Unix socket in the data folder on which `zooscope invite` reaches a console in the mode `key`, which has no administrators.
-//! Only the console's own user and root get an answer. Each side sends one JSON value.
+//! The local socket in the data folder on which `zooscope invite` reaches a console in the mode `key`, which has no administrators.
+//! Only the console's own user and root get an answer. Each side sends one line of JSON.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -8,9 +8,11 @@ use std::time::Duration;
 
 use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
-use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
-use tokio::net::{UnixListener, UnixStream};
+use tokio::io::{
+    AsyncBufReadExt as _, AsyncRead, AsyncReadExt as _, AsyncWrite, AsyncWriteExt as _, BufReader,
+};
 use tokio::time::timeout;
+use zooscope_host::local_socket::{Listener, connect};
 use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
 use zooscope_protocol::{Refusal, Role};
 
@@ -39,22 +41,19 @@ pub enum Answer {
 
 /// Asks the console that runs on this folder.
 pub async fn ask(data_dir: &Path, request: &Request) -> io::Result<Answer> {
-    let mut stream = UnixStream::connect(data_dir.join(FILE)).await?;
+    let mut stream = connect(&data_dir.join(FILE)).await?;
     send(&mut stream, request).await?;
     receive(&mut stream).await
 }
 
 /// Answers until the console stops. The caller must have locked the data folder. `url` is the address of the console in links.
 pub fn listen(app: App, url: String) -> io::Result<()> {
-    // A crash leaves the file behind.
-    let path = app.config.data_dir.join(FILE);
-    std::fs::remove_file(&path).ok();
-    let listener = UnixListener::bind(&path)?;
+    let mut listener = Listener::bind(&app.config.data_dir.join(FILE))?;
 
     app.tasks.clone().spawn(async move {
         while let Some(served) = app
             .stop
-            .run_until_cancelled(serve_next(&app, &listener, &url))
+            .run_until_cancelled(serve_next(&app, &mut listener, &url))
             .await
         {
             if let Err(error) = served {
@@ -62,17 +61,12 @@ pub fn listen(app: App, url: String) -> io::Result<()> {
                 tokio::time::sleep(PAUSE_AFTER_ERROR).await;
             }
         }
-        std::fs::remove_file(&path).ok();
     });
     Ok(())
 }
 
-async fn serve_next(app: &App, listener: &UnixListener, url: &str) -> io::Result<()> {
-    let (mut stream, _) = listener.accept().await?;
-    let trusted_users = [0, rustix::process::geteuid().as_raw()];
-    if !trusted_users.contains(&stream.peer_cred()?.uid()) {
-        return Err(io::ErrorKind::PermissionDenied.into());
-    }
+async fn serve_next(app: &App, listener: &mut Listener, url: &str) -> io::Result<()> {
+    let mut stream = listener.accept().await?;
 
     let author = Principal::loopback(Ipv4Addr::LOCALHOST.into(), Role::Admin);
     let answer = match receive(&mut stream).await? {
@@ -87,17 +81,16 @@ async fn serve_next(app: &App, listener: &UnixListener, url: &str) -> io::Result
     send(&mut stream, &answer.unwrap_or_else(Answer::Refused)).await
 }
 
-async fn send(stream: &mut UnixStream, message: &impl Serialize) -> io::Result<()> {
-    stream.write_all(&serde_json::to_vec(message)?).await?;
-    stream.shutdown().await
+async fn send(stream: &mut (impl AsyncWrite + Unpin), message: &impl Serialize) -> io::Result<()> {
+    let mut line = serde_json::to_vec(message)?;
+    line.push(b'\n');
+    stream.write_all(&line).await
 }
 
-async fn receive<T: DeserializeOwned>(stream: &mut UnixStream) -> io::Result<T> {
-    let mut json = Vec::new();
-    timeout(
-        RECEIVE_TIMEOUT,
-        stream.take(MAX_MESSAGE_BYTES).read_to_end(&mut json),
-    )
-    .await??;
-    Ok(serde_json::from_slice(&json)?)
+async fn receive<T: DeserializeOwned>(stream: &mut (impl AsyncRead + Unpin)) -> io::Result<T> {
+    let mut reader = BufReader::new(stream.take(MAX_MESSAGE_BYTES));
+    let mut line = Vec::new();
+
+    timeout(RECEIVE_TIMEOUT, reader.read_until(b'\n', &mut line)).await??;
+    Ok(serde_json::from_slice(&line)?)
 }

@@ -1,10 +1,10 @@
 //! Estimates the memory and the disk that a data directory needs. The factors are from the directory of `make bench`.
 
 use std::fmt;
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
 use zooscope_host::resources::{available_memory, free_bytes, is_in_memory};
+use zooscope_host::temporary;
 use zooscope_model::Tree;
 use zooscope_protocol::size::format_size;
 use zooscope_replay::{DataFile, Detail, DirectoryListing, LoadOptions, Snapshot};
@@ -41,7 +41,7 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
     let logs: Vec<_> = listing.logs_between(options.since, options.until).collect();
     let by_member = logs
         .chunk_by(|a, b| a.member == b.member)
-        .map(|logs| logs.iter().copied().map(used_bytes).sum());
+        .map(|logs| logs.iter().copied().map(DataFile::disk_bytes).sum());
     let log_bytes: u64 = by_member.max().unwrap_or(0);
     let disk = match options.detail {
         Detail::Changes => log_bytes / 3,
@@ -66,13 +66,6 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
         found.extend((needed > available).then_some(Shortage::Memory { needed, available }));
     }
     found
-}
-
-/// The zeros at the end of a log take no blocks, unless it is a copy.
-fn used_bytes(log: &DataFile) -> u64 {
-    log.path
-        .metadata()
-        .map_or(0, |file| log.bytes.min(file.blocks() * 512))
 }
 
 fn unpacked_bytes(snapshot: &DataFile) -> u64 {
@@ -107,8 +100,9 @@ impl fmt::Display for Shortage {
             ),
             Self::Disk { folder, .. } => write!(
                 f,
-                "These files need about {needed} in {}, and only {available} are free. Set TMPDIR to a folder with more room.",
-                folder.display()
+                "These files need about {needed} in {}, and only {available} are free. Set {} to a folder with more room.",
+                folder.display(),
+                temporary::VARIABLE
             ),
         }
     }

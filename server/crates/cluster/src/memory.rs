@@ -90,7 +90,7 @@ impl MemoryBudget {
         }
     }
 
-    /// Reads one small file of `/proc`.
+    /// Asks the system, which is cheap.
     pub fn usage(&self) -> MemoryUse {
         MemoryUse {
             used_bytes: resident_memory(),

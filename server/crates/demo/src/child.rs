@@ -6,10 +6,19 @@
 
 use std::io;
 use std::path::Path;
-use std::process::{Child as Process, Command, ExitStatus, Stdio};
+use std::process::{Child as Process, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-use rustix::process::{Pid, Signal, kill_process_group};
+/// Windows has neither process groups of this kind nor `sh`, so no child can be started there.
+pub const IS_SUPPORTED: bool = cfg!(unix);
+
+#[derive(Debug, Clone, Copy)]
+enum Signal {
+    Stop,
+    Continue,
+    Terminate,
+    Kill,
+}
 
 /// Dropping it kills the whole process group.
 #[derive(Debug)]
@@ -35,8 +44,15 @@ impl Child {
         Self::spawn_with_watchdog(command, Some(directory))
     }
 
+    #[cfg(windows)]
+    fn spawn_with_watchdog(_command: &mut Command, _directory: Option<&Path>) -> io::Result<Self> {
+        Err(io::ErrorKind::Unsupported.into())
+    }
+
+    #[cfg(unix)]
     fn spawn_with_watchdog(command: &mut Command, directory: Option<&Path>) -> io::Result<Self> {
         use std::os::unix::process::CommandExt as _;
+        use std::process::Stdio;
 
         let process = command.process_group(0).spawn()?;
         let mut child = Self {
@@ -95,29 +111,43 @@ impl Child {
     /// # Errors
     /// If the signal cannot be sent, for example because the group is gone.
     pub fn pause(&self) -> io::Result<()> {
-        self.signal(Signal::STOP)
+        self.signal(Signal::Stop)
     }
 
     /// # Errors
     /// Those of [`Self::pause`].
     pub fn resume(&self) -> io::Result<()> {
-        self.signal(Signal::CONT)
+        self.signal(Signal::Continue)
     }
 
     pub(crate) fn terminate(&self) -> io::Result<()> {
-        self.signal(Signal::TERM)
+        self.signal(Signal::Terminate)
     }
 
     /// Kills the process group and waits until the child is gone.
     pub fn kill(&mut self) {
         // The group may be gone already.
-        let _ = self.signal(Signal::KILL);
+        let _ = self.signal(Signal::Kill);
         let _ = self.process.wait();
         self.end_watchdog();
     }
 
+    #[cfg(unix)]
     fn signal(&self, signal: Signal) -> io::Result<()> {
+        use rustix::process::{self, Pid, kill_process_group};
+
+        let signal = match signal {
+            Signal::Stop => process::Signal::STOP,
+            Signal::Continue => process::Signal::CONT,
+            Signal::Terminate => process::Signal::TERM,
+            Signal::Kill => process::Signal::KILL,
+        };
         kill_process_group(Pid::from_child(&self.process), signal).map_err(io::Error::from)
+    }
+
+    #[cfg(windows)]
+    fn signal(&self, _signal: Signal) -> io::Result<()> {
+        Err(io::ErrorKind::Unsupported.into())
     }
 
     /// Ends the watchdog before another process can get the id of the child.
@@ -137,9 +167,10 @@ impl Drop for Child {
     }
 }
 
-#[cfg(test)]
+#[cfg(all(test, unix))]
 mod tests {
     use std::io::Read as _;
+    use std::process::Stdio;
 
     use super::*;
 

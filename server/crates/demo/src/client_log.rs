@@ -2,7 +2,10 @@
 
 use std::fs::File;
 use std::io::Write as _;
+#[cfg(unix)]
 use std::os::fd::AsFd as _;
+#[cfg(windows)]
+use std::os::windows::io::AsHandle as _;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::Arc;
@@ -37,7 +40,11 @@ impl ClientLog {
     /// # Errors
     /// If the file descriptor cannot be duplicated.
     pub fn to_stdout() -> std::io::Result<Self> {
+        #[cfg(unix)]
         let stdout = std::io::stdout().as_fd().try_clone_to_owned()?;
+        #[cfg(windows)]
+        let stdout = std::io::stdout().as_handle().try_clone_to_owned()?;
+
         Ok(Self(Arc::new(stdout.into())))
     }
 

@@ -34,7 +34,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-use crate::child::Child;
+use crate::child::{self, Child};
 use crate::client::Clients;
 use crate::client_log::ClientLog;
 use crate::fault::FIX_DURATION;
@@ -160,6 +160,12 @@ async fn direct_kazoo(mut input: ChildStdin, story: Story) {
 
 /// The error is a message for the user.
 async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, String> {
+    if !child::IS_SUPPORTED {
+        return Err(
+            "The kazoo clients need Linux or macOS, so only the other clients run.".to_owned(),
+        );
+    }
+
     // The import check blocks.
     let spawned = tokio::task::spawn_blocking(move || spawn_kazoo(&options, &hosts)).await;
     spawned.unwrap_or_else(|error| Err(error.to_string())).map_err(|reason| {

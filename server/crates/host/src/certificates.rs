@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
 
 use crate::secret::{Secret, check_private, unreadable};
-use crate::shell_word;
+use crate::{private, shell_word};
 
 /// Java's own truststore has about 200 KiB.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
@@ -240,7 +240,8 @@ impl Store {
         if let Some(file) = self.password_file.as_deref().map(word) {
             command += &format!(" -srcstorepass:file {file} -deststorepass:file {file}");
         }
-        (format!("{command} && chmod 600 {}", word(&copy.path)), copy)
+        let repair = private::repair_command(&copy.path);
+        (format!("{command} && {repair}"), copy)
     }
 
     /// Writes a PEM file that only its owner can read. Needs OpenSSL 3.

@@ -1,4 +1,4 @@
-//! The surroundings of a user who starts the console in a terminal. All facts come from environment variables.
+//! The surroundings of a user who starts the console in a terminal. Most facts come from environment variables.
 
 use std::env;
 use std::ffi::OsStr;
@@ -7,7 +7,7 @@ use std::net::{IpAddr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Child, Command, Stdio};
 
-use crate::shell_word;
+use crate::{shell_word, socket_owner};
 
 const TEXT_BROWSERS: [&str; 6] = ["elinks", "links", "links2", "lynx", "w3m", "www-browser"];
 
@@ -71,7 +71,7 @@ pub fn has_display() -> bool {
 /// Whether the console can tell that a browser of its own user is one. Only Linux names the owner of a socket, and under WSL the
 /// browser runs on Windows.
 pub fn recognizes_own_browser() -> bool {
-    cfg!(target_os = "linux") && !is_set("WSL_DISTRO_NAME")
+    socket_owner::is_supported() && !is_set("WSL_DISTRO_NAME")
 }
 
 /// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or else with the system's default
@@ -155,7 +155,11 @@ mod tests {
                 "[::1]:80",
                 "fd00::1 50000 fd00::2 2222",
                 Some("ann lee"),
-                "ssh -L '80:[::1]:80' -p 2222 'ann lee'@fd00::2",
+                if cfg!(windows) {
+                    "ssh -L '80:[::1]:80' -p 2222 \"ann lee\"@fd00::2"
+                } else {
+                    "ssh -L '80:[::1]:80' -p 2222 'ann lee'@fd00::2"
+                },
             ),
             ("127.0.0.1:80", "", None, "ssh -L 80:127.0.0.1:80 HOST"),
         ] {

@@ -4,14 +4,31 @@ pub mod certificates;
 pub mod clock;
 pub mod desktop;
 pub mod failpoint;
+pub mod file;
+pub mod local_socket;
+pub mod private;
+pub mod process;
 pub mod resources;
 pub mod retention;
 pub mod schema;
 pub mod secret;
+pub mod signals;
 pub mod socket_owner;
 pub mod storage;
+pub mod tcp;
+pub mod temporary;
 
 use std::borrow::Cow;
+
+/// The configuration of MIT Kerberos, unless `KRB5_CONFIG` names other files.
+pub const KRB5_CONFIG_FILE: &str = if cfg!(windows) {
+    r"C:\ProgramData\MIT\Kerberos5\krb5.ini"
+} else {
+    "/etc/krb5.conf"
+};
+
+/// The file that reads the keyboard, even if the standard input is a pipe.
+pub const TERMINAL_FILE: &str = if cfg!(windows) { "CONIN$" } else { "/dev/tty" };
 
 /// The error and its causes on one line.
 pub fn error_chain(error: &dyn std::error::Error) -> String {
@@ -22,15 +39,46 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
         .join(": ")
 }
 
-/// Quotes a text for a command that operators paste into a shell.
+/// Quotes a text for a command that operators paste into a shell: `sh`, or PowerShell on Windows.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
-    if text
-        .chars()
-        .all(|c| c.is_ascii_alphanumeric() || "/._-".contains(c))
-    {
+    if cfg!(windows) {
+        powershell_word(text)
+    } else {
+        sh_word(text)
+    }
+}
+
+fn sh_word(text: &str) -> Cow<'_, str> {
+    if is_plain(text, "/._-") {
         return text.into();
     }
     format!("'{}'", text.replace('\'', r"'\''")).into()
+}
+
+/// It prefers double quotes, which `cmd` understands too. PowerShell also takes typographic quotes for quotes.
+fn powershell_word(text: &str) -> Cow<'_, str> {
+    if is_plain(text, r"/._-\:") {
+        return text.into();
+    }
+
+    let is_special = |c: char| "\"$`%!\u{201c}\u{201d}\u{201e}".contains(c);
+    if !text.contains(is_special) && !text.ends_with('\\') {
+        return format!("\"{text}\"").into();
+    }
+
+    let mut word = String::from("'");
+    for c in text.chars() {
+        if matches!(c, '\'' | '\u{2018}'..='\u{201b}') {
+            word.push(c);
+        }
+        word.push(c);
+    }
+    (word + "'").into()
+}
+
+fn is_plain(text: &str, signs: &str) -> bool {
+    text.chars()
+        .all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
 }
 
 #[cfg(test)]
@@ -39,7 +87,17 @@ mod tests {
 
     #[test]
     fn shell_does_not_interpret_names() {
-        assert_eq!(shell_word("/app/a-1.x"), "/app/a-1.x");
-        assert_eq!(shell_word("/a b/$(id)'"), r"'/a b/$(id)'\'''");
+        assert_eq!(sh_word("/app/a-1.x"), "/app/a-1.x");
+        assert_eq!(sh_word("/a b/$(id)'"), r"'/a b/$(id)'\'''");
+    }
+
+    #[test]
+    fn powershell_does_not_interpret_names() {
+        assert_eq!(powershell_word(r"C:\data\a-1.x"), r"C:\data\a-1.x");
+        assert_eq!(powershell_word(r"C:\a b&c"), r#""C:\a b&c""#);
+        assert_eq!(
+            powershell_word("/$(id)'\u{2019}"),
+            "'/$(id)''\u{2019}\u{2019}'"
+        );
     }
 }

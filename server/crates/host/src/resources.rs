@@ -5,34 +5,42 @@ use std::path::Path;
 
 /// On the file system of a folder, for users other than root.
 pub fn free_bytes(folder: &Path) -> u64 {
-    rustix::fs::statvfs(folder).map_or(u64::MAX, |disk| disk.f_bavail.saturating_mul(disk.f_frsize))
+    #[cfg(unix)]
+    let free = rustix::fs::statvfs(folder).map(|disk| disk.f_bavail.saturating_mul(disk.f_frsize));
+    #[cfg(windows)]
+    let free = fs4::available_space(folder);
+
+    free.unwrap_or(u64::MAX)
 }
 
 /// Whether the files of a folder take memory, as in the `/tmp` of Fedora and of Debian 13.
 pub fn is_in_memory(folder: &Path) -> bool {
-    const TMPFS_MAGIC: i128 = 0x0102_1994;
-
-    rustix::fs::statfs(folder).is_ok_and(|disk| i128::from(disk.f_type) == TMPFS_MAGIC)
+    system::is_in_memory(folder)
 }
 
-/// In bytes: Linux's `MemAvailable`, or the limit of a control group if that is lower.
+/// In bytes: what the system can provide without swapping, or the limit of a control group if that is lower.
 pub fn available_memory() -> u64 {
-    let limits = [size("/proc/meminfo", "MemAvailable:"), container_memory()];
+    let limits = [system::available_memory(), container_memory()];
     limits.into_iter().flatten().min().unwrap_or(u64::MAX)
 }
 
-/// Linux's `MemTotal` in bytes.
+/// The physical memory in bytes.
 pub fn machine_memory() -> Option<u64> {
-    size("/proc/meminfo", "MemTotal:")
+    system::machine_memory()
 }
 
-/// The resident set of this process in bytes, on Linux.
+/// The resident set of this process in bytes, which Windows calls its working set. It is cheap enough for each step of a scan.
 pub fn resident_memory() -> Option<u64> {
-    size("/proc/self/status", "VmRSS:")
+    system::resident_memory()
 }
 
-/// The lowest limit in bytes of this process's control group and of those above it. Version 1 reports a huge number for no limit.
+/// The lowest limit in bytes of this process's control group and of those above it, on Linux. Version 1 reports a huge number for no
+/// limit.
 pub fn container_memory() -> Option<u64> {
+    if !cfg!(target_os = "linux") {
+        return None;
+    }
+
     let groups = fs::read_to_string("/proc/self/cgroup").unwrap_or_default();
     lowest_limit(Path::new("/sys/fs/cgroup"), &groups)
 }
@@ -63,20 +71,85 @@ fn lowest_limit(mount: &Path, groups: &str) -> Option<u64> {
     files.filter_map(|file| field(file, "")?.parse().ok()).min()
 }
 
-fn size(file: &str, prefix: &str) -> Option<u64> {
-    let kib: u64 = field(file, prefix)?.trim_end_matches(" kB").parse().ok()?;
-    Some(kib * 1024)
-}
-
 fn field(file: impl AsRef<Path>, prefix: &str) -> Option<String> {
     let text = fs::read_to_string(file).ok()?;
     let value = text.lines().find_map(|line| line.strip_prefix(prefix))?;
     Some(value.trim().to_owned())
 }
 
+#[cfg(target_os = "linux")]
+mod system {
+    use super::{Path, field};
+
+    pub(super) fn is_in_memory(folder: &Path) -> bool {
+        const TMPFS_MAGIC: i128 = 0x0102_1994;
+
+        rustix::fs::statfs(folder).is_ok_and(|disk| i128::from(disk.f_type) == TMPFS_MAGIC)
+    }
+
+    pub(super) fn available_memory() -> Option<u64> {
+        size("/proc/meminfo", "MemAvailable:")
+    }
+
+    pub(super) fn machine_memory() -> Option<u64> {
+        size("/proc/meminfo", "MemTotal:")
+    }
+
+    pub(super) fn resident_memory() -> Option<u64> {
+        size("/proc/self/status", "VmRSS:")
+    }
+
+    fn size(file: &str, prefix: &str) -> Option<u64> {
+        let kib: u64 = field(file, prefix)?.trim_end_matches(" kB").parse().ok()?;
+        Some(kib * 1024)
+    }
+}
+
+#[cfg(not(target_os = "linux"))]
+mod system {
+    use sysinfo::{MemoryRefreshKind, System};
+
+    use super::Path;
+
+    pub(super) fn is_in_memory(_folder: &Path) -> bool {
+        false
+    }
+
+    pub(super) fn available_memory() -> Option<u64> {
+        read_memory(System::available_memory)
+    }
+
+    pub(super) fn machine_memory() -> Option<u64> {
+        read_memory(System::total_memory)
+    }
+
+    /// On Windows, `sysinfo` would list all processes for this.
+    pub(super) fn resident_memory() -> Option<u64> {
+        memory_stats::memory_stats().map(|stats| stats.physical_mem as u64)
+    }
+
+    /// `sysinfo` reports 0 after a failure.
+    fn read_memory(amount: fn(&System) -> u64) -> Option<u64> {
+        let mut system = System::new().ok()?;
+        system.refresh_memory_specifics(MemoryRefreshKind::nothing().with_ram());
+
+        Some(amount(&system)).filter(|bytes| *bytes > 0)
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn system_reports_memory_and_disk() {
+        let machine = machine_memory().unwrap();
+        assert!((1..machine).contains(&resident_memory().unwrap()));
+        assert!((1..=machine).contains(&available_memory()));
+
+        let folder = tempfile::tempdir().unwrap();
+        assert!((1..u64::MAX).contains(&free_bytes(folder.path())));
+    }
 
     #[test]
     fn lowest_limit_above_the_own_group_counts() {

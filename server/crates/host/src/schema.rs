@@ -123,6 +123,8 @@ impl DatabaseSchema {
         connection.busy_timeout(BUSY_TIMEOUT)?;
         connection.pragma_update(None, "journal_mode", "wal")?;
         connection.pragma_update(None, "synchronous", synchronous)?;
+        // On macOS, a plain `fsync` leaves the data in the cache of the drive.
+        connection.pragma_update(None, "fullfsync", true)?;
         connection.pragma_update(None, "trusted_schema", false)?;
         connection.pragma_update(None, "journal_size_limit", 4 * 1024 * 1024)?;
 

@@ -4,13 +4,12 @@ use std::fs::Metadata;
 use std::io;
 use std::path::Path;
 
-use rustix::process::{Gid, getegid, getgroups};
 use sha2::{Digest as _, Sha256};
 use subtle::ConstantTimeEq as _;
 use zeroize::Zeroizing;
 
-use crate::error_chain;
 use crate::storage::write_atomic;
+use crate::{error_chain, private};
 
 /// A text that debug output hides, and that is overwritten in memory when it is dropped.
 #[derive(Clone, PartialEq, Eq)]
@@ -31,7 +30,11 @@ impl Secret {
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
-        let line = text.trim_end_matches(['\n', '\r']);
+
+        // Windows PowerShell begins a UTF-8 file with a byte order mark.
+        let line = text
+            .trim_start_matches('\u{feff}')
+            .trim_end_matches(['\n', '\r']);
         if line.is_empty() || line.contains(['\n', '\r']) {
             return Err(format!(
                 "`{}` must contain exactly one line, the secret",
@@ -98,20 +101,13 @@ pub fn read_private_bytes(path: &Path) -> Result<Vec<u8>, String> {
 
 /// Fails if other users have access to the file.
 pub(crate) fn check_private(path: &Path) -> Result<Metadata, String> {
-    use std::os::unix::fs::MetadataExt as _;
-
-    let shown = path.display();
     let metadata = std::fs::metadata(path).map_err(|error| unreadable(path, &error))?;
 
-    // Kubernetes and systemd grant access to secrets through the group.
-    let forbidden = if is_trusted_group(metadata.gid()) {
-        0o037
-    } else {
-        0o077
-    };
-    if metadata.mode() & forbidden != 0 {
+    if private::is_exposed(path).map_err(|error| unreadable(path, &error))? {
         return Err(format!(
-            "`{shown}` can be read by others; chmod 600 {shown}"
+            "`{}` can be read by others; {}",
+            path.display(),
+            private::repair_command(path)
         ));
     }
     Ok(metadata)
@@ -132,17 +128,6 @@ fn describe_file(path: &Path) -> String {
     } else {
         "the file".to_owned()
     }
-}
-
-/// Root's group, or one of this process.
-fn is_trusted_group(group: u32) -> bool {
-    let own = getgroups()
-        .unwrap_or_default()
-        .into_iter()
-        .chain([getegid()]);
-    own.map(Gid::as_raw)
-        .chain([0])
-        .any(|trusted| trusted == group)
 }
 
 /// The digest of FIPS 180-4.
@@ -173,13 +158,6 @@ pub fn random_id() -> String {
 mod tests {
     use super::*;
 
-    /// Only its owner can read it.
-    fn secret_file(text: &str) -> tempfile::NamedTempFile {
-        let file = tempfile::NamedTempFile::new().unwrap();
-        std::fs::write(&file, text).unwrap();
-        file
-    }
-
     #[test]
     fn debug_output_hides_secret() {
         let secret = Secret::new("hunter2".into());
@@ -189,19 +167,14 @@ mod tests {
 
     #[test]
     fn file_that_others_can_read_is_rejected() {
-        use std::os::unix::fs::PermissionsExt as _;
-
-        let path = secret_file("s3cret\n").into_temp_path();
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o644)).unwrap();
-        assert!(Secret::from_file(&path).unwrap_err().contains("chmod 600"));
-
-        std::fs::set_permissions(&path, std::fs::Permissions::from_mode(0o600)).unwrap();
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("secret");
+        write_atomic(&path, "\u{feff}s3cret\r\n".as_bytes()).unwrap();
         assert!(Secret::from_file(&path).unwrap().matches("s3cret"));
-        for (mode, is_accepted) in [(0o460, false), (0o444, false), (0o440, true)] {
-            std::fs::set_permissions(&path, std::fs::Permissions::from_mode(mode)).unwrap();
-            assert_eq!(Secret::from_file(&path).is_ok(), is_accepted, "{mode:o}");
-        }
-        assert!(!is_trusted_group(54_321));
+
+        private::expose(&path);
+        let error = Secret::from_file(&path).unwrap_err();
+        assert!(error.ends_with(&private::repair_command(&path)), "{error}");
     }
 
     #[test]

@@ -2,13 +2,14 @@
 //!
 //! In WAL mode, readers of a database and its writer don't wait for each other.
 
-use std::fs::{DirBuilder, File, OpenOptions, TryLockError};
+use std::fs::{File, TryLockError};
 use std::io::{self, Write as _};
-use std::os::unix::fs::{DirBuilderExt as _, OpenOptionsExt as _};
 use std::path::{Path, PathBuf};
 use std::time::Duration;
 
 use rusqlite::{Connection, ErrorCode, OpenFlags};
+
+use crate::{file, private};
 
 const LOCK_FILE: &str = "console.lock";
 /// How long a connection waits for the lock of another process.
@@ -23,6 +24,8 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
+    #[error("data_dir: cannot keep secrets in `{path}`")]
+    Exposed { path: PathBuf, source: io::Error },
     #[error(
         "data_dir: the console saves its sign-ins and its history there even with `read_only`, so choose a folder that this user can write to"
     )]
@@ -53,12 +56,16 @@ impl FileError {
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, or the folder is not writable.
+/// If another process has the lock, or the folder is not writable. On Windows also if other users have access to it.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     create_private_folder(data_dir)?;
+    private::protect_folder(data_dir).map_err(|source| Error::Exposed {
+        path: data_dir.to_owned(),
+        source,
+    })?;
+
     let path = data_dir.join(LOCK_FILE);
-    let file = private_file().truncate(false).open(&path);
-    let file = file.map_err(|source| FileError::new("open", &path, source))?;
+    let file = private::open(&path).map_err(|source| FileError::new("open", &path, source))?;
     match file.try_lock() {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
@@ -84,24 +91,29 @@ pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileErr
 
 fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let new = path.with_added_extension("new");
-    let mut file = private_file().truncate(true).open(&new)?;
-    file.write_all(contents)?;
+    let mut output = private::create(&new)?;
+    output.write_all(contents)?;
     if sync {
-        file.sync_all()?;
+        output.sync_all()?;
     }
+    drop(output);
 
-    std::fs::rename(&new, path)?;
+    file::rename(&new, path)?;
     if sync {
         sync_folder(path.parent().unwrap_or(Path::new("")))?;
     }
     Ok(())
 }
 
-/// Makes new and renamed files of a folder durable.
+/// Makes new and renamed files of a folder durable. On Windows it does nothing, and leaves that to the journal of NTFS.
 ///
 /// # Errors
 /// If the folder cannot be opened, or `fsync` fails.
 pub fn sync_folder(path: &Path) -> io::Result<()> {
+    if cfg!(windows) {
+        return Ok(());
+    }
+
     let path = if path.as_os_str().is_empty() {
         Path::new(".")
     } else {
@@ -110,20 +122,12 @@ pub fn sync_folder(path: &Path) -> io::Result<()> {
     File::open(path)?.sync_all()
 }
 
-/// Options to create a file that only the server's own user can read.
-pub fn private_file() -> OpenOptions {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).mode(0o600);
-    options
-}
-
 /// Creates a folder and its missing parents, which only the server's own user can read.
 ///
 /// # Errors
 /// If a parent is a file or not writable. An existing folder is no error.
 pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
-    let created = DirBuilder::new().recursive(true).mode(0o700).create(path);
-    created.map_err(|source| FileError::new("create", path, source))
+    private::create_folder(path).map_err(|source| FileError::new("create", path, source))
 }
 
 /// The entries of a folder, in the order of their names. Empty if it cannot be read.
@@ -175,8 +179,6 @@ fn prepare_reader(connection: Connection) -> rusqlite::Result<Connection> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::*;
 
     #[test]
@@ -186,10 +188,7 @@ mod tests {
         write_atomic(&path, b"a long first version").unwrap();
         write_atomic(&path, b"second").unwrap();
         assert_eq!(std::fs::read(&path).unwrap(), b"second");
-        assert_eq!(
-            std::fs::metadata(&path).unwrap().permissions().mode() & 0o777,
-            0o600
-        );
+        assert!(!private::is_exposed(&path).unwrap());
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
     }
 
@@ -200,5 +199,17 @@ mod tests {
         assert!(matches!(lock_data_dir(folder.path()), Err(Error::InUse(_))));
         drop(lock);
         lock_data_dir(folder.path()).unwrap();
+    }
+
+    #[test]
+    fn database_is_read_at_a_path_with_signs_of_uris() {
+        let folder = tempfile::tempdir().unwrap();
+        let path = folder.path().join("a %50#.db");
+        let database = Connection::open(&path).unwrap();
+        database.execute_batch("CREATE TABLE a (b)").unwrap();
+        drop(database);
+
+        let reader = open_without_journal(&path).unwrap().unwrap();
+        reader.execute_batch("SELECT b FROM a").unwrap();
     }
 }

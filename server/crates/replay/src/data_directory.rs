@@ -31,7 +31,8 @@ pub struct DataDirectory {
 /// The temporary files have failed.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, thiserror::Error)]
 #[error(
-    "cannot keep the index in the temporary folder: {0}; set TMPDIR to a folder with more room"
+    "cannot keep the index in the temporary folder: {0}; set {variable} to a folder with more room",
+    variable = zooscope_host::temporary::VARIABLE
 )]
 pub struct IndexError(pub io::ErrorKind);
 

@@ -1,8 +1,8 @@
 //! One snapshot or transaction log on the disk.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::PathBuf;
 
+use zooscope_host::file::disk_bytes;
 use zooscope_protocol::Zxid;
 
 /// A file that is named after a transaction.
@@ -19,11 +19,8 @@ pub struct DataFile {
 
 impl DataFile {
     /// The part of its length that uses the disk, or 0 if it is gone. ZooKeeper extends a log by 64 MiB at a time, as a sparse file.
-    pub(crate) fn disk_bytes(&self) -> u64 {
-        const BLOCK_BYTES: u64 = 512;
-
-        let blocks = std::fs::metadata(&self.path).map_or(0, |metadata| metadata.blocks());
-        blocks.saturating_mul(BLOCK_BYTES).min(self.bytes)
+    pub fn disk_bytes(&self) -> u64 {
+        std::fs::metadata(&self.path).map_or(0, |file| disk_bytes(&file).min(self.bytes))
     }
 }
 

@@ -2,8 +2,9 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt;
 use std::path::Path;
+
+use zooscope_host::file::read_at;
 
 use crate::damage::DamageKind;
 use crate::jute::{Jute, MAX_LENGTH};
@@ -155,7 +156,7 @@ impl LogReader {
         }
 
         let mut byte = [0];
-        read_fully(&self.file, &mut byte, offset)?;
+        read_at(&self.file, &mut byte, offset)?;
         Ok(byte[0])
     }
 
@@ -174,25 +175,10 @@ impl LogReader {
             }
             self.window_offset = offset;
 
-            let read = read_fully(&self.file, &mut self.window, offset);
+            let read = read_at(&self.file, &mut self.window, offset);
             self.window.truncate(*read.as_ref().unwrap_or(&0));
             read?;
         }
         Ok(self.cached(offset, length).unwrap_or(&self.window))
     }
-}
-
-/// Returns the number of bytes read, which is short only at the end of the file.
-fn read_fully(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
-    let mut filled = 0;
-
-    while filled < buffer.len() {
-        match file.read_at(&mut buffer[filled..], offset + filled as u64) {
-            Ok(0) => break,
-            Ok(read) => filled += read,
-            Err(error) if error.kind() == io::ErrorKind::Interrupted => {}
-            Err(error) => return Err(error),
-        }
-    }
-    Ok(filled)
 }

@@ -3,10 +3,10 @@
 use std::collections::HashMap;
 use std::fs::File;
 use std::io::{self, BufRead, BufReader, Read};
-use std::os::unix::fs::FileExt as _;
 
 use flate2::bufread::MultiGzDecoder;
 use simd_adler32::Adler32;
+use zooscope_host::file::read_exact_at;
 use zooscope_protocol::{AclEntry, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::damage::{Damage, DamageKind};
@@ -113,10 +113,7 @@ impl Snapshot {
     pub fn peek_exact_from(file: &SnapshotFile) -> Option<Zxid> {
         let mut tail = [0; SEAL_BYTES + DIGEST_BLOCK_BYTES];
         let offset = file.bytes.checked_sub(tail.len() as u64)?;
-        File::open(&file.path)
-            .ok()?
-            .read_exact_at(&mut tail, offset)
-            .ok()?;
+        read_exact_at(&File::open(&file.path).ok()?, &mut tail, offset).ok()?;
 
         // Both blocks follow a seal, and begin with a zxid.
         let (_, block) = [ZXID_BLOCK_BYTES, DIGEST_BLOCK_BYTES]

@@ -2,10 +2,11 @@
 
 use std::fs::File;
 use std::io;
-use std::os::unix::fs::FileExt as _;
 use std::path::Path;
 use std::sync::{Arc, Mutex, OnceLock};
 use std::thread::{self, JoinHandle};
+
+use zooscope_host::file::{read_exact_at, write_all_at};
 
 /// The files of the tests are small, and must reach the disk too.
 const WRITE_BUFFER_BYTES: usize = if cfg!(debug_assertions) {
@@ -68,7 +69,7 @@ impl Spool {
         self.written += buffer.len() as u64;
 
         match thread::Builder::new()
-            .spawn(move || file.write_all_at(&buffer, offset).map(|()| buffer))
+            .spawn(move || write_all_at(&file, &buffer, offset).map(|()| buffer))
         {
             Ok(writer) => self.writer = Mutex::new(Some(writer)),
             Err(error) => self.fail(error.kind()),
@@ -92,7 +93,7 @@ impl Spool {
         let end = offset.saturating_add(length).min(self.len());
 
         *bytes = vec![0; end.min(self.written).saturating_sub(offset) as usize];
-        if let Err(error) = self.file.read_exact_at(bytes, offset) {
+        if let Err(error) = read_exact_at(&self.file, bytes, offset) {
             self.fail(error.kind());
             return bytes.clear();
         }

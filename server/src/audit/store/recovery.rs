@@ -2,18 +2,18 @@
 //!
 //! A damaged log takes no more entries, so the console runs without actions until an operator sets it aside.
 
-use std::os::unix::fs::MetadataExt as _;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::sync::mpsc::sync_channel;
-use std::time::Duration;
+use std::time::{Duration, UNIX_EPOCH};
 use std::{fs, io};
 
 use rusqlite::{Connection, ErrorCode, MAIN_DB};
-use zooscope_host::error_chain;
+use zooscope_host::file::{database_identity, rename};
 use zooscope_host::retention::RetentionClock;
-use zooscope_host::storage::{FileError, private_file, sync_folder};
+use zooscope_host::storage::{FileError, sync_folder};
+use zooscope_host::{error_chain, private};
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
@@ -38,7 +38,7 @@ const VERIFY_WAIT: Duration = Duration::from_secs(1);
 /// If the folder is not writable.
 pub fn request_set_aside(data_dir: &Path) -> Result<(), FileError> {
     let path = data_dir.join(REQUEST_FILE);
-    match private_file().create_new(true).open(&path) {
+    match private::create_new(&path) {
         Err(error) if !is_set_aside_pending(data_dir) => {
             Err(FileError::new("create", &path, error))
         }
@@ -121,15 +121,18 @@ impl Store {
 
     fn open_writer(&self) -> Result<Connection, AuditError> {
         let writer = super::open(&self.path)?;
-        let inode = self.path.metadata().map_or(0, |file| file.ino());
-        self.inode.store(inode, Ordering::Relaxed);
+        let identity = self
+            .path
+            .metadata()
+            .map_or(0, |file| database_identity(&file));
+        self.identity.store(identity, Ordering::Relaxed);
         Ok(writer)
     }
 
     /// SQLite would keep writing to a deleted file. The caller holds the lock of `writer`.
     pub(super) fn check_still_there(&self) {
         let is_gone = match self.path.metadata() {
-            Ok(file) => file.ino() != self.inode.load(Ordering::Relaxed),
+            Ok(file) => database_identity(&file) != self.identity.load(Ordering::Relaxed),
             Err(error) => error.kind() == io::ErrorKind::NotFound,
         };
         if is_gone {
@@ -178,8 +181,7 @@ impl Store {
             error = error_chain(cause),
             "actions are disabled, because {refusal}"
         );
-        let mut marker = private_file();
-        marker.append(true).open(self.folder.join(DAMAGE_FILE)).ok();
+        private::open(&self.folder.join(DAMAGE_FILE)).ok();
         self.damage.set(Some(refusal));
     }
 
@@ -206,9 +208,10 @@ impl Store {
         let request = self.folder.join(REQUEST_FILE);
         let requested = request
             .metadata()
+            .and_then(|file| file.modified())
             .map_err(|source| FileError::new("read", &request, source))?;
-        let file =
-            self.move_files(requested.mtime() * 1_000 + requested.mtime_nsec() / 1_000_000)?;
+        let requested = requested.duration_since(UNIX_EPOCH).unwrap_or_default();
+        let file = self.move_files(requested.as_millis() as i64)?;
 
         let mut new = self.open_writer()?;
         let detail = if self.folder.join(&file).exists() {
@@ -240,7 +243,7 @@ impl Store {
         for suffix in ["-shm", "-wal", ""] {
             let from = self.folder.join(format!("{FILE}{suffix}"));
             if from.exists() {
-                fs::rename(&from, self.folder.join(format!("{name}{suffix}")))
+                rename(&from, &self.folder.join(format!("{name}{suffix}")))
                     .map_err(|source| FileError::new("rename", &from, source))?;
             }
         }

@@ -12,8 +12,9 @@ use std::path::Path;
 
 use rusqlite::{Connection, params};
 use serde::Serialize;
+use zooscope_host::private;
 use zooscope_host::schema::DatabaseSchema;
-use zooscope_host::storage::{FileError, private_file};
+use zooscope_host::storage::FileError;
 use zooscope_model::{LeaveOut, MissedCount, RecordedZnode, ZnodeChange};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::gap::GapCause;
@@ -493,10 +494,7 @@ impl RecordingFile {
 
 /// Creates a file with empty tables.
 pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection, Error> {
-    private_file()
-        .append(true)
-        .open(path)
-        .map_err(|source| FileError::new("create", path, source))?;
+    private::open(path).map_err(|source| FileError::new("create", path, source))?;
 
     // The first write fixes the size of the pages.
     let empty = Connection::open(path)?;

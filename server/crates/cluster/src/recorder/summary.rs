@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zooscope_host::clock::Clock;
-use zooscope_host::error_chain;
 use zooscope_host::schema::{DatabaseSchema, VersionError};
-use zooscope_host::storage::{create_private_folder, private_file};
+use zooscope_host::storage::create_private_folder;
+use zooscope_host::{error_chain, private};
 
 use super::periods::is_damage;
 
@@ -188,7 +188,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
         create_private_folder(folder).ok();
     }
 
-    private_file().append(true).open(path).ok();
+    private::open(path).ok();
     let connection = SCHEMA.open(path, "normal")?;
     connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
     connection.set_prepared_statement_cache_capacity(32);
@@ -218,8 +218,6 @@ fn open_in_memory() -> rusqlite::Result<Connection> {
 
 #[cfg(test)]
 mod tests {
-    use std::os::unix::fs::PermissionsExt as _;
-
     use super::*;
 
     fn insert_path(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
@@ -232,11 +230,16 @@ mod tests {
         let file = folder.path().join("history/test").join(FILE);
         drop(SummaryDatabase::for_tests(folder.path()));
 
-        let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-        assert_eq!(
-            (mode(&folder.path().join("history")), mode(&file)),
-            (0o700, 0o600)
-        );
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::PermissionsExt as _;
+
+            let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
+            assert_eq!(
+                (mode(&folder.path().join("history")), mode(&file)),
+                (0o700, 0o600)
+            );
+        }
 
         std::fs::write(&file, [7; 10_000]).unwrap();
         let database = SummaryDatabase::for_tests(folder.path());

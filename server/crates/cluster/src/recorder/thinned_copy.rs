@@ -6,6 +6,7 @@ use std::path::Path;
 
 use rusqlite::types::Value;
 use rusqlite::{Connection, params_from_iter};
+use zooscope_host::file::rename;
 use zooscope_host::storage::{FileError, open_read_only};
 
 use super::block::{MAX_ROWS, Row};
@@ -151,7 +152,7 @@ fn install(copy: &Path, file: &Path) -> Result<(), Error> {
     // The files of a recording that no cluster uses expire by this time.
     let modified = file.metadata().and_then(|file| file.modified());
     modified
-        .and_then(|time| File::open(copy)?.set_modified(time))
+        .and_then(|time| File::options().write(true).open(copy)?.set_modified(time))
         .map_err(|source| FileError::new("replace", file, source))?;
 
     // SQLite would apply the log that a crash has left to the copy. Emptying it waits for the readers that use it.
@@ -164,7 +165,7 @@ fn install(copy: &Path, file: &Path) -> Result<(), Error> {
         }
     }
 
-    std::fs::rename(copy, file).map_err(|source| FileError::new("replace", file, source))?;
+    rename(copy, file).map_err(|source| FileError::new("replace", file, source))?;
     std::fs::remove_file(log).ok();
     std::fs::remove_file(file.with_extension("db-shm")).ok();
     Ok(())

@@ -268,6 +268,7 @@ impl DialError {
             Self::NoTls(error) | Self::Lost(error) if tls_error(error).is_none() => {
                 match error.kind() {
                     io::ErrorKind::ConnectionReset
+                    | io::ErrorKind::ConnectionAborted
                     | io::ErrorKind::BrokenPipe
                     | io::ErrorKind::UnexpectedEof => QueryError::Closed,
                     _ => QueryError::Unreachable,

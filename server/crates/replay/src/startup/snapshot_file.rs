@@ -5,9 +5,9 @@ use std::collections::HashSet;
 use std::fs::File;
 use std::hash::BuildHasher as _;
 use std::io::{self, BufRead as _, BufReader, Read};
-use std::os::unix::fs::FileExt as _;
 
 use simd_adler32::Adler32;
+use zooscope_host::file::read_at;
 use zooscope_protocol::Zxid;
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartFix};
@@ -78,7 +78,7 @@ fn looks_complete(file: &SnapshotFile) -> io::Result<bool> {
     };
 
     let mut found = vec![0; expected.len()];
-    let length = source.read_at(&mut found, offset)?;
+    let length = read_at(&source, &mut found, offset)?;
     Ok(&found[..length] == expected)
 }
 

@@ -3,16 +3,16 @@
 use std::fs;
 use std::path::{Path, PathBuf};
 
-const DEFAULT_FILE: &str = "/etc/krb5.conf";
+use zooscope_host::KRB5_CONFIG_FILE;
+
 /// Ends files that include each other.
 const MAX_INCLUDE_DEPTH: u32 = 4;
 
 /// The addresses in the files of `KRB5_CONFIG`, or in the default file. At least one.
 pub(super) fn find_kdcs(realm: &str) -> Result<Vec<String>, String> {
-    let files = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| DEFAULT_FILE.to_owned());
-    let kdcs: Vec<String> = files
-        .split(':')
-        .flat_map(|file| read_kdcs(Path::new(file), realm, 0))
+    let files = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| KRB5_CONFIG_FILE.to_owned());
+    let kdcs: Vec<String> = std::env::split_paths(&files)
+        .flat_map(|file| read_kdcs(&file, realm, 0))
         .collect();
     if kdcs.is_empty() {
         return Err(format!(

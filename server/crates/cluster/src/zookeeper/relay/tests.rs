@@ -143,12 +143,7 @@ async fn serve(
 }
 
 fn resident_kib() -> u64 {
-    let status = std::fs::read_to_string("/proc/self/status").unwrap_or_default();
-    let line = status
-        .lines()
-        .find_map(|line| line.strip_prefix("VmRSS:"))
-        .unwrap_or("0 kB");
-    line.trim().trim_end_matches(" kB").parse().unwrap()
+    zooscope_host::resources::resident_memory().unwrap() / 1024
 }
 
 async fn wait_until_disconnected(session: &SessionHandle) {

@@ -22,7 +22,7 @@ reasons! {
         )]
         DemoSavesNothing,
 
-        #[refusal(NotAllowed, "this cluster is defined in the configuration file; change it there, and reload the console")]
+        #[refusal(NotAllowed, "this cluster is defined in the configuration file; change it there, and reload or restart the console")]
         ClusterInConfiguration,
 
         #[refusal(ClusterExists, "a cluster with this name already exists; choose another name")]

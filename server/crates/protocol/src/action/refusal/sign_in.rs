@@ -18,7 +18,7 @@ reasons! {
 
         #[refusal(
             NotSignedIn,
-            "you need an access link, unless you started this console; the user who did, or root, can print one with `zooscope link`"
+            "you need an access link; the user who started this console, or root, can print one with `zooscope link`"
         )]
         AccessKeyRequired,
 

@@ -1,0 +1,95 @@
+//! Modes. The extended ACLs of macOS are not examined.
+
+use std::fs::{DirBuilder, File, OpenOptions};
+use std::io;
+use std::os::unix::fs::{DirBuilderExt as _, MetadataExt as _, OpenOptionsExt as _};
+use std::path::Path;
+
+use rustix::process::{Gid, getegid, geteuid, getgroups};
+
+use crate::shell_word;
+
+pub(super) fn options(_path: &Path) -> io::Result<OpenOptions> {
+    let mut options = OpenOptions::new();
+    options.write(true).create(true).mode(0o600);
+    Ok(options)
+}
+
+pub(super) fn create_new(path: &Path) -> io::Result<File> {
+    options(path)?.create_new(true).open(path)
+}
+
+pub(super) fn create_folder(path: &Path) -> io::Result<()> {
+    DirBuilder::new().recursive(true).mode(0o700).create(path)
+}
+
+pub(super) fn protect_folder(_path: &Path) -> io::Result<()> {
+    Ok(())
+}
+
+pub(super) fn is_exposed(path: &Path) -> io::Result<bool> {
+    let metadata = path.metadata()?;
+
+    // Kubernetes and systemd grant access to secrets through the group.
+    let forbidden = if is_trusted_group(metadata.gid()) {
+        0o037
+    } else {
+        0o077
+    };
+    Ok(metadata.mode() & forbidden != 0)
+}
+
+/// Root's group, or on Linux one of this process. On macOS, all users are in the group `staff`.
+fn is_trusted_group(group: u32) -> bool {
+    let own = getgroups()
+        .unwrap_or_default()
+        .into_iter()
+        .chain([getegid()]);
+    let is_member = own.map(Gid::as_raw).any(|own| own == group);
+
+    group == 0 || (cfg!(target_os = "linux") && is_member)
+}
+
+pub(super) fn repair_command(path: &Path) -> String {
+    format!("chmod 600 {}", shell_word(&path.to_string_lossy()))
+}
+
+pub(super) fn is_own(path: &Path) -> bool {
+    path.metadata()
+        .is_ok_and(|file| file.uid() == geteuid().as_raw())
+}
+
+#[cfg(test)]
+pub(super) fn expose(path: &Path) {
+    set_mode(path, 0o755);
+}
+
+#[cfg(test)]
+fn set_mode(path: &Path, mode: u32) {
+    use std::os::unix::fs::PermissionsExt as _;
+
+    std::fs::set_permissions(path, std::fs::Permissions::from_mode(mode)).unwrap();
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn own_group_may_read_only_on_linux() {
+        let path = tempfile::NamedTempFile::new().unwrap().into_temp_path();
+        let trusts_group = cfg!(target_os = "linux") || path.metadata().unwrap().gid() == 0;
+
+        for (mode, is_private) in [
+            (0o600, true),
+            (0o644, false),
+            (0o460, false),
+            (0o444, false),
+            (0o440, trusts_group),
+        ] {
+            set_mode(&path, mode);
+            assert_eq!(is_exposed(&path).unwrap(), !is_private, "{mode:o}");
+        }
+        assert!(!is_trusted_group(54_321));
+    }
+}
