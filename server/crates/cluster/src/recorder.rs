@@ -43,6 +43,7 @@ use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
+use zooscope_host::file::escape_name;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
 use zooscope_model::{RecordedMoment, Revision};
@@ -124,7 +125,10 @@ impl Recorder {
         retention: &Arc<RetentionClock>,
         files: Option<Arc<FilesReader>>,
     ) -> Arc<Self> {
-        let folder = options.data_dir.join("history").join(&options.name);
+        let folder = options
+            .data_dir
+            .join("history")
+            .join(&*escape_name(&options.name));
         let periods = if options.history.keep_days > 0 && files.is_none() {
             Periods::load(&folder)
         } else {

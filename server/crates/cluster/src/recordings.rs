@@ -15,6 +15,7 @@ use serde::{Deserialize, Serialize};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::error_chain;
+use zooscope_host::file::{escape_name, unescape_name};
 use zooscope_host::schema::{DocumentSchema, VersionError};
 use zooscope_host::storage::{create_private_folder, list_folder, write_atomic_unsynced};
 use zooscope_model::Tree;
@@ -142,7 +143,10 @@ impl Recordings {
     pub fn names(&self) -> Vec<String> {
         let folders = list_folder(&self.history).into_iter();
         let names = folders.filter_map(|folder| Some(folder.file_name()?.to_str()?.to_owned()));
-        names.filter(|name| !name.contains('~')).collect()
+        let names = names.filter(|name| !name.contains('~'));
+        names
+            .map(|name| unescape_name(&name).into_owned())
+            .collect()
     }
 
     /// Deletes what has expired by `now` in the recordings that no cluster in `running` writes. Blocks.
@@ -156,7 +160,7 @@ impl Recordings {
         };
 
         for folder in list_folder(&self.history) {
-            if running.iter().any(|name| folder.ends_with(name)) {
+            if running.iter().any(|name| folder == self.folder(name)) {
                 continue;
             }
 
@@ -185,25 +189,25 @@ impl Recordings {
             self.unused()
                 .any(|(_, label)| label.has_login && label.is_for(access))
         };
-        let label = Label::read(&self.history.join(name));
+        let label = Label::read(&self.folder(name));
         label.is_some_and(|label| !label.is_for(access) || !label.has_login && has_fuller())
     }
 
     pub(crate) fn set_aside(&self, name: &str) {
-        let aside = format!("{name}~{}", self.clock.now().0);
+        let aside = format!("{}~{}", escape_name(name), self.clock.now().0);
         tracing::info!(
             cluster = name,
             folder = aside,
             "set a recording aside, because it may be that of another ensemble"
         );
-        rename(&self.history.join(name), &self.history.join(aside));
+        rename(&self.folder(name), &self.history.join(aside));
     }
 
     /// If the name has no recording, it takes the newest unused one of its address.
     pub(crate) fn open(self: &Arc<Self>, options: &Options) -> ActiveRecording {
         let Options { name, access, .. } = options;
         let connect = &access.connect;
-        let folder = self.history.join(name);
+        let folder = self.folder(name);
         let is_continued = folder.exists();
         let at_address = self.unused().filter(|(_, label)| label.is_for(access));
         if !is_continued && let Some(found) = newest(at_address) {
@@ -234,12 +238,16 @@ impl Recordings {
         }
     }
 
+    fn folder(&self, name: &str) -> PathBuf {
+        self.history.join(&*escape_name(name))
+    }
+
     fn unused(&self) -> impl Iterator<Item = (PathBuf, Label)> {
         let reserved = self.reserved.lock().clone();
         let folders = list_folder(&self.history).into_iter();
 
         let unused =
-            folders.filter(move |folder| !reserved.iter().any(|name| folder.ends_with(name)));
+            folders.filter(move |folder| !reserved.iter().any(|name| *folder == self.folder(name)));
         unused.filter_map(|folder| Label::read(&folder).map(|label| (folder, label)))
     }
 }
@@ -310,7 +318,7 @@ impl ActiveRecording {
     /// A copy of an ensemble has the same landmarks, so the name or the address must agree too. Otherwise a staging system that was
     /// restored from production would take its past.
     fn find_earlier(&self, tree: &Tree) -> Option<PathBuf> {
-        let prefix = format!("{}~", self.name);
+        let prefix = format!("{}~", escape_name(&self.name));
         let has_login = self.label.lock().has_login;
         let fits = |(folder, label): &(PathBuf, Label)| {
             let has_name = folder
@@ -327,7 +335,7 @@ impl ActiveRecording {
     }
 
     fn folder(&self) -> PathBuf {
-        self.all.history.join(&self.name)
+        self.all.folder(&self.name)
     }
 }
 

@@ -6,6 +6,7 @@ use std::sync::atomic::{AtomicBool, Ordering};
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zooscope_host::clock::Clock;
+use zooscope_host::file::escape_name;
 use zooscope_host::schema::{DatabaseSchema, VersionError};
 use zooscope_host::storage::create_private_folder;
 use zooscope_host::{error_chain, private};
@@ -100,7 +101,10 @@ pub(crate) struct SummaryDatabase {
 impl SummaryDatabase {
     /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the console stops.
     pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
-        let path = data_dir.join("history").join(cluster).join(FILE);
+        let path = data_dir
+            .join("history")
+            .join(&*escape_name(cluster))
+            .join(FILE);
         let opened = open_file(&path).or_else(|error| {
             let is_too_old = matches!(SCHEMA.check_file(&path), Err(VersionError::Older(_)));
             if is_damage(&error) || is_too_old {
