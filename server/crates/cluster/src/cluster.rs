@@ -180,6 +180,7 @@ impl Cluster {
     pub fn change_recording(&self) {
         self.monitor.close_incidents();
         if let Some(recording) = &self.recording {
+            self.monitor.close_database();
             recording.hand_over();
         }
     }

@@ -374,7 +374,7 @@ fn newest(recordings: impl Iterator<Item = (PathBuf, Label)>) -> Option<PathBuf>
 }
 
 fn rename(from: &Path, to: &Path) {
-    if let Err(error) = fs::rename(from, to) {
+    if let Err(error) = zooscope_host::file::rename(from, to) {
         tracing::error!(folder = %from.display(), %error, "cannot rename a recording, so the history may show another ensemble");
     }
 }

@@ -308,6 +308,11 @@ impl Monitor {
         self.announce_and_save(incidents, due);
     }
 
+    /// Call it before the folder of a stopped cluster is renamed. Windows refuses that while a file in it is open.
+    pub(crate) fn close_database(&self) {
+        self.database.close();
+    }
+
     fn announce_and_save(&self, mut incidents: MutexGuard<'_, Incidents>, due: Vec<DueAlert>) {
         if self.database.take_replaced() {
             incidents.save_all_again();

@@ -141,6 +141,13 @@ impl SummaryDatabase {
         self.run(|connection| query(connection))
     }
 
+    /// Later changes stay in memory.
+    pub(crate) fn close(&self) {
+        if let Ok(in_memory) = open_in_memory() {
+            *self.connection.lock() = in_memory;
+        }
+    }
+
     /// Whether a damaged file was replaced since the last call.
     pub(crate) fn take_replaced(&self) -> bool {
         self.was_replaced.swap(false, Ordering::Relaxed)
