@@ -6,6 +6,7 @@
 mod fields;
 mod handshake;
 mod pace;
+mod pass;
 mod replies;
 mod requests;
 mod sasl;
@@ -34,6 +35,7 @@ use zooscope_protocol::connection_test::ConnectCause;
 
 use self::handshake::ConnectFailure;
 use self::pace::EventPace;
+pub(super) use self::pass::Pass;
 use self::replies::{PendingReads, mark_null_data};
 pub(super) use self::requests::NULL_DATA;
 use self::requests::forward_requests;
@@ -63,6 +65,8 @@ const HEADER_BYTES: usize = 12;
 pub(super) struct Relay {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) state: Arc<RelayState>,
+    /// The client must send it as its first `auth` request.
+    pub(super) pass: Option<Pass>,
     dialer: Dialer,
     _stop: DropGuard,
 }
@@ -71,7 +75,9 @@ struct Upstream {
     server: Server,
     dialer: Dialer,
     kerberos: Option<KerberosLogin>,
-    has_client_certificate: bool,
+    /// Whether the relay adds a client certificate or a Kerberos login.
+    adds_identity: bool,
+    pass: Option<Pass>,
     max_reply_bytes: usize,
     state: Arc<RelayState>,
 }
@@ -102,6 +108,8 @@ enum RelayError {
     InvalidReplyLength(i32),
     #[error("the server sends events faster than they are processed")]
     TooManyEvents,
+    #[error("another program has tried to use the console's identity")]
+    WrongPass,
     #[error("the connection was lost")]
     Io(#[from] io::Error),
 }
@@ -113,6 +121,18 @@ impl Relay {
         let dialer = Dialer::new(options);
         dialer.load_certificates().await.map_err(io::Error::other)?;
 
+        let kerberos = match &options.credentials {
+            Some(Credentials::Kerberos(login)) => Some(login.clone()),
+            _ => None,
+        };
+        let tls = options.tls.as_ref();
+        let adds_identity =
+            kerberos.is_some() || tls.is_some_and(|tls| tls.client_certificate.is_some());
+
+        // During a SASL login, the client holds back its other requests.
+        let uses_sasl = matches!(options.credentials, Some(Credentials::DigestMd5 { .. }));
+        let pass = (adds_identity && !uses_sasl).then(Pass::new);
+
         let state = Arc::new(RelayState::default());
         let stop = CancellationToken::new();
         let mut addresses = Vec::new();
@@ -123,14 +143,9 @@ impl Relay {
             let upstream = Upstream {
                 server: server.clone(),
                 dialer: dialer.clone(),
-                kerberos: match &options.credentials {
-                    Some(Credentials::Kerberos(login)) => Some(login.clone()),
-                    _ => None,
-                },
-                has_client_certificate: options
-                    .tls
-                    .as_ref()
-                    .is_some_and(|tls| tls.client_certificate.is_some()),
+                kerberos: kerberos.clone(),
+                adds_identity,
+                pass: pass.clone(),
                 max_reply_bytes: options.max_reply_bytes,
                 state: state.clone(),
             };
@@ -144,6 +159,7 @@ impl Relay {
         Ok(Self {
             addresses,
             state,
+            pass,
             dialer,
             _stop: stop.drop_guard(),
         })
@@ -227,11 +243,13 @@ impl RelayState {
 impl Upstream {
     /// Other users of the machine must not borrow the console's identity. A password is no risk, because the client sends it.
     async fn admits(&self, peer: SocketAddr, local: SocketAddr) -> bool {
-        let adds_identity = self.has_client_certificate || self.kerberos.is_some();
-
         match tokio::task::spawn_blocking(move || peer_user(peer, local)).await {
             Ok(PeerUser::Same) => true,
-            Ok(PeerUser::Unknown) => !adds_identity,
+            Ok(PeerUser::Unknown) if self.adds_identity && self.pass.is_none() => {
+                self.record_failure(&ConnectFailure::CertificateWithSasl);
+                false
+            }
+            Ok(PeerUser::Unknown) => true,
             Ok(PeerUser::Other) | Err(_) => false,
         }
     }
@@ -248,6 +266,14 @@ impl Upstream {
         // Nothing else is forwarded before the server has answered, so that passwords only go to ZooKeeper.
         let request =
             read_frame(&mut first.as_slice().chain(&mut client), MAX_REQUEST_BYTES).await?;
+        let pass_reply = match &self.pass {
+            Some(pass) => Some(
+                pass.check(&mut client)
+                    .await?
+                    .ok_or(RelayError::WrongPass)?,
+            ),
+            None => None,
+        };
         let (server, response) = match timeout(CONNECT_TIMEOUT, self.handshake(&request)).await {
             Ok(Ok(opened)) => opened,
             Ok(Err(failure)) => {
@@ -264,6 +290,9 @@ impl Upstream {
             .remove(&self.server.to_string());
         *self.state.server.lock() = Some(self.server.clone());
         write_frame(&mut client, &response).await?;
+        if let Some(reply) = pass_reply {
+            write_frame(&mut client, &reply).await?;
+        }
         self.forward(client, server).await
     }
 

@@ -15,7 +15,7 @@ use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePa
 
 use super::connect::{ConnectOptions, Credentials};
 use super::limit::request_limit;
-use super::relay::{NULL_DATA, Relay, RelayState};
+use super::relay::{NULL_DATA, Pass, Relay, RelayState};
 use super::srvr::{ask, count_requests, count_znodes, identify};
 use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
 
@@ -234,6 +234,9 @@ impl SessionHandle {
             // Only makes the client send `create`, which every server knows, instead of `create2`.
             .with_server_version(3, 4, 0)
             .with_fail_eagerly();
+        if let Some(pass) = &relay.pass {
+            connector = connector.with_auth(Pass::SCHEME, pass.secret());
+        }
         connector = match &options.credentials {
             Some(Credentials::Digest { user, password }) => {
                 connector.with_auth("digest", format!("{user}:{}", password.expose()).as_bytes())

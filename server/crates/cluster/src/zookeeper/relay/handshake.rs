@@ -50,6 +50,8 @@ pub(super) enum ConnectFailure {
         "the server closed the connection without an answer; check the port and the server's maxClientCnxns"
     )]
     Closed,
+    #[error("a client certificate together with a SASL password needs Linux; use only one of them")]
+    CertificateWithSasl,
     #[error("the Kerberos login failed: {0}")]
     Kerberos(#[from] LoginError),
 }
@@ -63,7 +65,7 @@ impl ConnectFailure {
             Self::TlsRequired => ConnectCause::TlsRequired,
             Self::NotZooKeeper => ConnectCause::NotZookeeper,
             Self::NotServing | Self::ReadOnly => ConnectCause::NoQuorum,
-            Self::SessionRefused => ConnectCause::SessionFailed,
+            Self::SessionRefused | Self::CertificateWithSasl => ConnectCause::SessionFailed,
             Self::Closed => ConnectCause::Closed,
             Self::Kerberos(LoginError::NoKdc(_)) => ConnectCause::NoKdc,
             Self::Kerberos(_) => ConnectCause::LoginRefused,

@@ -73,6 +73,41 @@ async fn read_only_server_without_local_sessions_is_named() {
     assert!(error.to_string().contains("read-only"), "{error}");
 }
 
+#[tokio::test]
+async fn connection_without_the_pass_reaches_no_server() {
+    let server = std::net::TcpListener::bind("127.0.0.1:0").unwrap();
+    server.set_nonblocking(true).unwrap();
+    let options = ConnectOptions {
+        connect: ConnectString::parse(&server.local_addr().unwrap().to_string()).unwrap(),
+        tls: None,
+        credentials: None,
+        max_reply_bytes: 1024,
+        traffic: crate::zookeeper::TrafficCounter::default(),
+    };
+    let upstream = Upstream {
+        server: options.connect.servers().next().unwrap().clone(),
+        dialer: Dialer::new(&options),
+        kerberos: None,
+        adds_identity: true,
+        pass: Some(Pass::new()),
+        max_reply_bytes: 1024,
+        state: Arc::default(),
+    };
+
+    let relay = TcpListener::bind("127.0.0.1:0").await.unwrap();
+    let mut stranger = TcpStream::connect(relay.local_addr().unwrap())
+        .await
+        .unwrap();
+    write_frame(&mut stranger, &[0; 45]).await.unwrap();
+    write_frame(&mut stranger, Pass::new().secret())
+        .await
+        .unwrap();
+
+    let served = upstream.serve(relay.accept().await.unwrap().0).await;
+    assert!(matches!(served, Err(RelayError::WrongPass)), "{served:?}");
+    assert!(server.accept().is_err());
+}
+
 fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
     with_length(&[&xid, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
 }
