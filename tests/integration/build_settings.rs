@@ -1,6 +1,9 @@
 //! Settings of the build. `make check-dependencies` checks the licences and sources of dependencies.
 
 use harness::requirements::package_file;
+use regex::Regex;
+
+use crate::documents::files_below;
 
 fn read_file(path: &str) -> String {
     std::fs::read_to_string(package_file("..").join(path))
@@ -46,4 +49,29 @@ fn builds_use_lock_file() {
             "{line}"
         );
     }
+}
+
+#[test]
+fn only_the_host_crate_and_the_demo_differ_by_system() {
+    let specific = r#"cfg\w*!?\(.*\b(unix|windows|target_os|target_family)\b|::(unix|windows)::|os::fd|rustix|"/(proc|sys|dev)/"#;
+    let specific = Regex::new(specific).unwrap();
+    let server = package_file("../server");
+
+    let mut found = Vec::new();
+    for file in files_below(&server) {
+        let name = file.strip_prefix(&server).unwrap().to_str().unwrap();
+        if !name.ends_with(".rs") || name.contains("/tests") {
+            continue;
+        }
+
+        let text = std::fs::read_to_string(&file).unwrap();
+        let product = text.split("\nmod tests {").next().unwrap();
+        if specific.is_match(product) {
+            found.push(name.to_owned());
+        }
+    }
+
+    assert!(found.iter().any(|name| name == "crates/host/src/file.rs"));
+    found.retain(|name| !name.starts_with("crates/host/") && !name.starts_with("crates/demo/"));
+    assert!(found.is_empty(), "move this to zooscope-host: {found:?}");
 }

@@ -18,7 +18,7 @@ fn read(file: &Path) -> String {
 }
 
 /// Leaves out Git's own files and the output of builds.
-fn files_below(folder: &Path) -> Vec<PathBuf> {
+pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
 
     for entry in fs::read_dir(folder).unwrap().map(Result::unwrap) {
