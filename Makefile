@@ -1,6 +1,6 @@
 # Each target first installs what is missing on this machine (.ci/install).
 # Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
-# Build the frontend before the server: the server's build script looks for its folder.
+# A release build of the server contains the frontend, so build that first. A debug build reads it from disk.
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
@@ -11,19 +11,33 @@ ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
+.PHONY: quick-frontend debug-server
+ifndef AT_ONCE
 .NOTPARALLEL:
+endif
+
+CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
 # The server is that of the tests if Maven is installed, and Debian's otherwise.
 demo:
+	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes about 7 minutes on 2 cores. This machine has $(CORES)."
 	.ci/install demo
-	cargo bundle
-	cargo build --locked --bin zooscope
+	cargo build --locked --bin bundle
+	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 quick-frontend debug-server
 	[ ! -e $(ZOOKEEPER)/pom.xml ] || export ZOOKEEPER_HOME="$${ZOOKEEPER_HOME:-$(ZOOKEEPER)}"; \
 		PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
+# The frontend without optimisation, which builds in half the time. It runs the bundler directly, because `cargo bundle` would wait for the
+# server's build. It is the shorter job, so it gets the smaller share of the processors. Without MAKEFLAGS, each Cargo may use all of them.
+QUICK := CARGO_INCREMENTAL=0 CARGO_PROFILE_BROWSER_OPT_LEVEL=0
+quick-frontend:
+	MAKEFLAGS= $(QUICK) nice -n 3 $(CARGO_TARGET_DIR)/debug/bundle
+
+debug-server:
+	MAKEFLAGS= cargo build --locked --bin zooscope
+
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
-CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 THREADS := $(shell expr $(CORES) \* 3 / 2)
 TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast --workspace
 
@@ -71,16 +85,16 @@ test-binary:
 	tests/platforms/run.py "$(BINARY)"
 
 # Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
-NO_DEBUG_INFO := CARGO_PROFILE_DEV_DEBUG=false
+NO_DEBUG_INFO := CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
 CROSS := --locked --bin zooscope --features rust-embed/debug-embed
 build-arm64:
 	.ci/install frontend arm64
-	cargo bundle
+	$(QUICK) cargo bundle
 	$(NO_DEBUG_INFO) $(ZIG) zigbuild $(CROSS) --target aarch64-unknown-linux-musl
 
 build-windows:
 	.ci/install frontend windows
-	cargo bundle
+	$(QUICK) cargo bundle
 	$(NO_DEBUG_INFO) cargo build $(CROSS) --target x86_64-pc-windows-gnu
 
 # Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
