@@ -21,6 +21,8 @@ services:
     build: { context: ../.., dockerfile: server/packaging/Containerfile, target: console }
     command: [serve, --zookeeper, "demo=zookeeper:2181"]
     read_only: true
+    # For SQLite's temporary files, and for commands. Podman would add it by itself, but Docker does not.
+    tmpfs: [/tmp]
     cap_drop: [ALL]
     ports: ["127.0.0.1:9180:9180"]
     volumes: ["data:/data"]
