@@ -146,6 +146,8 @@ jobs:
         with: { name: dist, path: target/dist }
       - if: env.IMAGE != ''
         env:
+          # Skopeo's default is below /run, where the runner's user may not be able to write.
+          REGISTRY_AUTH_FILE: ${{ runner.temp }}/registry.json
           REGISTRY_USER: ${{ secrets.REGISTRY_USER || github.actor }}
           REGISTRY_PASSWORD: ${{ secrets.REGISTRY_PASSWORD || github.token }}
         run: |
