@@ -1,6 +1,7 @@
 //! A start in a terminal: the browser, the standard data folder, SSH, and a second start.
 
 use std::fs;
+use std::net::TcpListener;
 use std::os::unix::fs::PermissionsExt as _;
 use std::path::Path;
 
@@ -179,6 +180,21 @@ async fn commands_find_the_standard_folder_from_anywhere() {
         "{output}"
     );
     console.interrupt().await;
+}
+
+#[tokio::test]
+async fn key_is_not_for_an_own_tunnel_at_the_old_address() {
+    let laptop = Laptop::create();
+    let console = laptop.start(&format!("{SERVE} --no-browser"));
+    let url = console.wait_until_serving().await;
+    console.interrupt().await;
+
+    let _tunnel = TcpListener::bind(url.trim_start_matches("http://")).unwrap();
+    let (code, output) = laptop.start("link").wait_for_exit().await;
+    assert!(
+        code == Some(1) && output.contains("start it first"),
+        "{output}"
+    );
 }
 
 #[tokio::test]

@@ -34,7 +34,7 @@ use std::path::Path;
 use crate::private;
 
 /// Not the lock of the data folder, which is also held before the console listens, and by some commands.
-const LISTENING_FILE: &str = "listening.lock";
+const LISTENING_FILE: &str = "console-listening";
 
 /// The user at the other end of a connection.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -62,24 +62,21 @@ pub fn listener_user(address: SocketAddr) -> Option<PeerUser> {
     tables::listener_user(address)
 }
 
-/// Whether the owner of a file in a data folder, and nobody else, listens at `address`, which the console has saved there.
+/// Whether the console of a data folder still listens at `address`, which it has saved there. `file` is one of its files.
 ///
-/// Where the system does not tell, it is enough that a console holds the mark of [`mark_listening`] in that folder.
+/// The console must hold the mark of [`mark_listening`]: after it has stopped, the same user may have an SSH tunnel at that address.
+/// Where the system reports it, the owner of `file` must also be the only user who listens there.
 pub fn is_served_by_owner(address: SocketAddr, file: &Path) -> bool {
-    let is_owner = tables::is_served_by_owner(address, file);
-    is_owner.unwrap_or_else(|_| file.parent().is_some_and(is_marked))
+    file.parent().is_some_and(is_marked)
+        && tables::is_served_by_owner(address, file).unwrap_or(true)
 }
 
 /// Shows commands that the console of a data folder listens, until the returned file is dropped or the process ends. Call it after
-/// the address is saved, and drop the file when the listener closes. `None` on a system that needs no mark.
+/// the address is saved, and drop the file when the listener closes.
 ///
 /// # Errors
 /// If the folder is not writable, or its file system has no locks.
-pub fn mark_listening(data_dir: &Path) -> io::Result<Option<File>> {
-    (!is_supported()).then(|| mark(data_dir)).transpose()
-}
-
-fn mark(data_dir: &Path) -> io::Result<File> {
+pub fn mark_listening(data_dir: &Path) -> io::Result<File> {
     let file = private::open(&data_dir.join(LISTENING_FILE))?;
     file.lock()?;
     Ok(file)
@@ -102,7 +99,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         assert!(!is_marked(folder.path()));
 
-        let file = mark(folder.path()).unwrap();
+        let file = mark_listening(folder.path()).unwrap();
         assert!(is_marked(folder.path()));
 
         drop(file);
@@ -114,10 +111,12 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         let key = folder.path().join("key");
         std::fs::write(&key, "").unwrap();
-        assert!(!is_served_by_owner(([127, 0, 0, 1], 1).into(), &key));
 
         let listener = TcpListener::bind("127.0.0.1:0").unwrap();
+        let address = listener.local_addr().unwrap();
+        assert!(!is_served_by_owner(address, &key));
+
         let _mark = mark_listening(folder.path()).unwrap();
-        assert!(is_served_by_owner(listener.local_addr().unwrap(), &key));
+        assert!(is_served_by_owner(address, &key));
     }
 }
