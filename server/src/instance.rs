@@ -4,7 +4,7 @@ use std::net::SocketAddr;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zooscope_host::socket_owner::{PeerUser, listener_user};
+use zooscope_host::socket_owner::is_served_by_owner;
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::{error_chain, private};
 
@@ -41,20 +41,17 @@ pub enum Mismatch {
     },
 }
 
-/// The address of the console that has locked the data folder of `config`. The caller must have found the folder locked, because a
-/// crash leaves the description behind.
+/// The address of the console that has locked the data folder of `config`.
 ///
 /// # Errors
 /// Unless that console is this user's, and has this version and this configuration.
 pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     let instance = read(&config.data_dir).ok_or(Mismatch::NotListening)?;
-    if !private::is_own(&config.data_dir.join(FILE)) {
+    let file = config.data_dir.join(FILE);
+    if !private::is_own(&file) {
         return Err(Mismatch::OtherUser);
     }
-    if matches!(
-        listener_user(instance.address),
-        None | Some(PeerUser::Other)
-    ) {
+    if !is_served_by_owner(instance.address, &file) {
         return Err(Mismatch::NotListening);
     }
 
