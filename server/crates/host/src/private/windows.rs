@@ -112,12 +112,14 @@ pub(super) fn repair_command(path: &Path) -> String {
     command
 }
 
-/// The group of administrators owns what an elevated process creates, so an entry for this user counts too.
+/// The group of administrators owns what an elevated process creates. An entry for this user counts then.
 pub(super) fn is_own(path: &Path) -> bool {
-    own_user().is_ok_and(|own| {
-        owner(path).is_ok_and(|owner| owner.as_ref() == Some(&own))
-            || grantees(path).is_ok_and(|grantees| grantees.contains(&own))
-    })
+    let (Ok(own), Ok(Some(owner))) = (own_user(), owner(path)) else {
+        return false;
+    };
+
+    let has_entry = || grantees(path).is_ok_and(|grantees| grantees.contains(&own));
+    owner == own || (is_trusted(&owner, &own) && has_entry())
 }
 
 /// Replaces the ACL, unless it is private already. A file in a private folder thus keeps the entries that it has inherited.
