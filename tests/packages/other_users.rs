@@ -5,7 +5,7 @@ use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
 use std::process::Stdio;
 
-use harness::console::{NO_ZOOKEEPER, binary, run_command, run_command_with_env};
+use harness::console::{CLUSTER, NO_ZOOKEEPER, binary, run_command, run_command_with_env};
 use harness::laptop::Laptop;
 use harness::user::session_cookie;
 use harness::zookeeper;
@@ -161,6 +161,24 @@ async fn command_keeps_the_key_from_another_users_listener() {
         request.starts_with("get ") && !request.contains("authorization"),
         "{request}"
     );
+}
+
+#[tokio::test]
+async fn command_does_not_find_another_users_console() {
+    let console = Console::start_sandboxed(NO_ZOOKEEPER).await;
+    let folder = console.data_dir();
+    let variables = [("ZOOSCOPE_DATA_DIR", folder.to_str().unwrap())];
+
+    // A console answers an unknown cluster with the names of its own.
+    let names = format!("choose one of {CLUSTER}");
+    let locks = ["locks", "--cluster", "unknown"];
+    let url = console.url("");
+    let with_url = [&locks[..], &["--url", url.as_str()]].concat();
+
+    let (_, output) = run_command_with_env(&with_url, &variables).await;
+    assert!(output.contains(&names), "{output}");
+    let (_, output) = run_command_with_env(&locks, &variables).await;
+    assert!(!output.contains(&names), "{output}");
 }
 
 #[tokio::test]

@@ -1,14 +1,14 @@
 //! The key with which other users of the machine reach a console in the mode `none`. It is in the data folder, beside the console's
 //! address, so that commands and `zooscope link` find both.
 
-use std::net::SocketAddr;
+use std::net::{IpAddr, SocketAddr};
 use std::path::Path;
 
 use reqwest::Url;
-use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
 use zooscope_host::socket_owner::is_served_by_owner;
 use zooscope_host::storage::write_atomic_unsynced;
+use zooscope_host::{error_chain, private};
 
 const KEY_FILE: &str = "access-key";
 const URL_FILE: &str = "console-url";
@@ -59,7 +59,7 @@ impl SavedAccess {
 
         let key_file = data_dir.join(KEY_FILE);
         let key = Secret::from_file(&key_file)?;
-        if !socket_address(&url).is_some_and(|address| is_served_by_owner(address, &key_file)) {
+        if !loopback_address(&url).is_some_and(|address| is_served_by_owner(address, &key_file)) {
             return Err(format!(
                 "the console of `{}` does not listen at {url}; start it first",
                 data_dir.display()
@@ -68,12 +68,25 @@ impl SavedAccess {
         Ok(Self { url, key })
     }
 
+    /// Like [`Self::read`], but `None` also if the folder or its key belongs to another user.
+    pub fn read_own(data_dir: &Path) -> Option<Self> {
+        if !private::is_own(data_dir) || !private::is_own(&data_dir.join(KEY_FILE)) {
+            return None;
+        }
+        Self::read(data_dir).ok()
+    }
+
     /// Whether the key may be sent to this address.
     pub fn is_for(&self, url: &Url) -> bool {
         Url::parse(&self.url).is_ok_and(|own| own.origin() == url.origin())
     }
 }
 
-fn socket_address(url: &str) -> Option<SocketAddr> {
-    Url::parse(url).ok()?.socket_addrs(|| None).ok()?.pop()
+/// A console with a key listens only on loopback, and saves its address without a host name.
+fn loopback_address(url: &str) -> Option<SocketAddr> {
+    let url = Url::parse(url).ok()?;
+    let host: IpAddr = url.host_str()?.trim_matches(['[', ']']).parse().ok()?;
+    let address = SocketAddr::new(host, url.port_or_known_default()?);
+
+    host.to_canonical().is_loopback().then_some(address)
 }

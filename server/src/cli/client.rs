@@ -590,9 +590,9 @@ fn configured_data_dir() -> Option<PathBuf> {
     Config::load_data_dir(&flags).ok()
 }
 
-/// Finds only a console that has a key.
+/// Finds only a console that has a key and is this user's. Another user's `zooscope.toml` in the current folder can name any folder.
 fn find_console_url() -> Option<String> {
-    let saved = SavedAccess::read(&configured_data_dir()?).ok()?;
+    let saved = SavedAccess::read_own(&configured_data_dir()?)?;
     Some(saved.url)
 }
 
