@@ -162,7 +162,12 @@ async fn commands_find_the_standard_folder_from_anywhere() {
     assert_eq!(permissions(&laptop.data_dir()), 0o700);
     assert_eq!(laptop.work().read_dir().unwrap().count(), 0);
 
-    for (arguments, expected) in [("link", url.as_str()), ("ls", "/found")] {
+    let notice = format!("Using your console at {url};");
+    for (arguments, expected) in [
+        ("link", url.as_str()),
+        ("ls", "/found"),
+        ("ls", notice.as_str()),
+    ] {
         eventually(arguments, TIMEOUT, async || {
             let command = laptop.start_with(arguments, |command| command.current_dir("/"));
             match command.wait_for_exit().await {

@@ -48,7 +48,7 @@ const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Args)]
 pub(super) struct ConnectionFlags {
-    /// The address of a running console. Default: $ZOOSCOPE_URL, or the console in this user's data folder, or http://127.0.0.1:9180.
+    /// The address of a running console. Default: $ZOOSCOPE_URL, or without a token the console in this user's data folder, or http://127.0.0.1:9180.
     #[arg(long, conflicts_with_all = ["zookeeper", "config"])]
     url: Option<String>,
     /// A file with a token for the console. Default: the token in $ZOOSCOPE_TOKEN, or the key in the data folder of a console on this machine.
@@ -593,6 +593,14 @@ fn configured_data_dir() -> Option<PathBuf> {
 /// Finds only a console that has a key and is this user's. Another user's `zooscope.toml` in the current folder can name any folder.
 fn find_console_url() -> Option<String> {
     let saved = SavedAccess::read_own(&configured_data_dir()?)?;
+
+    // A demo, a tunnel or a service may answer at the default address.
+    if saved.url != DEFAULT_URL {
+        note!(
+            "Using your console at {}; --url chooses another one.",
+            one_line(&saved.url)
+        );
+    }
     Some(saved.url)
 }
 
