@@ -2,7 +2,7 @@
 
 use std::ffi::OsString;
 use std::io::IsTerminal as _;
-use std::net::SocketAddr;
+use std::net::{IpAddr, Ipv4Addr, Ipv6Addr, SocketAddr};
 use std::process::Child;
 
 use anyhow::Context as _;
@@ -81,7 +81,7 @@ fn start_browser(
     address: SocketAddr,
     key: Option<&Secret>,
 ) -> anyhow::Result<Child> {
-    let url = config.browser_url(address);
+    let url = config.browser_url(on_loopback(address));
 
     // Prefer the plain address: a browser in a Snap or a Flatpak may not read the data folder.
     let needs_key = config.auth.mode == AuthMode::Key || !desktop::recognizes_own_browser();
@@ -96,6 +96,16 @@ fn start_browser(
         .context("cannot start a browser, so open the link yourself or set BROWSER")
 }
 
+/// Avoids `localhost`, which browsers try at `::1` first. Another user can listen there beside a console on `0.0.0.0`, and get the key.
+fn on_loopback(address: SocketAddr) -> SocketAddr {
+    let host = match address.ip() {
+        IpAddr::V4(Ipv4Addr::UNSPECIFIED) => IpAddr::V4(Ipv4Addr::LOCALHOST),
+        IpAddr::V6(Ipv6Addr::UNSPECIFIED) => IpAddr::V6(Ipv6Addr::LOCALHOST),
+        host => host,
+    };
+    SocketAddr::new(host, address.port())
+}
+
 fn report_failure(mut browser: Child) {
     if let Ok(status) = browser.wait()
         && !status.success()
@@ -103,5 +113,21 @@ fn report_failure(mut browser: Child) {
         terminal::warn(format_args!(
             "the browser has failed ({status}); open the link yourself, or set BROWSER"
         ));
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn browser_gets_the_loopback_address_of_the_listener() {
+        for (listen, expected) in [
+            ("0.0.0.0:80", "127.0.0.1:80"),
+            ("[::]:80", "[::1]:80"),
+            ("10.0.0.1:80", "10.0.0.1:80"),
+        ] {
+            assert_eq!(on_loopback(listen.parse().unwrap()).to_string(), expected);
+        }
     }
 }
