@@ -1,4 +1,4 @@
-//! Finds the commit, and sets the size of the stack. Also makes the frontend's folder, because the server resolves its path when it is compiled.
+//! Finds the commit, and sets linker options for Windows. Also makes the frontend's folder, because the server resolves its path when it is compiled.
 
 use std::path::Path;
 use std::process::Command;
@@ -20,6 +20,12 @@ fn main() {
         let is_msvc = std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "msvc");
         let option = if is_msvc { "/STACK:" } else { "-Wl,--stack," };
         println!("cargo::rustc-link-arg-bins={option}{}", 8 * 1024 * 1024);
+
+        // zookeeper-client finds Tokio and its SASL mechanism in linker sections that no code refers to. MinGW's linker (2.40) would drop
+        // them, and no session could be opened: https://github.com/dtolnay/linkme/issues/25
+        if !is_msvc {
+            println!("cargo::rustc-link-arg-bins=-Wl,--no-gc-sections");
+        }
     }
 
     let commit = git(&["rev-parse", "--short=12", "HEAD"]);
