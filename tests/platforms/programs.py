@@ -115,6 +115,10 @@ class Process:
 
 
 class ZooKeeper:
+    """A single server. Clients may log in with SASL."""
+
+    USER, PASSWORD = "console", "platform-password"
+
     def __init__(self, folder):
         home = Path(os.environ.get("ZOOKEEPER_HOME") or PEERS / "zookeeper" / "3.9.6")
         expect((home / "lib").is_dir(), f"{home} has no ZooKeeper: run `.ci/install platform-peers`")
@@ -127,11 +131,16 @@ class ZooKeeper:
         (folder / "zoo.cfg").write_text(
             f"dataDir=./data\nclientPort={self.port}\nclientPortAddress=127.0.0.1\n"
             "admin.enableServer=false\n4lw.commands.whitelist=*\npreAllocSize=4096\n"
+            "authProvider.1=org.apache.zookeeper.server.auth.SASLAuthenticationProvider\n"
+        )
+        (folder / "jaas.conf").write_text(
+            f'Server {{ org.apache.zookeeper.server.auth.DigestLoginModule required user_{self.USER}="{self.PASSWORD}"; }};'
         )
 
         class_path = os.pathsep.join(str(jars / "*") for jars in [home / "lib", home])
         main_class = "org.apache.zookeeper.server.quorum.QuorumPeerMain"
-        command = ["java", "-XX:TieredStopAtLevel=1", "-cp", class_path, main_class, "./zoo.cfg"]
+        sasl = ["-Djava.security.auth.login.config=jaas.conf", "-Dzookeeper.fips-mode=false"]
+        command = ["java", "-XX:TieredStopAtLevel=1", *sasl, "-cp", class_path, main_class, "./zoo.cfg"]
         self.process = Process(command, folder / "server.log", cwd=folder)
 
     def is_serving(self):

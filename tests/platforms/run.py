@@ -68,6 +68,8 @@ class Scenario:
             self.keeps_its_data_after_a_stop,
             self.keeps_its_data_after_a_kill,
             self.keeps_its_files_private,
+            self.logs_in_with_sasl,
+            self.invites_a_viewer,
             *self.steps_of_the_system(),
             self.lists_the_transaction_log,
             self.opens_a_data_directory,
@@ -227,6 +229,41 @@ class Scenario:
             paths.update(self.data_dir.rglob("*"))
 
         expect_equal([path.name for path in paths if is_shared(path, self.binary.is_under_wine)], [])
+
+    def logs_in_with_sasl(self):
+        """zookeeper-client registers the mechanism through the linker, which differs on each system."""
+        from kazoo.security import make_acl
+
+        client = self.contenders["ann"].lock.client
+        client.create("/private", b"only for the console", acl=[make_acl("sasl", ZooKeeper.USER, read=True)])
+
+        # On Windows, the file inherits the private ACL of the data folder.
+        password = self.data_dir / "password"
+        password.touch(0o600)
+        password.write_text(ZooKeeper.PASSWORD)
+
+        read = ["get", "/private", "--zookeeper", self.zookeeper.address]
+        login = ["--scheme", "sasl", "--user", ZooKeeper.USER, "--password-file", password]
+        expect_in("only for the console", self.binary.run(*read, *login))
+        self.binary.run(*read, exit_code=1)
+
+        share(password)
+        expect_in("can be read by others", self.binary.run(*read, *login, exit_code=2))
+
+    def invites_a_viewer(self):
+        """The command reaches the console through a Unix socket, or a named pipe on Windows."""
+        config, data_dir = self.config.with_name("key.toml"), self.data_dir.with_name("key")
+        config.write_text('[auth]\nmode = "key"\n')
+
+        console = self.binary.start("--config", config, "--listen", "127.0.0.1:0", data_dir=data_dir)
+        url = console.wait_for_output(r"Open (\S+)/\?key=")
+        [link] = re.findall(r"http://\S+", self.binary.run("invite", data_dir=data_dir))
+
+        cookies = http.cookiejar.CookieJar()
+        expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 401)
+        request(link, cookies=cookies).read()
+        expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 200)
+        console.stop()
 
     def reloads_on_sighup(self):
         self.configure(CLUSTER, "added")
