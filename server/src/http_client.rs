@@ -2,14 +2,23 @@
 
 use std::time::Duration;
 
-use zooscope_host::error_chain;
+use tokio_rustls::rustls::pki_types::CertificateDer;
+use zooscope_host::{certificates, error_chain};
 
+/// Trusts the certificates in `SSL_CERT_FILE`, or else those of the system.
 pub fn new() -> Result<reqwest::Client, String> {
-    build(reqwest::Client::builder())
+    match certificates::read_ssl_cert_file() {
+        Some(ca) => trusting_only(&ca),
+        None => build(reqwest::Client::builder()),
+    }
 }
 
 /// Ignores the certificates of the system.
-pub fn trusting_only(ca: Vec<reqwest::Certificate>) -> Result<reqwest::Client, String> {
+pub fn trusting_only(ca: &[CertificateDer<'_>]) -> Result<reqwest::Client, String> {
+    let ca = ca.iter().map(|der| reqwest::Certificate::from_der(der));
+    let ca: Result<Vec<_>, _> = ca.collect();
+    let ca = ca.map_err(|error| error_chain(&error))?;
+
     build(reqwest::Client::builder().tls_certs_only(ca))
 }
 

@@ -191,20 +191,22 @@ class Binary:
         standard = {System.LINUX: ".local/share", System.MACOS: "Library/Application Support", System.WINDOWS: "AppData/Local"}
         return self.home / standard[self.system] / "zooscope"
 
-    def start(self, *arguments, data_dir=None):
+    def start(self, *arguments, data_dir=None, ca_file=None):
         environment = {name: value for name, value in os.environ.items() if not name.startswith(("ZOOSCOPE_", "XDG_DATA_HOME"))}
         environment.update(HOME=str(self.home), USERPROFILE=str(self.home), LOCALAPPDATA=str(self.home / "AppData" / "Local"))
         if data_dir:
             environment["ZOOSCOPE_DATA_DIR"] = self.argument(data_dir)
+        if ca_file:
+            environment["SSL_CERT_FILE"] = self.argument(ca_file)
 
         command = self.command + [self.argument(argument) for argument in arguments]
         process = Process(command, self.logs / f"{next(self.numbers)}.log", cwd=self.current_folder, env=environment)
         self.processes.append(process)
         return process
 
-    def run(self, *arguments, data_dir=None, exit_code=0):
+    def run(self, *arguments, data_dir=None, ca_file=None, exit_code=0):
         """Returns the standard output, mixed with the standard error."""
-        process = self.start(*arguments, data_dir=data_dir)
+        process = self.start(*arguments, data_dir=data_dir, ca_file=ca_file)
         process.wait_for_exit(exit_code)
         return process.output()
 

@@ -8,6 +8,7 @@ import logging
 import re
 import shlex
 import signal
+import subprocess
 import sys
 import tempfile
 import threading
@@ -23,6 +24,17 @@ from stream import Stream
 LOCK = "/locks/billing"
 CLUSTER = "main"
 MAX_LOG_LINES = 40
+# The default configuration of `openssl` would make the certificate an authority, which a server must not present.
+OPENSSL_CONFIG = """
+[req]
+prompt = no
+distinguished_name = name
+x509_extensions = extensions
+[name]
+CN = console
+[extensions]
+subjectAltName = IP:127.0.0.1
+"""
 
 
 class Contender:
@@ -70,6 +82,7 @@ class Scenario:
             self.keeps_its_files_private,
             self.logs_in_with_sasl,
             self.invites_a_viewer,
+            self.trusts_a_certificate_from_a_file,
             *self.steps_of_the_system(),
             self.lists_the_transaction_log,
             self.opens_a_data_directory,
@@ -263,6 +276,28 @@ class Scenario:
         expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 401)
         request(link, cookies=cookies).read()
         expect_equal(request(f"{url}/api/v1/clusters", cookies=cookies).status, 200)
+        console.stop()
+
+    def trusts_a_certificate_from_a_file(self):
+        """Each system has its own verifier for HTTPS."""
+        # On Windows, the key inherits the private ACL of the data folder.
+        certificate, key = self.data_dir / "tls.crt", self.data_dir / "tls.key"
+        key.touch(0o600)
+        (self.data_dir / "tls.cnf").write_text(OPENSSL_CONFIG)
+        create = "openssl req -x509 -config tls.cnf -newkey rsa:2048 -nodes -keyout tls.key -out tls.crt"
+        subprocess.run(create.split(), cwd=self.data_dir, capture_output=True, check=True)
+
+        config, data_dir = self.config.with_name("tls.toml"), self.data_dir.with_name("tls")
+        files = f"certificate = '{self.binary.argument(certificate)}'\nkey = '{self.binary.argument(key)}'\n"
+        config.write_text(f"[tls]\n{files}", encoding="utf-8")
+
+        arguments = ["--config", config, "--zookeeper", self.zookeeper.address, "--listen", "127.0.0.1:0"]
+        console = self.binary.start(*arguments, data_dir=data_dir)
+        url = console.wait_for_output(r"listening on (https://\S+)\s")
+
+        locks = ["locks", "--url", url]
+        expect_in("invalid peer certificate", self.binary.run(*locks, data_dir=data_dir, exit_code=1))
+        expect_in(LOCK, self.binary.run(*locks, data_dir=data_dir, ca_file=certificate))
         console.stop()
 
     def reloads_on_sighup(self):

@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use std::time::Instant;
 
 use reqwest::header::DATE;
-use reqwest::{Certificate, StatusCode, Url};
+use reqwest::{StatusCode, Url};
 use serde::Deserialize;
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
@@ -138,13 +138,9 @@ struct Time(i64);
 
 impl ApiServer {
     pub(super) fn new(settings: Kubernetes) -> Result<Self, String> {
-        let ca = settings.ca.iter().map(|der| Certificate::from_der(der));
-        let ca: Result<Vec<_>, _> = ca.collect();
-        let ca = ca.map_err(|error| error_chain(&error))?;
-
         let base = settings.api_server.as_str().trim_end_matches('/');
         Ok(Self {
-            client: http_client::trusting_only(ca)?,
+            client: http_client::trusting_only(&settings.ca)?,
             pods_url: format!("{base}/api/v1/pods"),
             token_file: settings.token_file,
         })

@@ -8,6 +8,7 @@ use std::path::{Path, PathBuf};
 use p12_keystore::error::Error as Pkcs12Error;
 use p12_keystore::{CertificateBag, KeyStore, KeyStoreEntry, Pkcs12Archive, Pkcs12ImportPolicy};
 use p256::pkcs8::{DecodePrivateKey as _, EncodePrivateKey as _};
+use tokio_rustls::rustls::RootCertStore;
 use tokio_rustls::rustls::pki_types::pem::PemObject as _;
 use tokio_rustls::rustls::pki_types::{CertificateDer, PrivateKeyDer};
 use zeroize::Zeroizing;
@@ -286,6 +287,24 @@ pub fn is_store(path: &Path) -> bool {
 /// If the file is unreadable, invalid or has no certificate.
 pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, String> {
     parse_certificates(path, &read_pem(path, Part::Certificates)?)
+}
+
+/// The certificates in `SSL_CERT_FILE`, which replace those of the system for HTTPS. Invalid ones are skipped.
+///
+/// `None` on Linux, the only system on which `rustls-platform-verifier` reads that file itself. Also `None` without the variable, or
+/// after a warning if the file is unusable.
+pub fn read_ssl_cert_file() -> Option<Vec<CertificateDer<'static>>> {
+    if cfg!(target_os = "linux") {
+        return None;
+    }
+
+    let path = std::env::var_os("SSL_CERT_FILE").filter(|path| !path.is_empty())?;
+    let mut certificates = read_certificates(Path::new(&path))
+        .inspect_err(|error| tracing::warn!(%error, "SSL_CERT_FILE is ignored"))
+        .ok()?;
+
+    certificates.retain(|certificate| RootCertStore::empty().add(certificate.clone()).is_ok());
+    Some(certificates)
 }
 
 /// Reads the first key of a PEM file.
