@@ -6,7 +6,8 @@ use zooscope_protocol::{AuthMode, Environment, Role};
 
 // Sign-in.
 pub const SIGN_IN_PROXY_BODY: &str = "This console expects its reverse proxy to sign users in. Open it through the proxy and try again.";
-pub const KEY_REQUIRED_BODY: &str = "Only the user who started this console gets in without one. That user or root can print it with `zooscope link`.";
+pub const KEY_REQUIRED_BODY: &str =
+    "The user who started this console can print a link with the key: `zooscope link`.";
 
 // User menu.
 pub const STEP_UP_BODY: &str =
