@@ -7,35 +7,39 @@ export CARGO_TERM_PROGRESS_WHEN ?= never
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo check check-dependencies check-advisories check-workflow frontend soak bench pictures
+.PHONY: demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
-.PHONY: quick-frontend debug-server
+
+# Prerequisites run in their order, also with `make -j`.
 ifndef AT_ONCE
 .NOTPARALLEL:
 endif
 
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 
+# For the shortest first build: no incremental state, no debug information, and a frontend that is not optimised. The server's dependencies
+# are the same as those of the tests.
+QUICK := CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_BROWSER_OPT_LEVEL=0
+
 # Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
 # The server is that of the tests if Maven is installed, and Debian's otherwise.
 demo:
 	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes about 7 minutes on 2 cores. This machine has $(CORES)."
 	.ci/install demo
-	cargo build --locked --bin bundle
-	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 quick-frontend debug-server
+	$(QUICK) cargo build --locked --bin bundle
+	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 demo-frontend demo-server
 	[ ! -e $(ZOOKEEPER)/pom.xml ] || export ZOOKEEPER_HOME="$${ZOOKEEPER_HOME:-$(ZOOKEEPER)}"; \
 		PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
-# The frontend without optimisation, which builds in half the time. It runs the bundler directly, because `cargo bundle` would wait for the
-# server's build. It is the shorter job, so it gets the smaller share of the processors. Without MAKEFLAGS, each Cargo may use all of them.
-QUICK := CARGO_INCREMENTAL=0 CARGO_PROFILE_BROWSER_OPT_LEVEL=0
-quick-frontend:
+# `cargo bundle` would wait for the server's build, so this runs the bundler directly. As the shorter job, it gets less of the processors.
+# With MAKEFLAGS, each Cargo would use only one of them.
+demo-frontend:
 	MAKEFLAGS= $(QUICK) nice -n 3 $(CARGO_TARGET_DIR)/debug/bundle
 
-debug-server:
-	MAKEFLAGS= cargo build --locked --bin zooscope
+demo-server:
+	MAKEFLAGS= $(QUICK) cargo build --locked --bin zooscope
 
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 THREADS := $(shell expr $(CORES) \* 3 / 2)
@@ -85,17 +89,16 @@ test-binary:
 	tests/platforms/run.py "$(BINARY)"
 
 # Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
-NO_DEBUG_INFO := CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false
 CROSS := --locked --bin zooscope --features rust-embed/debug-embed
 build-arm64:
 	.ci/install frontend arm64
 	$(QUICK) cargo bundle
-	$(NO_DEBUG_INFO) $(ZIG) zigbuild $(CROSS) --target aarch64-unknown-linux-musl
+	$(QUICK) $(ZIG) zigbuild $(CROSS) --target aarch64-unknown-linux-musl
 
 build-windows:
 	.ci/install frontend windows
 	$(QUICK) cargo bundle
-	$(NO_DEBUG_INFO) cargo build $(CROSS) --target x86_64-pc-windows-gnu
+	$(QUICK) cargo build $(CROSS) --target x86_64-pc-windows-gnu
 
 # Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
