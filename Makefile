@@ -159,10 +159,12 @@ endif
 dist: frontend binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
 
 # Embeds target/frontend as it is, so that one frontend serves all targets.
+# LTO shrinks the binary by a fifth, to 55 MB. It takes 4 GiB of memory and keeps one core busy for ten minutes; `LTO=` turns it off.
+LTO := CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
 binary:
 	@test -f $(CARGO_TARGET_DIR)/frontend/index.html || { echo 'the frontend is missing: run `make frontend`' >&2; exit 1; }
 	.ci/install pack $(TOOLCHAIN)
-	$(COMPILE) --locked --release --bin zooscope --target $(TARGET)
+	$(LTO) $(COMPILE) --locked --release --bin zooscope --target $(TARGET)
 
 # The archive, and for Linux the Debian package. Compiles nothing: BINARY may name any build for TARGET.
 pack:

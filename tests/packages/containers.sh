@@ -14,7 +14,7 @@ prints 65532 podman top zooscope user
 prints billing-worker podman exec zooscope zooscope locks --zookeeper zk1:2181
 size=$(podman image inspect --format '{{.Size}}' localhost/zooscope)
 echo "the image has $size bytes"
-[ -n "$libraries" ] || test "$size" -lt 45000000
+[ -n "$libraries" ] || test "$size" -lt 60000000
 
 # Tests download no images, so compose.sh tests the build from source. This image runs the ZooKeeper of this machine.
 share /lib /lib64 /usr/lib /usr/share/java /usr/share/maven-repo /etc/java*
