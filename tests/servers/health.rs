@@ -83,6 +83,22 @@ async fn wait_for_recovery(console: &Console) -> Report {
     .await
 }
 
+/// An incident closes two seconds after its fault has ended. If its server is lost before that, it ends as unwatched.
+async fn wait_for_confirmed_recovery(console: &Console) {
+    wait_for_recovery(console).await;
+
+    eventually("all incidents are closed", TIMEOUT, async || {
+        let problems: ProblemList = console.get_json("/clusters/test/problems").await;
+        let is_unconfirmed = |row: &ProblemRow| row.state == ProblemState::Unconfirmed;
+        if problems.items.iter().any(is_unconfirmed) {
+            Err(problems)
+        } else {
+            Ok(())
+        }
+    })
+    .await;
+}
+
 fn row(report: &Report, id: usize) -> &EnsembleServer {
     let mut servers = report.servers.iter();
     servers
@@ -117,7 +133,7 @@ async fn each_fault_is_reported_and_cleared_in_ten_seconds() {
     ensemble.pause(other);
     wait_for_loss(&console, names[other].clone()).await;
     ensemble.resume(other);
-    wait_for_recovery(&console).await;
+    wait_for_confirmed_recovery(&console).await;
 
     let client = zookeeper::client(&names[leader]).await;
     ensemble.cut_off(other);
@@ -126,7 +142,7 @@ async fn each_fault_is_reported_and_cleared_in_ten_seconds() {
     let scope = FindingScope::Server(names[other].clone());
     wait_for_findings(&console, &[(FindingCode::FollowerLags, scope)]).await;
     ensemble.heal();
-    wait_for_recovery(&console).await;
+    wait_for_confirmed_recovery(&console).await;
 
     ensemble.kill(other);
     wait_for_loss(&console, names[other].clone()).await;
@@ -134,7 +150,7 @@ async fn each_fault_is_reported_and_cleared_in_ten_seconds() {
     let words: Vec<&str> = text.split_whitespace().collect();
     assert!(words.join(" ").contains("before you restart"), "{text}");
     ensemble.restart(other).await;
-    wait_for_recovery(&console).await;
+    wait_for_confirmed_recovery(&console).await;
 
     ensemble.kill(leader);
     wait_for_loss(&console, names[leader].clone()).await;
@@ -151,7 +167,7 @@ async fn each_fault_is_reported_and_cleared_in_ten_seconds() {
 
     ensemble.restart(other).await;
     ensemble.restart(leader).await;
-    wait_for_recovery(&console).await;
+    wait_for_confirmed_recovery(&console).await;
 
     assert_stays_without_lag(&console).await;
     let problems: ProblemList = console.get_json("/clusters/test/problems").await;
