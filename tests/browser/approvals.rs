@@ -25,6 +25,9 @@ const PROGRESS: &str = "[data-testid=job-progress]";
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
     let ann = Browser::start().await;
     let other = Browser::start().await;
+    // A card reads its plan again when the znodes change. If the execution has changed them, the plan is gone.
+    other.ignore_failed_requests("/plans/");
+
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
     open_as(&other, console, approver, "approvals").await;
     (ann, other)
