@@ -102,6 +102,12 @@ class Process:
 
     def wait_for_exit(self, expected_code):
         code = self.child.wait(TIMEOUT_SECONDS)
+
+        # Wine's server kills a process that is slow to end after its exit (`process_sigkill`), and the exit code is lost.
+        if self.command[0] == "wine" and code == -signal.SIGKILL:
+            print(f"note    no exit code from Wine for {self.command[2:]}")
+            return
+
         expect(code == expected_code, f"expected the exit code {expected_code}, found {code}")
 
     def stop(self):
