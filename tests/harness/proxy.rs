@@ -11,6 +11,8 @@ use tokio::net::{TcpListener, TcpStream};
 use tokio::sync::watch;
 use tokio_util::sync::{CancellationToken, DropGuard};
 
+use crate::service::unused_port;
+
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
 /// Stops on drop.
@@ -53,7 +55,9 @@ impl Proxy {
     }
 
     async fn listen(host: IpAddr, target: &str, retry_period: Duration) -> Self {
-        let listener = TcpListener::bind((host, 0)).await.expect("a free port");
+        // A console also tries this port on the hosts of an ensemble, so no other test may have it on any address.
+        let listener = TcpListener::bind((host, unused_port())).await;
+        let listener = listener.expect("a free port");
         let address = listener.local_addr().expect("an address");
         let state = Arc::new(State {
             target: target.to_owned(),

@@ -255,10 +255,15 @@ impl Observer {
         let what = format!("all numbers of {shape:?} are true");
         eventually(&what, RECOVERY_TIMEOUT, async || {
             let census = Census::take(&self.console, servers, &self.secure_servers).await;
-            match census.false_statements().is_empty() {
-                true => Ok(()),
-                false => Err(census),
+            let false_statements = census.false_statements();
+            if false_statements.is_empty() {
+                return Ok(());
             }
+
+            let report: Report = self.console.get_json(REPORT).await;
+            let rows = report.servers.into_iter();
+            let rows: Vec<_> = rows.map(|it| (it.name, it.role, it.blind_spot)).collect();
+            Err((false_statements, rows, census))
         })
         .await;
     }
