@@ -5,6 +5,7 @@ use harness::ensemble::{Ensemble, Topology};
 use harness::proxy::Proxy;
 use harness::service::unused_port;
 use harness::zookeeper::{self, Options, PrivateZooKeeper};
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::ensemble::{BlindSpot, Ensemble as Report, EnsembleHealth};
@@ -16,7 +17,8 @@ use crate::sickness::{
 
 /// Sends each connection to the next server, until the test ends. Returns its address.
 pub(crate) async fn load_balancer(host: &str, servers: &[PrivateZooKeeper]) -> String {
-    let listener = TcpListener::bind((host, 0)).await.unwrap();
+    // The console also tries this port on the members' hosts, where the kernel could give it to another test.
+    let listener = TcpListener::bind((host, unused_port())).await.unwrap();
     let address = listener.local_addr().unwrap().to_string();
     let targets: Vec<String> = servers.iter().map(PrivateZooKeeper::connect).collect();
 
@@ -198,4 +200,51 @@ async fn forwarded_servers_count_once_with_srvr_alone() {
         (report.health, report.count.serving),
         (EnsembleHealth::Down, 0)
     );
+}
+
+#[tokio::test]
+async fn unrelated_server_at_a_guessed_port_is_forgotten() {
+    let ensemble = Ensemble::start(Ensemble::options()).await;
+    let balancer = load_balancer("127.0.0.9", &ensemble.servers).await;
+    let console = start_console(&balancer, NO_ADMIN).await;
+
+    let first_has = |report: &Report, spot| {
+        let first = report.servers.first();
+        first.is_some_and(|server| server.blind_spot == Some(spot))
+    };
+    let is_healthy = |report: &Report| {
+        first_has(report, BlindSpot::LoadBalanced)
+            && report.summary() == "ZooKeeper is healthy: 3 of 3 servers serving"
+    };
+    wait_for(&console, "all serve", is_healthy).await;
+
+    // The console tries this port for the first member. A real server gives this answer only for a moment, while it starts.
+    let port = balancer.rsplit_once(':').unwrap().1.parse().unwrap();
+    let listener = TcpListener::bind(("127.0.0.1", port)).await.unwrap();
+    let answer_queries = async move {
+        loop {
+            let (mut query, _) = listener.accept().await.unwrap();
+            query.read_u32().await.ok();
+            let answer = b"This ZooKeeper instance is not currently serving requests\n";
+            query.write_all(answer).await.ok();
+        }
+    };
+    let is_starting = |report: &Report| !first_has(report, BlindSpot::LoadBalanced);
+    tokio::select! {
+        () = answer_queries => {}
+        _ = wait_for(&console, "the unrelated server starts", is_starting) => {}
+    }
+
+    let unrelated = zookeeper::start(Options {
+        port: Some(port),
+        ..Ensemble::options()
+    })
+    .await;
+    wait_for(&console, "it is no member", |report| {
+        first_has(report, BlindSpot::NoAddress)
+    })
+    .await;
+
+    drop(unrelated);
+    wait_for(&console, "its end is no fault", is_healthy).await;
 }

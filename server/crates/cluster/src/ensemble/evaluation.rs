@@ -28,7 +28,7 @@ use super::round::{Round, Streak};
 use super::slow_writes::SlowWrites;
 use super::split::Split;
 use super::zxid::ZxidCounter;
-use crate::servers::{Failure, LatencyTotals, Sample, Statistics};
+use crate::servers::{Failure, LatencyTotals, Sample, Statistics, has_member_answered};
 
 const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
@@ -249,7 +249,7 @@ impl Evaluation {
             }
 
             let mut history = known.remove(&server.name).unwrap_or_default();
-            history.has_answered |= matches!(sample.answer, Ok(_) | Err(Failure::NotServing));
+            history.has_answered = has_member_answered(history.has_answered, &sample.answer);
             history.version = server.version.clone().or(history.version);
 
             history.out.advance(server.role.is_out(), now);

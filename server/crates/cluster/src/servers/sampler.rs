@@ -126,6 +126,16 @@ impl Sample {
     }
 }
 
+/// Whether an address has ever answered for its member, given the newest result. An unrelated standalone server does not serve while
+/// it starts, and only shows afterwards that it is no member.
+pub(crate) fn has_member_answered(earlier: bool, answer: &Result<Statistics, Failure>) -> bool {
+    match answer {
+        Ok(_) | Err(Failure::NotServing) => true,
+        Err(Failure::Blind(BlindSpot::NoAddress)) => false,
+        Err(_) => earlier,
+    }
+}
+
 impl From<QueryError> for Failure {
     fn from(error: QueryError) -> Self {
         match error {
@@ -588,7 +598,7 @@ impl Address {
         let is_continuous = matches!((&self.answer, &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
         let is_steady = is_continuous && !has_several;
 
-        self.has_answered |= matches!(answer, Ok(_) | Err(Failure::NotServing));
+        self.has_answered = has_member_answered(self.has_answered, &answer);
         self.steady_rounds = if is_steady {
             self.steady_rounds.saturating_add(1)
         } else {
