@@ -118,6 +118,16 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     candidates.any(|path| state.tree.get(&path).is_some_and(Znode::is_partial))
 }
 
+/// Whether its application is stopped, or has only just started. A node of Solr can leave its last message behind (observed with 9.10.1).
+fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
+    let is_new =
+        |member: &&Znode| state.seconds_since(member.stat().ctime) < state.thresholds.waiting.warn;
+
+    let applications = &state.catalog.applications;
+    let members = applications.possible_consumers(&state.tree, queue);
+    members.is_some_and(|members| members.iter().all(is_new))
+}
+
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         let since = flow
@@ -132,7 +142,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(since) = since.filter(|_| !has_left_out_claims(state, queue)) else {
             continue;
         };
-        let Some(item) = first_due(state, queue) else {
+        let Some(item) = first_due(state, queue).filter(|_| !waits_for_start(state, path)) else {
             continue;
         };
 

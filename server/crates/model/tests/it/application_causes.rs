@@ -5,7 +5,7 @@ use zooscope_protocol::FindingCode;
 
 use crate::application_layouts::later;
 use crate::layout_tree::LayoutTree;
-use crate::support::assert_contains;
+use crate::support::{assert_contains, find};
 use crate::test_tree::TestTree;
 
 /// The code and the number of symptoms of each problem, after an hour.
@@ -59,6 +59,24 @@ fn queues_of_a_dead_server_belong_to_its_problem() {
     }
 
     assert_eq!(problems(&zk.revision()), [(FindingCode::InactiveMember, 4)]);
+}
+
+#[test]
+fn queue_of_a_stopped_solr_is_no_problem() {
+    let mut zk = TestTree::default();
+    zk.create("/solr/overseer/queue/qn-0000000119", 0, b"{}");
+    let stalled = [(FindingCode::NoConsumer, 0)];
+    assert_eq!(problems(&zk.revision()), stalled, "its nodes are unknown");
+
+    zk.dir("/solr/live_nodes");
+    assert_eq!(problems(&zk.revision()), []);
+    let stopped = later(&zk.revision(), 3_600);
+
+    zk.advance(3_600);
+    zk.ephemeral("/solr/live_nodes/solr-1:8983_solr", 1);
+    let started = zk.after(&stopped);
+    let is_reported = |seconds| find(&later(&started, seconds), FindingCode::NoConsumer).is_some();
+    assert_eq!([is_reported(29), is_reported(30)], [false, true]);
 }
 
 #[test]

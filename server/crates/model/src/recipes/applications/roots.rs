@@ -302,6 +302,28 @@ impl ApplicationRoots {
             .map(|(application, _)| application)
     }
 
+    /// The registrations of the members, if only the leader of an application works off this queue. Empty while the application is
+    /// stopped. `None` for other queues, and if the console cannot list the members.
+    pub(crate) fn possible_consumers<'a>(
+        &self,
+        tree: &'a Tree,
+        queue: &ZnodePath,
+    ) -> Option<Vec<&'a Znode>> {
+        let (root, _, application) = self.around(queue).find(|(_, below, application)| {
+            let mut tops = application.leaderships.iter().flat_map(|it| it.queues);
+            tops.any(|top| {
+                below
+                    .strip_prefix(top)
+                    .is_some_and(|it| it.starts_with('/'))
+            })
+        })?;
+
+        let registries = pattern::paths(tree, &root, application.registries);
+        let registry = tree.get(registries.first()?)?;
+        let members = registry.children().map(|(_, member)| member);
+        registry.shows_children().then(|| members.collect())
+    }
+
     /// Why the [owner](Self::owner) of a path protects it, in its present mode, or else its [possible one](Self::possible_owner).
     pub(crate) fn protection(
         &self,
