@@ -10,6 +10,9 @@ pub mod text;
 pub mod timeline;
 pub mod wait_graph;
 
+#[cfg(any(target_arch = "wasm32", test))]
+mod memo;
+
 // Modules that need a browser.
 #[cfg(target_arch = "wasm32")]
 mod api;

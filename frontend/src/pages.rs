@@ -50,6 +50,7 @@ use crate::components::{
     duration, elapsed_with_level, figure_level, lock_level, sparkline, text_of,
 };
 use crate::format::{Level, format_rate};
+use crate::memo::memo;
 use crate::pages::list::Row;
 
 fn time_held(lock: Row<Lock>) -> AnyView {
@@ -82,7 +83,7 @@ fn oldest_item_age(queue: Row<Queue>) -> AnyView {
 
 /// The rate is an average, which hides that consumers have stopped.
 fn out_rate(queue: Row<Queue>) -> AnyView {
-    let is_stalled = Memo::new(move |_| {
+    let is_stalled = memo(move |_| {
         let queue = queue.read();
         queue
             .as_ref()

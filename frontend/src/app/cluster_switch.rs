@@ -4,6 +4,7 @@ use leptos::prelude::*;
 
 use crate::app::dropdown::{Dropdown, dropdown};
 use crate::components::{Icon, dynamic, icon};
+use crate::memo::memo;
 use crate::router::{Audience, Page, Place, Route, Router};
 use crate::state::Stream;
 
@@ -19,12 +20,12 @@ pub(crate) fn ClusterSwitch() -> impl IntoView {
     let router = expect_context::<Router>();
     let audience = expect_context::<Memo<Audience>>();
 
-    let names = Memo::new(move |_| stream.cluster_names().unwrap_or_default());
-    let can_manage = Memo::new(move |_| {
+    let names = memo(move |_| stream.cluster_names().unwrap_or_default());
+    let can_manage = memo(move |_| {
         let pages = audience.get().pages(Place::Settings);
         pages.iter().any(|known| known.page == Page::Clusters)
     });
-    let has_menu = Memo::new(move |_| names.read().len() > 1 || can_manage.get());
+    let has_menu = memo(move |_| names.read().len() > 1 || can_manage.get());
 
     let is_open = RwSignal::new(false);
     let name =

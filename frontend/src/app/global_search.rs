@@ -12,6 +12,7 @@ use zooscope_protocol::{Session, View, ZnodePath};
 use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::{scoped_timeout, set_focus};
 use crate::components::{Icon, PathSyntax, dynamic, follow_suggestions, icon, path_text, when};
+use crate::memo::memo;
 use crate::pages::search::excerpt;
 use crate::pages::tree::dialog_view;
 use crate::router::{Page, Router};
@@ -275,7 +276,7 @@ fn settled(query: RwSignal<String>) -> Memo<String> {
         }
     });
 
-    Memo::new(move |_| settled.get())
+    memo(move |_| settled.get())
 }
 
 fn follow_results(
@@ -315,7 +316,7 @@ fn follow_results(
     let completions = follow_suggestions(PathSyntax::Whole { base: None }, None, partial_path);
 
     let saved = expect_context::<SavedPaths>();
-    Memo::new(move |_| {
+    memo(move |_| {
         let text = query.read().trim().to_lowercase();
         if text.is_empty() {
             return first_results(saved, commands);

@@ -7,6 +7,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};
 use crate::connection_status::ConnectionStatus;
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, ConnectionState, CurrentUser, Stream};
 use crate::text;
@@ -27,7 +28,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let cluster = expect_context::<ClusterState>();
 
-    let outage = Memo::new(move |_| match stream.connection.get() {
+    let outage = memo(move |_| match stream.connection.get() {
         ConnectionState::Offline => {
             console_outage(stream, "This browser is offline", text::OFFLINE_CAUSE)
         }
@@ -41,7 +42,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
     });
 
     // Screen readers announce the title again whenever it is redrawn.
-    let title = Memo::new(move |_| outage.read().as_ref().map(|outage| outage.title));
+    let title = memo(move |_| outage.read().as_ref().map(|outage| outage.title));
 
     let details = move || {
         let Outage {
@@ -87,7 +88,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
 #[component]
 pub(crate) fn RollbackBanner() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let rollback = Memo::new(move |_| cluster.info.read().as_ref()?.rollback);
+    let rollback = memo(move |_| cluster.info.read().as_ref()?.rollback);
 
     dynamic(move || {
         let rollback = rollback.get()?;

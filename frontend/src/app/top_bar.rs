@@ -11,6 +11,7 @@ use crate::app::navigation::brand;
 use crate::app::user_menu::UserMenu;
 use crate::components::{EnvironmentLabel, Icon, card_dialog, dynamic, elapsed, icon, prose, when};
 use crate::connection_status::ConnectionStatus;
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{ClusterState, Rewind, Stream, capabilities, is_first_start};
 use crate::text;
@@ -24,7 +25,7 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
     let info = expect_context::<ClusterState>().info;
     let dialogs = expect_context::<FrameDialogs>();
 
-    let read_only = Memo::new(move |_| {
+    let read_only = memo(move |_| {
         if stream.is_read_only() {
             return Some(text::READ_ONLY_ACTIONS);
         }
@@ -78,8 +79,8 @@ pub(crate) fn TopBar(freeze_dialog_state: FreezeDialogState) -> impl IntoView {
 #[component]
 fn FallbackButton() -> impl IntoView {
     let cluster = expect_context::<ClusterState>();
-    let fallback = Memo::new(move |_| cluster.info.read().as_ref()?.fallback);
-    let cause = Memo::new(move |_| fallback.get().map(|fallback| fallback.cause));
+    let fallback = memo(move |_| cluster.info.read().as_ref()?.fallback);
+    let cause = memo(move |_| fallback.get().map(|fallback| fallback.cause));
     let scan_age = move || elapsed(move || fallback.get().map(|fallback| fallback.scanned_at));
     let is_open = RwSignal::new(false);
 
@@ -163,7 +164,7 @@ fn unencrypted_button() -> impl IntoView {
 fn RewindButton() -> impl IntoView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
-    let is_rewound = Memo::new(move |_| router.is_rewound());
+    let is_rewound = memo(move |_| router.is_rewound());
 
     let press = move |_| {
         if !rewind.leave() {
@@ -220,7 +221,7 @@ fn ConnectionIndicator() -> impl IntoView {
     };
 
     // Screen readers announce only changes of the state, not of its age.
-    let announcement = Memo::new(move |_| match cluster.status.get() {
+    let announcement = memo(move |_| match cluster.status.get() {
         status @ ConnectionStatus::Live(_) => text::capitalized(status.name()),
         ConnectionStatus::Scanning { .. } => "Loading all znodes".to_owned(),
         other => other.description(),

@@ -15,6 +15,7 @@ use zooscope_protocol::{
 };
 
 use crate::components::{CopyButton, dynamic};
+use crate::memo::memo;
 use crate::router::{Router, declaration_route};
 use crate::state::{
     ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view,
@@ -145,15 +146,15 @@ pub(crate) fn action_button(
 ) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let reviews = expect_context::<Reviews>();
-    let path = Memo::new(move |_| path());
+    let path = memo(move |_| path());
 
     let common_reason = move || match &*path.read() {
         Some(path) => cluster.action_disabled_reason(path.as_str(), button.permission),
         None => cluster.disabled_reason.get(),
     };
 
-    let disabled_reason = Memo::new(move |_| common_reason().or_else(&other_reason));
-    let working = Memo::new(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
+    let disabled_reason = memo(move |_| common_reason().or_else(&other_reason));
+    let working = memo(move |_| target().is_some_and(|target| reviews.is_in_progress(target)));
 
     view! {
         <span title=move || disabled_reason.get() class="action">
@@ -224,7 +225,7 @@ pub(crate) fn release_lock(
 
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
     let router = expect_context::<Router>();
-    let declaration = Memo::new(move |_| {
+    let declaration = memo(move |_| {
         let lock = lock.read();
         let lock = lock
             .as_ref()
@@ -377,7 +378,7 @@ pub(crate) fn remedy_button(
 
 /// Empty unless the remedy is to stop a client whose pod or address is known.
 pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
-    let copied = Memo::new(move |_| {
+    let copied = memo(move |_| {
         let remedy = remedy.get()?;
         let command = remedy.command.map(|command| ("command", command));
         command.or(remedy.client.map(|address| ("address", address)))
@@ -392,7 +393,7 @@ pub(crate) fn copy_stop_button(remedy: Memo<Option<Remedy>>) -> AnyView {
 
 /// The command that stops the pod of a holder, if that is known.
 pub(crate) fn stop_command(remedy: Memo<Option<Remedy>>) -> AnyView {
-    let command = Memo::new(move |_| remedy.read().as_ref()?.command.clone());
+    let command = memo(move |_| remedy.read().as_ref()?.command.clone());
 
     dynamic(move || {
         let argument = |text: &str| view! { <span>{text.to_owned()}</span> " " }.into_any();

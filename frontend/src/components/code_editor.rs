@@ -7,6 +7,7 @@ use wasm_bindgen_futures::{JsFuture, spawn_local};
 
 use crate::components::{Icon, button, dynamic, error_state, icon, level_mark, skeleton};
 use crate::format::{Language, Level};
+use crate::memo::memo;
 
 const NOT_LOADED: &str =
     "Check your connection. If the console was upgraded in the meantime, reload the page.";
@@ -281,7 +282,7 @@ pub(crate) fn code_editor(editor: CodeEditor) -> AnyView {
 
 /// "Valid JSON", or the line of the first error. The editor shows the message at that line.
 pub(crate) fn syntax_label(status: EditorStatus, language: Signal<Language>) -> AnyView {
-    let syntax = Memo::new(move |_| status.syntax.get());
+    let syntax = memo(move |_| status.syntax.get());
 
     dynamic(move || {
         let name = language.get().name();

@@ -8,6 +8,7 @@ use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, View, ZnodePath};
 use super::placeholder::{empty_state_with, loading_state_of};
 use crate::components::{Icon, dynamic, loading_state, prose, wrapping_code};
 use crate::format::visible_name;
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, Stream, use_request, use_view};
 use crate::text;
@@ -15,7 +16,7 @@ use crate::text;
 /// Whether the open cluster leaves out any subtree.
 pub(crate) fn follow_has_left_out() -> Memo<bool> {
     let info = expect_context::<ClusterState>().info;
-    Memo::new(move |_| {
+    memo(move |_| {
         let info = info.read();
         info.as_ref().is_some_and(|info| info.has_left_out_subtrees)
     })
@@ -38,7 +39,7 @@ pub(crate) fn unless_left_out(
         is_possible.get().then_some(View::Children(range))
     });
     let top = view.select(|list: &ChildList| Some(list.left_out.as_ref()?.path.clone()));
-    let is_loading = Memo::new(move |_| is_possible.get() && !view.is_ready());
+    let is_loading = memo(move |_| is_possible.get() && !view.is_ready());
 
     dynamic(move || match top.get().filter(|_| is_possible.get()) {
         _ if is_loading.get() => loading_state(view, 3),
@@ -52,7 +53,7 @@ pub(crate) fn unless_left_out(
 pub(crate) fn unless_lock_left_out(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
     let clock = expect_context::<Stream>().clock;
     let is_recorded =
-        Memo::new(move |_| clock.moment.get().is_some() && clock.tree_moment.get().is_none());
+        memo(move |_| clock.moment.get().is_some() && clock.tree_moment.get().is_none());
 
     dynamic(move || match is_recorded.get() {
         true => untrack(|| unless_left_out_then(path.clone(), absence)),
@@ -70,7 +71,7 @@ fn unless_left_out_then(path: ZnodePath, absence: fn() -> AnyView) -> AnyView {
             at: Some(moment.get()?),
         })
     });
-    let is_left_out = Memo::new(move |_| match lock.last_error() {
+    let is_left_out = memo(move |_| match lock.last_error() {
         Some(error) => Some(error.code() == Some(RefusalCode::LeftOut)),
         None => lock.last_value(|_| false),
     });

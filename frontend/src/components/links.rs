@@ -5,6 +5,7 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::link::{Link, LinkClient, Period, links};
 
 use crate::components::{Icon, icon, keyed_rows, when};
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream};
 
@@ -24,7 +25,7 @@ pub(crate) fn configured_links(
     let user = expect_context::<CurrentUser>();
     let clock = expect_context::<Stream>().clock;
 
-    let templates = Memo::new(move |_| user.with(|user| user.links.clone()));
+    let templates = memo(move |_| user.with(|user| user.links.clone()));
     let current = move || {
         let templates = templates.read();
         let templates = templates.as_ref().filter(|all| !all.is_empty())?;
@@ -39,7 +40,7 @@ pub(crate) fn configured_links(
             period,
         ))
     };
-    link_buttons(Memo::new(move |_| current().unwrap_or_default()))
+    link_buttons(memo(move |_| current().unwrap_or_default()))
 }
 
 /// A button keeps the focus while its period moves.

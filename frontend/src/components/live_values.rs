@@ -10,6 +10,7 @@ use crate::format::{
     split_timestamps,
 };
 use crate::lists::Highlight;
+use crate::memo::memo;
 use crate::state::{Stream, browser_time_ms, utc_offset_minutes};
 use crate::text;
 
@@ -49,8 +50,8 @@ pub(crate) fn duration(
     level: impl Fn() -> Level + Send + Sync + 'static,
 ) -> AnyView {
     live_time(
-        Memo::new(move |_| elapsed()),
-        Memo::new(move |_| level()),
+        memo(move |_| elapsed()),
+        memo(move |_| level()),
         Elapsed::text,
     )
 }
@@ -104,14 +105,14 @@ pub(crate) fn countdown(moment: Timestamp) -> impl IntoView + use<> {
     const SOON_MS: i64 = 60_000;
 
     let clock = expect_context::<Stream>().clock;
-    let level = Memo::new(move |_| {
+    let level = memo(move |_| {
         if moment.0 - clock.now() < SOON_MS {
             Level::Info
         } else {
             Level::Ok
         }
     });
-    let end = Memo::new(move |_| Some(Elapsed::running(moment, Bound::Exact)));
+    let end = memo(move |_| Some(Elapsed::running(moment, Bound::Exact)));
     live_time(end, level, |end, now| format_countdown(end.since.0 - now.0))
 }
 
@@ -202,7 +203,7 @@ pub(crate) fn highlighted<T: Send + Sync + 'static>(
     row: Memo<Option<T>>,
     text: fn(&T) -> String,
 ) -> AnyView {
-    let value = Memo::new(move |_| row.read().as_ref().map(text).unwrap_or_default());
+    let value = memo(move |_| row.read().as_ref().map(text).unwrap_or_default());
     let class = highlight_class(move || value.with(|_| ()));
     view! { <span class=class>{value}</span> }.into_any()
 }
@@ -212,7 +213,7 @@ pub(crate) fn highlight_class(
     track: impl Fn() + Send + Sync + 'static,
 ) -> impl Fn() -> &'static str + Copy + Send + 'static {
     let stream = expect_context::<Stream>();
-    let highlight = Memo::new(move |before: Option<&Highlight>| {
+    let highlight = memo(move |before: Option<&Highlight>| {
         track();
         let now = browser_time_ms();
         before.map_or_else(
@@ -222,7 +223,7 @@ pub(crate) fn highlight_class(
     });
 
     // Notify only for new highlights.
-    let count = Memo::new(move |_| highlight.read().count);
+    let count = memo(move |_| highlight.read().count);
 
     // Two classes with the same animation alternate, so that each change restarts it.
     move || match count.get() {
@@ -240,8 +241,8 @@ pub(crate) fn sparkline(
     values: impl Fn() -> Vec<u32> + Send + Sync + 'static,
     describe: impl Fn(&[u32]) -> String + Send + Sync + 'static,
 ) -> impl IntoView {
-    let values = Memo::new(move |_| values());
-    let label = Memo::new(move |_| describe(&values.read()));
+    let values = memo(move |_| values());
+    let label = memo(move |_| describe(&values.read()));
     let line =
         move || values.with(|values| polyline_points(values, SPARKLINE_WIDTH, SPARKLINE_HEIGHT));
 

@@ -7,6 +7,7 @@ use zooscope_protocol::{View, ZnodePath};
 
 use crate::components::dynamic;
 use crate::lists::join_path;
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::use_cluster_view;
 
@@ -89,7 +90,7 @@ pub(crate) fn follow_suggestions(
     text: Signal<Option<String>>,
 ) -> Memo<Vec<String>> {
     let router = expect_context::<Router>();
-    let typed = Memo::new(move |_| {
+    let typed = memo(move |_| {
         let text = text.get()?;
         let cluster = cluster.map_or_else(|| router.cluster(), |cluster| cluster.get());
 
@@ -111,7 +112,7 @@ pub(crate) fn follow_suggestions(
         let suggestions = children.read(|list| typed.suggestions(list));
         if is_same { suggestions } else { None }
     };
-    Memo::new(move |_| suggestions().unwrap_or_default())
+    memo(move |_| suggestions().unwrap_or_default())
 }
 
 /// The suggestions of a combobox. None is selected at first, so Enter keeps its meaning until an arrow key is pressed.

@@ -6,6 +6,7 @@ use zooscope_protocol::notice;
 use crate::api::ApiError;
 use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, ViewHandle, shows_files};
 use crate::text;
@@ -51,7 +52,7 @@ impl DetailState {
         view: ViewHandle,
         object: Memo<Option<T>>,
     ) -> Memo<Self> {
-        Memo::new(move |_| match *object.read() {
+        memo(move |_| match *object.read() {
             _ if !view.is_ready() => Self::Loading,
             None => Self::Missing,
             Some(_) => Self::Found,
@@ -94,7 +95,7 @@ pub(crate) fn absence_note(text: &'static str) -> AnyView {
 /// The parts of the cluster that a live mirror does not show.
 pub(crate) fn blind_spots() -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let notes = Memo::new(move |_| {
+    let notes = memo(move |_| {
         let info = cluster.info.read();
         let info = info.as_ref()?;
         let private = info.has_private_znodes.then_some(notice::PRIVATE_ZNODES);

@@ -14,6 +14,7 @@ use crate::components::live_values::{local_seconds, short_time};
 use crate::components::reactive::dynamic;
 use crate::components::virtual_rows::{Size, observe_size};
 use crate::format::format_duration;
+use crate::memo::memo;
 use crate::router::SPAN;
 use crate::state::{CHART_SPANS, Rewind, utc_offset_minutes};
 use crate::text;
@@ -82,7 +83,7 @@ fn pointer_position(element: NodeRef<Div>, event: &web_sys::MouseEvent) -> Optio
 pub(crate) fn measured_width(element: NodeRef<Div>) -> Memo<f64> {
     let size = RwSignal::new(Size::default());
     observe_size(element, size);
-    Memo::new(move |_| size.read().width)
+    memo(move |_| size.read().width)
 }
 
 /// As many times as fit, above or below a chart.
@@ -111,7 +112,7 @@ pub(crate) fn time_axis(range: impl Fn() -> TimeRange + Send + 'static) -> AnyVi
 /// Chooses the span of the page's charts, or ends their zoom.
 pub(crate) fn span_control() -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
+    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
 
     let control = move || match is_zoomed.get() {
         true => reset_zoom_button(),

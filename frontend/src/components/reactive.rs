@@ -6,6 +6,7 @@ use std::sync::{Arc, Mutex};
 use leptos::prelude::*;
 
 use crate::browser::keep_focus;
+use crate::memo::memo;
 
 /// All parts have one type, to keep the program small. Closures would each add their own rendering code.
 pub(crate) type Dynamic = Arc<Mutex<dyn FnMut() -> AnyView + Send>>;
@@ -27,7 +28,7 @@ fn conditional(
     condition: Box<dyn Fn() -> bool + Send + Sync>,
     content: Box<dyn Fn() -> AnyView + Send>,
 ) -> Dynamic {
-    let is_shown = Memo::new(move |_| condition());
+    let is_shown = memo(move |_| condition());
     dynamic(move || is_shown.get().then(|| untrack(&content)))
 }
 
@@ -63,7 +64,7 @@ fn rows<K: Clone + Eq + Hash + Send + Sync + 'static>(keys: Keys<K>, render: Ren
 pub(crate) fn latest<T: Clone + PartialEq + Send + Sync + 'static>(
     current: impl Fn() -> Option<T> + Send + Sync + 'static,
 ) -> Memo<Option<T>> {
-    Memo::new(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
+    memo(move |before: Option<&Option<T>>| current().or_else(|| before.cloned().flatten()))
 }
 
 /// A reactive text of a row. Empty without the row.
@@ -76,7 +77,7 @@ pub(crate) fn text_of<T: Send + Sync + 'static>(
 
 /// Increases whenever a signal that `track` reads changes.
 pub(crate) fn change_count(track: impl Fn() + Send + Sync + 'static) -> Memo<u32> {
-    Memo::new(move |before: Option<&u32>| {
+    memo(move |before: Option<&u32>| {
         track();
         before.map_or(0, |count| count.wrapping_add(1))
     })

@@ -4,6 +4,7 @@ use leptos::prelude::*;
 
 use crate::components::{Unit, level_class, time_shapes};
 use crate::format::{Level, format_average};
+use crate::memo::memo;
 use crate::text;
 use crate::timeline::{Steps, TimeRange, scale_top};
 
@@ -84,8 +85,8 @@ pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
 
 /// A small chart with its scale below it.
 pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
-    let label = Memo::new(move |_| trend.read().description());
-    let is_empty = Memo::new(move |_| trend.read().steps.highest().is_none());
+    let label = memo(move |_| trend.read().description());
+    let is_empty = memo(move |_| trend.read().steps.highest().is_none());
 
     view! {
         <span class="trend-chart" class:no-data=is_empty role="img" aria-label=label title=label data-testid="trend">

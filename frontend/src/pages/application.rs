@@ -13,6 +13,7 @@ use crate::components::{
 use crate::format::{
     Level, UNKNOWN, format_number, format_size, member_name, split_address, visible_name,
 };
+use crate::memo::memo;
 use crate::pages::list::{Row, detail_head};
 use crate::pages::locks::{holder_names, waiter_text};
 use crate::pages::{depth_trend, oldest_item_age, time_held};
@@ -133,8 +134,8 @@ pub(crate) fn application_page(key: String) -> AnyView {
     let detail = view.select(|detail: &Option<Box<ApplicationDetail>>| detail.as_deref().cloned());
     let state = DetailState::follow(view, detail);
 
-    let application = Memo::new(move |_| Some(detail.read().as_ref()?.application.clone()));
-    let root = Memo::new(move |_| Some(application.read().as_ref()?.root.clone()));
+    let application = memo(move |_| Some(detail.read().as_ref()?.application.clone()));
+    let root = memo(move |_| Some(application.read().as_ref()?.root.clone()));
 
     let body = move || match (state.get(), root.get()) {
         (DetailState::Found, Some(root)) => untrack(|| contents(detail, &root)),
@@ -173,7 +174,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
     });
 
     // The title of another subtree is its root.
-    let known_root = Memo::new(move |_| {
+    let known_root = memo(move |_| {
         let application = application.read();
         let known = application
             .as_ref()
@@ -197,7 +198,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
 /// The initials of a known application, or a folder.
 pub(super) fn application_tile(application: Row<Application>) -> AnyView {
     let largest = use_context::<LargestApplications>();
-    let identity = Memo::new(move |_| {
+    let identity = memo(move |_| {
         let application = application.read();
         let application = application.as_ref()?;
         Some((application.key.clone(), application.name.clone()))
@@ -225,8 +226,7 @@ pub(super) fn process_label(name: &str) -> AnyView {
 }
 
 fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
-    let protection =
-        Memo::new(move |_| Some(detail.read().as_ref()?.protection.as_ref()?.to_string()));
+    let protection = memo(move |_| Some(detail.read().as_ref()?.protection.as_ref()?.to_string()));
     let protection_note = |reason: String| {
         view! {
             <div class="aside section application-note" data-testid="protection">
@@ -236,7 +236,7 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
         }
     };
 
-    let mode = Memo::new(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
+    let mode = memo(move |_| Some(detail.read().as_ref()?.mode_text()?.to_owned()));
     let mode_note = |text: String| {
         view! { <p class="aside section" data-testid="mode">{prose(&text)}</p> }
     };
@@ -257,8 +257,8 @@ fn contents(detail: Detail, root: &ZnodePath) -> AnyView {
 /// The problems, or else that none were found, with the leader and the number of members.
 fn status(detail: Detail) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = Memo::new(move |_| Some(detail.read().as_ref()?.problems.clone()));
-    let summary = Memo::new(move |_| {
+    let problems = memo(move |_| Some(detail.read().as_ref()?.problems.clone()));
+    let summary = memo(move |_| {
         Some(text::application_summary(
             &detail.read().as_ref()?.application,
         ))
@@ -297,8 +297,8 @@ fn status(detail: Detail) -> AnyView {
 
 fn members(detail: Detail) -> AnyView {
     let router = expect_context::<Router>();
-    let members = Memo::new(move |_| Some(detail.read().as_ref()?.members.clone()));
-    let total = Memo::new(move |_| {
+    let members = memo(move |_| Some(detail.read().as_ref()?.members.clone()));
+    let total = memo(move |_| {
         detail
             .read()
             .as_ref()
@@ -383,12 +383,12 @@ fn part<T: Clone + PartialEq + Send + Sync>(
     detail: Detail,
     root: &ZnodePath,
 ) -> AnyView {
-    let keys = Memo::new(move |_| {
+    let keys = memo(move |_| {
         let detail = detail.read();
         let rows = detail.as_ref().map(part.rows).unwrap_or_default();
         rows.iter().map(part.key).collect::<Vec<_>>()
     });
-    let total = Memo::new(move |_| detail.read().as_ref().map_or(0, part.total));
+    let total = memo(move |_| detail.read().as_ref().map_or(0, part.total));
 
     let root = StoredValue::new(root.clone());
     let row = move |key: String, _| {
@@ -399,7 +399,7 @@ fn part<T: Clone + PartialEq + Send + Sync>(
             rows.find(|row| (part.key)(row) == key).cloned()
         });
 
-        let level = Memo::new(move |_| row.read().as_ref().map_or(Level::Ok, part.level));
+        let level = memo(move |_| row.read().as_ref().map_or(Level::Ok, part.level));
         let label = (part.label)(row, &root.read_value());
         table_row(page, level, label, part.headings, (part.cells)(row))
     };

@@ -11,6 +11,7 @@ use crate::components::{
     level_of, option_control, text_of, when,
 };
 use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown, visible_name};
+use crate::memo::memo;
 use crate::pages::application::{
     LargestApplications, application_page, application_tile, process_label,
 };
@@ -114,10 +115,10 @@ pub(crate) fn Applications() -> impl IntoView {
 
     let router = expect_context::<Router>();
     let content = data.view.select(ApplicationList::clone);
-    let shares = Memo::new(move |_| shares(&content.read(), router.option("share", &MEASURES)));
+    let shares = memo(move |_| shares(&content.read(), router.option("share", &MEASURES)));
 
     // By key, so that two applications keep their colours when one overtakes the other.
-    let largest = LargestApplications(Memo::new(move |_| {
+    let largest = LargestApplications(memo(move |_| {
         let mut keys: Vec<String> = shares
             .get()
             .into_iter()
@@ -138,7 +139,7 @@ pub(crate) fn Applications() -> impl IntoView {
 /// Empty while the list is filtered.
 fn summary_line(data: ListData) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let sentence = Memo::new(move |_| {
+    let sentence = memo(move |_| {
         if !has_evidence.get() || !data.query.read().is_empty() {
             return None;
         }
@@ -242,7 +243,7 @@ fn application_name(application: Row<Application>) -> AnyView {
 }
 
 fn leader(application: Row<Application>) -> AnyView {
-    let name = Memo::new(move |_| {
+    let name = memo(move |_| {
         Some(text::process_name(
             application.read().as_ref()?.leader.as_ref()?,
         ))
@@ -276,13 +277,13 @@ fn change_rate(application: &Application) -> String {
 
 fn problem_count(application: Row<Application>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = Memo::new(move |_| {
+    let problems = memo(move |_| {
         let application = application.read();
         let application = application.as_ref()?;
         Some((level_of(application.severity?), application.problems))
     });
 
-    let is_partial = Memo::new(move |_| {
+    let is_partial = memo(move |_| {
         let application = application.read();
         application
             .as_ref()

@@ -15,6 +15,7 @@ use crate::components::{
     plan_details, prose, skeleton, when,
 };
 use crate::format::Level;
+use crate::memo::memo;
 use crate::pages::approvals::decision::decision_form;
 use crate::pages::approvals::znodes::current_znodes;
 use crate::router::{Page, Route, Router};
@@ -85,7 +86,7 @@ pub(crate) fn Approvals() -> impl IntoView {
     let operations = expect_context::<Operations>();
 
     // Redraw the list only when its state changes, not for each request.
-    let state = Memo::new(move |_| {
+    let state = memo(move |_| {
         let is_listed = |operation: &Operation| Group::of(operations, operation).is_some();
 
         match &*operations.all.read() {
@@ -119,7 +120,7 @@ pub(crate) fn Approvals() -> impl IntoView {
 }
 
 fn group_section(operations: Operations, group: Group) -> AnyView {
-    let ids = Memo::new(move |_| {
+    let ids = memo(move |_| {
         let is_member = |operation: &Operation| Group::of(operations, operation) == Some(group);
         let members = operations.matching(&is_member).into_iter();
         members.map(|member| member.id).collect::<Vec<_>>()
@@ -141,7 +142,7 @@ impl Card {
     fn new(operations: Operations, id: String) -> Option<Self> {
         let original = operations.get(&id)?;
         let key = (original.cluster.clone(), id.clone());
-        let current = Memo::new(move |_| operations.get(&id));
+        let current = memo(move |_| operations.get(&id));
 
         let stored = use_fetch(
             move || Some(key.clone()),
@@ -151,9 +152,9 @@ impl Card {
         Some(Self {
             original: StoredValue::new(original),
             current,
-            state: Memo::new(move |_| current.read().as_ref().map(|request| request.state)),
+            state: memo(move |_| current.read().as_ref().map(|request| request.state)),
             stored,
-            plan: Memo::new(move |_| stored.last_value(|stored| stored.plan.clone())),
+            plan: memo(move |_| stored.last_value(|stored| stored.plan.clone())),
         })
     }
 
@@ -169,7 +170,7 @@ impl Card {
         let router = expect_context::<Router>();
 
         let id = request.id.clone();
-        let is_chosen = Memo::new(move |_| router.query("id") == id);
+        let is_chosen = memo(move |_| router.query("id") == id);
         let element = NodeRef::<leptos::html::Article>::new();
         Effect::new(move || {
             if let Some(element) = element.get()
@@ -192,7 +193,7 @@ impl Card {
             Route::new(&request.cluster, page).href()
         };
 
-        let decision = Memo::new(move |_| self.current.read().as_ref().and_then(text::decision));
+        let decision = memo(move |_| self.current.read().as_ref().and_then(text::decision));
         let decision = move || {
             let decision = decision.get()?;
             Some(
@@ -253,7 +254,7 @@ impl Card {
         let request = self.original.get_value();
 
         if request.state == OperationState::Running {
-            let progress = Memo::new(move |_| self.current.read().as_ref()?.progress.clone());
+            let progress = memo(move |_| self.current.read().as_ref()?.progress.clone());
             let show = move || reviews.open.set(Some(Review::of_job(&request)));
 
             return view! {

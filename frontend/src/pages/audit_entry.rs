@@ -13,6 +13,7 @@ use crate::components::{
     icon, local_and_utc, local_time, path_links, plan_details, prose, section, skeleton, when,
 };
 use crate::format::{ZnodeData, escape_invisible, format_size};
+use crate::memo::memo;
 use crate::pages::list::detail_head;
 use crate::pages::node::{access_list, data_view};
 use crate::router::{Page, Router};
@@ -37,7 +38,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     };
 
     // Redraw only if something has changed.
-    let current = Memo::new(move |_| action.value(AuditAction::clone).ok_or(action.error()));
+    let current = memo(move |_| action.value(AuditAction::clone).ok_or(action.error()));
     let body = move || match current.get() {
         Ok(action) => entry_body(&action).into_any(),
         Err(Some(error)) => error_state("Could not load the audit entry", error.message()),

@@ -15,6 +15,7 @@ use crate::components::{
     trend_chart, trend_shapes,
 };
 use crate::format::{format_number, or_unknown};
+use crate::memo::memo;
 use crate::pages::heat::waiter_trend;
 use crate::router::Router;
 use crate::state::{Fetch, Rewind, use_fetch};
@@ -37,7 +38,7 @@ pub(super) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
 
 pub(super) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
     let rewind = expect_context::<Rewind>();
-    Memo::new(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
+    memo(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
 }
 
 /// Says why the chart is missing or old, or else how to use it.
@@ -146,7 +147,7 @@ pub(super) fn queue_chart(
         loaded.unwrap_or_else(|| range.get())
     }));
 
-    let data = Memo::new(move |_| {
+    let data = memo(move |_| {
         let data = |history: &QueueHistory| ChartData {
             panels: queue_panels(history),
             gaps: gap_sides(range.get(), &history.gaps),
@@ -165,9 +166,9 @@ pub(super) fn queue_chart(
 /// In the span of the page. It has no values until they are loaded.
 fn depth_trend(path: String) -> Signal<Trend> {
     let rewind = expect_context::<Rewind>();
-    let history = use_queue_history(path, Memo::new(move |_| rewind.axis()));
+    let history = use_queue_history(path, memo(move |_| rewind.axis()));
 
-    let trend = Memo::new(move |_| {
+    let trend = memo(move |_| {
         let loaded = history.last_value(|(range, history)| {
             (
                 *range,
@@ -198,7 +199,7 @@ pub(super) fn depth_strip(path: String) -> AnyView {
     let plot = Plot {
         testid: "depth-row",
         label,
-        range: Memo::new(move |_| trend.read().range),
+        range: memo(move |_| trend.read().range),
         key_steps: Signal::stored(ROW_KEY_STEPS),
         describe: Arc::new(value),
         open: Callback::new(move |at| rewind.open(at)),

@@ -20,6 +20,7 @@ use crate::components::{
     error_message, form_footer, icon, level_mark, prose, skeleton, when, wrapping_code,
 };
 use crate::format::Level;
+use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ClusterState, CurrentUser, Fetch, Toasts, is_first_start, use_fetch};
 use crate::text;
@@ -51,7 +52,7 @@ impl Clusters {
 
 pub(crate) fn clusters_page() -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let is_allowed = Memo::new(move |_| user.session().map(|_| user.is_administrator()));
+    let is_allowed = memo(move |_| user.session().map(|_| user.is_administrator()));
 
     dynamic(move || match is_allowed.get() {
         None => skeleton(4),
@@ -79,8 +80,8 @@ fn administration() -> AnyView {
 
     clusters.summaries.refresh_every(REFRESH_INTERVAL, || true);
 
-    let list = Memo::new(move |_| clusters.list.last_value(ClusterList::clone));
-    let can_edit = Memo::new(move |_| {
+    let list = memo(move |_| clusters.list.last_value(ClusterList::clone));
+    let can_edit = memo(move |_| {
         list.read()
             .as_ref()
             .is_some_and(|list| list.refusal.is_none())
@@ -88,13 +89,12 @@ fn administration() -> AnyView {
 
     // Why the default address does not work, if the console has no other cluster.
     let info = expect_context::<ClusterState>().info;
-    let first_error = Memo::new(move |_| {
+    let first_error = memo(move |_| {
         let error = info.get()?.error?;
         is_first_start().then(|| error.to_string())
     });
     let is_first = move || first_error.read().is_some();
 
-    // `list` is read first. An effect misses the change of a memo that an earlier, unchanged memo has updated (reactive_graph 0.2).
     let head = move || match (list.get(), first_error.get()) {
         (_, Some(error)) => first_start_head(&error),
         (Some(list), None) => cluster_list(&list, clusters),
@@ -162,7 +162,7 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
     let is_used = unused.is_none();
     let href = is_used.then(|| Route::new(name, Page::Overview).href());
 
-    let summary = Memo::new(move |_| {
+    let summary = memo(move |_| {
         if !is_used {
             return None;
         }

@@ -15,6 +15,7 @@ use crate::components::{
     form_footer, guarded_button, section, skeleton,
 };
 use crate::format::visible_name;
+use crate::memo::memo;
 use crate::pages::transfer::{
     SelectOption, TransferDraft, cluster_options, file_field, parse_path, select_field,
     transfer_dialog,
@@ -31,7 +32,7 @@ const FILE: &str = "";
 pub(crate) fn Compare() -> impl IntoView {
     let router = expect_context::<Router>();
     let reviews = expect_context::<Reviews>();
-    let trees = Memo::new(move |_| compared_trees(&router.route()?));
+    let trees = memo(move |_| compared_trees(&router.route()?));
 
     let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
 
@@ -157,7 +158,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
     // This is an effect, because the browser's Back button changes the URL without opening the page again.
     Effect::new(move || fields.fill_from_url(router));
 
-    let is_file = Memo::new(move |_| *from.read() == FILE);
+    let is_file = memo(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {
         true if upload.read().is_empty() => Some("Choose a file.".to_owned()),
         true => parse_path(&target.read()).err(),

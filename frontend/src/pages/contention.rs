@@ -11,6 +11,7 @@ use crate::components::{
 };
 use crate::format::{Level, format_average, format_duration_seconds, format_number, or_unknown};
 use crate::lists::{ContentionEntry, contention_entries};
+use crate::memo::memo;
 use crate::pages::heat::{heat_legend, heat_strip};
 use crate::pages::list::Row;
 use crate::pages::locks::{blocked_waiters, holder_names};
@@ -28,7 +29,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let problems = expect_context::<OpenProblems>();
 
-    let rows = Memo::new(move |_| {
+    let rows = memo(move |_| {
         let limit = match problems.current(|list| list.open > 0) {
             Some(true) => MAX_ROWS_BELOW_PROBLEMS,
             _ => MAX_ROWS,
@@ -45,7 +46,7 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
             .with_map(|map| entries(Some(map)))
             .unwrap_or_else(|| entries(None))
     });
-    let is_empty = Memo::new(move |_| rows.with(Vec::is_empty));
+    let is_empty = memo(move |_| rows.with(Vec::is_empty));
 
     let empty_text = move || {
         let text = match rewind.by.get() {
@@ -63,9 +64,8 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 
     // Says why the time axis is shorter than the chosen span.
     let clock = expect_context::<Stream>().clock;
-    let start_note =
-        Memo::new(move |_| Some(text::history_start(rewind.start()?, clock.present())));
-    let all_locks = Memo::new(move |_| {
+    let start_note = memo(move |_| Some(text::history_start(rewind.start()?, clock.present())));
+    let all_locks = memo(move |_| {
         let summary = summary.read();
         text::all_of(summary.locks.saturating_sub(summary.elections), "locks")
     });
@@ -133,7 +133,7 @@ fn map_row(summary: Memo<Summary>, entry: ContentionEntry) -> AnyView {
         ContentionEntry::Lock(path) => lock_cells(summary, path.clone()),
         ContentionEntry::Family(pattern) => family_cells(summary, pattern.clone()),
         ContentionEntry::Client(_) | ContentionEntry::Session(_) => {
-            (Memo::new(|_| Level::Ok), blocked_cell(name.clone()))
+            (memo(|_| Level::Ok), blocked_cell(name.clone()))
         }
     };
 
@@ -171,15 +171,15 @@ fn blocked_cell(name: String) -> AnyView {
 
 /// The level of the lock's worst problem, and its present state. That is unknown for a lock that is only in the map.
 fn lock_cells(summary: Memo<Summary>, path: String) -> (Memo<Level>, AnyView) {
-    let lock: Row<Lock> = Memo::new(move |_| {
+    let lock: Row<Lock> = memo(move |_| {
         let summary = summary.read();
         let mut locks = summary.top_locks.iter();
         locks.find(|lock| lock.path.as_str() == path).cloned()
     });
-    let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
 
     let holders = move || or_unknown(lock.read().as_ref().map(holder_names));
-    let waiters = Memo::new(move |_| {
+    let waiters = memo(move |_| {
         let lock = lock.read();
         let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
         known.map(blocked_waiters)
@@ -194,7 +194,7 @@ fn lock_cells(summary: Memo<Summary>, path: String) -> (Memo<Level>, AnyView) {
 }
 
 fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyView) {
-    let family: Row<LockFamily> = Memo::new(move |_| {
+    let family: Row<LockFamily> = memo(move |_| {
         let summary = summary.read();
         let mut families = summary.top_families.iter();
         families
@@ -203,12 +203,12 @@ fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyVie
     });
 
     let activity = move || or_unknown(family.read().as_ref().map(family_activity));
-    let waiters = Memo::new(move |_| {
+    let waiters = memo(move |_| {
         let family = family.read();
         let known = family.as_ref().filter(|family| family.waiters_are_known);
         known.map(|family| u64::from(family.waiter_count))
     });
-    let level = Memo::new(move |_| {
+    let level = memo(move |_| {
         let family = family.read();
         family
             .as_ref()

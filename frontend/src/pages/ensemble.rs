@@ -14,14 +14,15 @@ use self::health::{Health, UNKNOWN_HEALTH};
 use crate::components::{
     Icon, config_line, dynamic, error_state, finding_list, icon, skeleton, span_control, when,
 };
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::text;
 
 pub(crate) fn ensemble_page() -> AnyView {
     let router = expect_context::<Router>();
     let health = Health::follow();
-    let has_sample = Memo::new(move |_| health.with(|_| ()).is_some());
-    let findings = Memo::new(move |_| {
+    let has_sample = memo(move |_| health.with(|_| ()).is_some());
+    let findings = memo(move |_| {
         let findings = health.with(|ensemble| ensemble.findings.clone());
         findings.unwrap_or_default()
     });
@@ -130,7 +131,7 @@ fn conclusion(ensemble: &Ensemble) -> String {
 /// Only the passed ones are folded.
 fn checks(health: Health) -> AnyView {
     let select = move |has_passed: bool| {
-        Memo::new(move |_| {
+        memo(move |_| {
             let mut checks = health
                 .with(|ensemble| ensemble.checks.clone())
                 .unwrap_or_default();
@@ -155,7 +156,7 @@ fn checks(health: Health) -> AnyView {
         }
     };
 
-    let whitelist = Memo::new(move |_| health.with(|ensemble| ensemble.whitelist.clone())?);
+    let whitelist = memo(move |_| health.with(|ensemble| ensemble.whitelist.clone())?);
     let setting = move || {
         let line = whitelist.get()?;
         Some(config_line(

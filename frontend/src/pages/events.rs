@@ -13,6 +13,7 @@ use crate::components::{
 };
 use crate::format::{escape_invisible, format_number};
 use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
+use crate::memo::memo;
 use crate::pages::list::{Column, Table, cells, column_titles, grid, row_attributes};
 use crate::router::{Page, Route, Router};
 use crate::state::{Stream, use_view};
@@ -59,16 +60,16 @@ fn note_text(event: &Event) -> Option<String> {
 #[component]
 pub(crate) fn Events() -> impl IntoView {
     let router = expect_context::<Router>();
-    let filter = Memo::new(move |_| EventFilter::parse(&router.query("q")));
+    let filter = memo(move |_| EventFilter::parse(&router.query("q")));
     let view = use_view(move || View::Journal {
         path: filter.with(EventFilter::common_path),
         limit: MAX_EVENTS,
     });
-    let current = Memo::new(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
+    let current = memo(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
 
     // A paused list keeps its events, even if the server has dropped them.
     let paused_list = RwSignal::new(None::<Arc<Journal>>);
-    let shown = Memo::new(move |_| {
+    let shown = memo(move |_| {
         paused_list
             .get()
             .or_else(|| current.get())
@@ -76,7 +77,7 @@ pub(crate) fn Events() -> impl IntoView {
     });
 
     let handle = ListHandle::new();
-    let matching_events = Memo::new(move |_| {
+    let matching_events = memo(move |_| {
         let filter = filter.read();
         let shown = shown.read();
         let matching = shown
@@ -88,11 +89,10 @@ pub(crate) fn Events() -> impl IntoView {
     });
 
     // ZooKeeper before 3.9 does not report the zxid.
-    let has_zxids =
-        Memo::new(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
+    let has_zxids = memo(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
     let row = move |seq: u64, index: Signal<usize>| event_row(shown, seq, index);
 
-    let state = Memo::new(move |_| {
+    let state = memo(move |_| {
         let has_events = !shown.read().events.is_empty();
         ListState::of(view, matching_events.with(Vec::len)).filtered_if(has_events)
     });
@@ -172,7 +172,7 @@ fn pause_button(
     current: Memo<Option<Arc<Journal>>>,
     handle: ListHandle,
 ) -> impl IntoView {
-    let paused = Memo::new(move |_| paused_list.with(Option::is_some));
+    let paused = memo(move |_| paused_list.with(Option::is_some));
 
     let toggle = move |_| {
         if paused.get_untracked() {
@@ -295,7 +295,7 @@ fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     let is_root = path.is_root();
     let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;
 
-    let events = Memo::new(move |_| {
+    let events = memo(move |_| {
         view.read(|journal: &Journal| {
             let events = journal.events.iter().filter(is_relevant);
             let lines = events.filter(|event| !is_covered_by_lock_event(event, &journal.events));

@@ -7,6 +7,7 @@ use zooscope_protocol::request::FamilyStatisticsRequest;
 
 use crate::components::{dynamic, footnote, percent, time_shapes};
 use crate::format::{format_latency, or_unknown};
+use crate::memo::memo;
 use crate::pages::charts::use_history;
 use crate::state::{Fetch, utc_offset_minutes};
 use crate::text;
@@ -27,7 +28,7 @@ pub(super) fn family_statistics(path: ZnodePath, range: Memo<TimeRange>) -> AnyV
     });
 
     let select = move |part: fn(&FamilyStatistics) -> Recorded| {
-        Memo::new(move |_| {
+        memo(move |_| {
             statistics
                 .last_value(|(_, all)| part(all))
                 .unwrap_or_default()
@@ -36,7 +37,7 @@ pub(super) fn family_statistics(path: ZnodePath, range: Memo<TimeRange>) -> AnyV
     let held = select(|all| (all.held, all.held_histogram.clone()));
     let waited = select(|all| (all.waited, all.waited_histogram.clone()));
 
-    let note = Memo::new(move |_| match statistics.last_error() {
+    let note = memo(move |_| match statistics.last_error() {
         Some(error) => Some(text::plain(&format!(
             "The history is not available. {}",
             error.message()
@@ -70,8 +71,8 @@ fn distribution(
         or_unknown(recorded.read().0.map(|all| format_latency(value(&all))))
     };
 
-    let scale = Memo::new(move |_| HistogramScale::new(&recorded.read().1, 0));
-    let bars = Memo::new(move |_| vec![("buckets", scale.get().bars(&recorded.read().1))]);
+    let scale = memo(move |_| HistogramScale::new(&recorded.read().1, 0));
+    let bars = memo(move |_| vec![("buckets", scale.get().bars(&recorded.read().1))]);
 
     view! {
         <div class=class>

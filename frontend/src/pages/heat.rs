@@ -10,6 +10,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::components::{Plot, Quantity, Trend, dynamic, gap_legend, legend_entry, time_shapes};
 use crate::format::{UNKNOWN, format_average, or_unknown};
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{Rewind, Toasts};
 use crate::timeline::{
@@ -39,7 +40,7 @@ pub(super) fn map_trend(
 ) -> Signal<Trend> {
     let rewind = expect_context::<Rewind>();
 
-    let trend = Memo::new(move |_| Trend {
+    let trend = memo(move |_| Trend {
         quantity,
         range: rewind.axis(),
         steps: rewind.with_map(&steps).flatten().unwrap_or_default(),
@@ -101,7 +102,7 @@ pub(super) fn heat_strip(name: String) -> AnyView {
     let plot = Plot {
         testid: "map-row",
         label: format!("Waiters of {name}"),
-        range: Memo::new(move |_| rewind.axis()),
+        range: memo(move |_| rewind.axis()),
         key_steps: Signal::derive(move || trend.read().steps.0.len().saturating_sub(1)),
         describe: Arc::new(value),
         open: Callback::new(move |at| open_busiest(rewind, router, toasts, &name, at)),

@@ -23,6 +23,7 @@ use crate::components::{
     virtual_rows, when,
 };
 use crate::format::format_number;
+use crate::memo::memo;
 use crate::pages::charts::ensemble_mark;
 use crate::router::LOCK_SPAN;
 use crate::state::Rewind;
@@ -67,7 +68,7 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     let axis = Axis::new(state);
     let selected = RwSignal::new(None::<LaneKey>);
 
-    let is_by_name = Memo::new(move |before: Option<&bool>| match &*state.lock.read() {
+    let is_by_name = memo(move |before: Option<&bool>| match &*state.lock.read() {
         _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
         Some(lock) => is_line_fleeting(lock, lanes.read().len(), state.now()),
         None => before.copied().unwrap_or_default(),
@@ -76,7 +77,7 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     // Nothing reorders under the pointer or the focus.
     let is_pointed = RwSignal::new(false);
     let has_focus = RwSignal::new(false);
-    let keys = Memo::new(move |before: Option<&Vec<LaneKey>>| {
+    let keys = memo(move |before: Option<&Vec<LaneKey>>| {
         let mut keys: Vec<LaneKey> = lanes.read().iter().map(|lane| lane.key.clone()).collect();
         if is_by_name.get() {
             keys.sort_unstable();
@@ -87,10 +88,10 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
             None => keys,
         }
     });
-    let count = Memo::new(move |_| keys.read().len());
+    let count = memo(move |_| keys.read().len());
 
     let row = move |key: LaneKey, index: Signal<usize>| {
-        let above = Memo::new(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
+        let above = memo(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
         lane_row(
             LaneRow::new(state, lanes, key.clone()),
             key,
@@ -146,9 +147,9 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
 }
 
 pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
-    let ends_at_line = Memo::new(move |_| state.ends_at_line());
+    let ends_at_line = memo(move |_| state.ends_at_line());
 
-    Memo::new(move |_| {
+    memo(move |_| {
         let line = state.line.read();
         let lock = state.lock.read();
         let sources = LaneSources {
@@ -171,9 +172,9 @@ pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
 
 fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let is_zoomed = Memo::new(move |_| rewind.zoom.read().is_some());
+    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
 
-    let entries = Memo::new(move |_| {
+    let entries = memo(move |_| {
         let words = state.words();
         let blame = state.blame.read();
         let lanes = lanes.read();
@@ -245,7 +246,7 @@ fn chart_head(
     let rewind = expect_context::<Rewind>();
     let throughput = use_throughput(state);
 
-    let marks = Memo::new(move |_| {
+    let marks = memo(move |_| {
         let mut marks = match given {
             Some(given) => given.get(),
             None => state.timeline.last_value(release_marks).unwrap_or_default(),
@@ -281,7 +282,7 @@ fn chart_head(
         Some(at) => describe(at),
         None => "One lane per client".to_owned(),
     };
-    let ends_at_line = Memo::new(move |_| state.ends_at_line());
+    let ends_at_line = memo(move |_| state.ends_at_line());
     let line_title = move || {
         if ends_at_line.get() && !is_by_name.get() {
             state.words().line
@@ -326,7 +327,7 @@ fn release_marks(timeline: &LockTimeline) -> Vec<ChartMark> {
 
 /// What the lanes do not show.
 fn notes(state: LockState) -> AnyView {
-    let sentences = Memo::new(move |_| {
+    let sentences = memo(move |_| {
         let lock = state.lock.read();
         let unknown_waiters = lock.as_ref().filter(|lock| !lock.waiters_are_known());
         let left_out = state.timeline.last_value(|timeline| timeline.left_out);

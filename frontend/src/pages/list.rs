@@ -12,6 +12,7 @@ use crate::components::{
     latest, loading_state, no_matches, option_control, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
+use crate::memo::memo;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, ViewContent, ViewHandle, use_view};
 use crate::text;
@@ -131,7 +132,7 @@ pub(crate) struct ListData {
 pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'static) -> ListData {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
-    let query = Memo::new(move |_| router.query("q").trim().to_owned());
+    let query = memo(move |_| router.query("q").trim().to_owned());
     let view = use_view(move || view(query.get(), limit.get()));
     ListData { view, limit, query }
 }
@@ -151,8 +152,8 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 ) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, limit, query } = data;
-    let keys = Memo::new(move |_| view.read(list.keys).unwrap_or_default());
-    let total = Memo::new(move |_| view.read(list.total));
+    let keys = memo(move |_| view.read(list.keys).unwrap_or_default());
+    let total = memo(move |_| view.read(list.total));
 
     let handle = ListHandle::new();
     let ordered = handle.stable_order(keys, move || view.source());
@@ -162,7 +163,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     };
     load_more_rows(limit, handle, count);
 
-    let selected = Memo::new(move |_| {
+    let selected = memo(move |_| {
         let route = router.route()?;
         let (_, key) = route.page.parameter()?;
         Some(key.to_owned())
@@ -170,7 +171,7 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 
     let row = move |key, index| list_row(list, view, selected, key, index);
 
-    let state = Memo::new(move |_| {
+    let state = memo(move |_| {
         let row_count = total.get().unwrap_or(0) as usize;
         ListState::of(view, row_count).filtered_if(!query.read().is_empty())
     });
@@ -239,7 +240,7 @@ fn list_row<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'stat
         _ => (Some(key.clone()), None),
     };
 
-    let is_selected = Memo::new(move |_| selected.read().as_ref() == Some(&key));
+    let is_selected = memo(move |_| selected.read().as_ref() == Some(&key));
     let class = move || {
         let class = row.read().as_ref().map_or("", list.row_class);
         if is_selected.get() {
@@ -359,7 +360,7 @@ pub(crate) fn grid<K: Clone + Eq + Hash + Send + Sync + 'static>(
     keys: Memo<impl AsRef<[K]> + Send + Sync + 'static>,
     row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
 ) -> AnyView {
-    let count = Memo::new(move |_| keys.with(|keys| keys.as_ref().len()));
+    let count = memo(move |_| keys.with(|keys| keys.as_ref().len()));
     let slice = move |range| keys.with(|keys| slice_rows(keys.as_ref(), range));
     let kind = ListKind {
         role: "grid",
@@ -450,6 +451,6 @@ where
     T: Copy + PartialEq + Send + Sync + 'static,
 {
     let router = expect_context::<Router>();
-    let order = Memo::new(move |_| router.option("sort", orders));
+    let order = memo(move |_| router.option("sort", orders));
     (order, option_control("Sort by", "sort", orders))
 }

@@ -15,6 +15,7 @@ use crate::components::{
     detection_note, dynamic, error_state, loading_state, protection_note, team_note,
     unless_lock_left_out, when,
 };
+use crate::memo::memo;
 use crate::pages::family_statistics::family_statistics;
 use crate::pages::lanes::{LanesOptions, LockState, lanes_panel};
 use crate::pages::{events, remedies};
@@ -28,7 +29,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     };
 
     let state = LockState::follow(&path, None);
-    let detail = Memo::new(move |_| match (&*state.line.read(), &*state.lock.read()) {
+    let detail = memo(move |_| match (&*state.line.read(), &*state.lock.read()) {
         (None, _) => DetailState::Loading,
         (Some(_), None) => DetailState::Missing,
         (Some(_), Some(_)) => DetailState::Found,
@@ -95,7 +96,7 @@ fn is_kind_in_question(state: LockState) -> bool {
 fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = state.lock;
 
-    let note = Memo::new(move |_| {
+    let note = memo(move |_| {
         let lock = lock.read();
         let mut findings = lock.as_ref()?.findings.iter();
         findings
@@ -103,9 +104,8 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
             .note
             .clone()
     });
-    let protection =
-        Memo::new(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
-    let findings = Memo::new(move |_| {
+    let protection = memo(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
+    let findings = memo(move |_| {
         let lock = lock.read();
         let findings = lock.iter().flat_map(|lock| &lock.findings);
         findings
@@ -134,7 +134,7 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = path.to_string();
 
     // The holds that remain in a thinned period are only the longest.
-    let is_thinned = Memo::new(move |_| !state.thinned.read().is_empty());
+    let is_thinned = memo(move |_| !state.thinned.read().is_empty());
     let own_path = path.clone();
     let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
 
@@ -153,7 +153,7 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
 
 /// Unlike the range of the lanes, it does not move with each tick of the clock.
 fn loaded_range(state: LockState) -> Memo<TimeRange> {
-    Memo::new(move |_| {
+    memo(move |_| {
         let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
         let loaded = state.timeline.last_value(loaded);
         loaded.unwrap_or_else(|| state.range.get_untracked())
@@ -176,7 +176,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
     let router = expect_context::<Router>();
     let lock = state.lock;
 
-    let explanation = Memo::new(move |_| {
+    let explanation = memo(move |_| {
         Some(
             state
                 .line
@@ -187,7 +187,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
                 .to_string(),
         )
     });
-    let declaration = Memo::new(move |_| {
+    let declaration = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
         let members: Vec<Member> = lock.holders.iter().chain(&lock.waiters).cloned().collect();

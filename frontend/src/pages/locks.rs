@@ -16,6 +16,7 @@ use crate::components::{
 };
 use crate::format::{Level, format_number, format_rate, member_name, or_unknown};
 use crate::lists::{LockGroup, LockLayout, LockLine, OpenParts, has_unloaded_rows};
+use crate::memo::memo;
 use crate::pages::heat::{rate_trend, waiter_trend};
 use crate::pages::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
 use crate::router::{Router, UrlOption};
@@ -63,7 +64,7 @@ struct Totals {
 #[component]
 pub(crate) fn Locks() -> impl IntoView {
     let router = expect_context::<Router>();
-    let sort = Memo::new(move |_| router.option("sort", &SORTS));
+    let sort = memo(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| View::Locks {
         query,
         sort: sort.get(),
@@ -151,14 +152,14 @@ pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Ti
     let rewind = expect_context::<Rewind>();
     let recorded = rate_trend(family.clone());
 
-    let rate = Memo::new(move |_| {
+    let rate = memo(move |_| {
         let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
         live.get()
             .or_else(|| rewind.recorded_rate(family.as_deref()))
             .or_else(of_trend)
     });
 
-    let trend = Memo::new(move |_| {
+    let trend = memo(move |_| {
         let mut trend = recorded.get();
         let is_live = rewind.moment().is_none() && !shows_files();
         if is_live && rate.get().is_none() {
@@ -185,7 +186,7 @@ fn grouped_list(data: ListData) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, query, .. } = data;
     let handle = ListHandle::with_groups();
-    let open = Memo::new(move |_| OpenParts {
+    let open = memo(move |_| OpenParts {
         groups: LockGroup::ALL
             .into_iter()
             .filter(|group| is_open(router, *group))
@@ -193,9 +194,9 @@ fn grouped_list(data: ListData) -> AnyView {
         family: ZnodePath::parse(&router.query(OPEN_FAMILY)).ok(),
     });
 
-    let source = Memo::new(move |_| (view.source(), open.get()));
+    let source = memo(move |_| (view.source(), open.get()));
     let last_source = StoredValue::new(None);
-    let layout = Memo::new(move |before: Option<&LockLayout>| {
+    let layout = memo(move |before: Option<&LockLayout>| {
         let source = Some(source.get());
         let is_same = last_source.with_value(|last| *last == source);
         last_source.set_value(source);
@@ -205,9 +206,9 @@ fn grouped_list(data: ListData) -> AnyView {
             .unwrap_or_default()
     });
 
-    let lines = Memo::new(move |_| layout.read().lines.clone());
+    let lines = memo(move |_| layout.read().lines.clone());
     let ordered = handle.stable_order(lines, move || source.get());
-    let shown = Memo::new(move |_| ordered.read().keys.clone());
+    let shown = memo(move |_| ordered.read().keys.clone());
 
     let needs_more = view.select(move |list: &LockList| has_unloaded_rows(list, &open.read()));
     load_near_end(data, handle, move || {
@@ -222,7 +223,7 @@ fn grouped_list(data: ListData) -> AnyView {
         LockLine::OtherMembers(pattern) => other_members_row(view, pattern, index),
     };
 
-    let state = Memo::new(move |_| {
+    let state = memo(move |_| {
         ListState::of(view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let rows = move || match state.get() {

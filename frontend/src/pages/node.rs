@@ -28,6 +28,7 @@ use crate::components::{
 use crate::format::{
     UNKNOWN, escape_invisible, format_number, format_size, or_unknown, recipe_summary,
 };
+use crate::memo::memo;
 use crate::pages::compare::compare_button;
 use crate::pages::events;
 use crate::pages::files::{ChangesOf, logged_changes};
@@ -90,7 +91,7 @@ pub(crate) fn node_panel(
         editor: Editor::new(&parsed, newest_data(node, fetched), load_rest),
         path: StoredValue::new(parsed),
         node,
-        stat: Memo::new(move |_| node.read().as_ref().map(|node| node.stat)),
+        stat: memo(move |_| node.read().as_ref().map(|node| node.stat)),
         fetched,
         is_deleted: Signal::derive(move || state.get() == DetailState::Missing),
     };
@@ -100,7 +101,7 @@ pub(crate) fn node_panel(
     };
 
     // A draft stays on the page after its znode was deleted.
-    let shown = Memo::new(move |_| match znode.editor.is_edited() {
+    let shown = memo(move |_| match znode.editor.is_edited() {
         true => DetailState::Found,
         false => state.get(),
     });
@@ -126,7 +127,7 @@ pub(crate) fn node_panel(
 
 /// The znode from the stream, or the fetched one if its data is too large for the stream.
 fn newest_data(streamed: Memo<Option<Node>>, fetched: FetchedNode) -> Memo<Option<Node>> {
-    Memo::new(move |_| {
+    memo(move |_| {
         let streamed = streamed.read();
         let streamed = streamed.as_ref()?;
 
@@ -163,8 +164,8 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let OpenZnode { editor, stat, .. } = znode;
 
     // Decided once, so that the tab does not change by itself.
-    let left_out = Memo::new(move |_| znode.node.read().as_ref()?.left_out.clone());
-    let is_left_out = Memo::new(move |_| left_out.read().is_some());
+    let left_out = memo(move |_| znode.node.read().as_ref()?.left_out.clone());
+    let is_left_out = memo(move |_| left_out.read().is_some());
     let is_folder = stat
         .get()
         .is_some_and(|stat| stat.data_length == 0 && (stat.num_children > 0 || is_left_out.get()));
@@ -173,11 +174,11 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     } else {
         Tab::Data
     };
-    let open = Memo::new(move |_| Tab::in_url(router).unwrap_or(first));
+    let open = memo(move |_| Tab::in_url(router).unwrap_or(first));
 
-    let is_edited = Memo::new(move |_| editor.is_edited());
-    let has_stat = Memo::new(move |_| stat.get().is_some_and(|stat| stat.is_known()));
-    let child_count = Memo::new(move |_| child_count(znode.node.read().as_ref()?));
+    let is_edited = memo(move |_| editor.is_edited());
+    let has_stat = memo(move |_| stat.get().is_some_and(|stat| stat.is_known()));
+    let child_count = memo(move |_| child_count(znode.node.read().as_ref()?));
     let badge = move |tab| match tab {
         Tab::Data => is_edited.get().then(|| {
             view! { <span class="unsaved-dot" role="img" aria-label="unsaved"></span> }.into_any()
@@ -312,7 +313,7 @@ fn fetch_node(node: Memo<Option<Node>>, max_bytes: RwSignal<usize>) -> FetchedNo
     let at = expect_context::<Stream>().clock.tree_moment;
 
     // Fields that change with the data or the ACL, but not with the children.
-    let version = Memo::new(move |_| {
+    let version = memo(move |_| {
         let stat = node.read().as_ref()?.stat;
         Some((stat.czxid, stat.mzxid, stat.aversion))
     });

@@ -12,6 +12,7 @@ use crate::components::{
     loading_state, path_text, span_control, text_of, when, worst_level,
 };
 use crate::format::{Level, format_number};
+use crate::memo::memo;
 use crate::pages::applications::application_section;
 use crate::pages::charts::depth_strip;
 use crate::pages::contention::contention_section;
@@ -34,7 +35,7 @@ pub(crate) fn Overview() -> impl IntoView {
     let summary = view.select(Summary::clone);
     let is_files = untrack(shows_files);
     let has_servers = untrack(capabilities).servers;
-    let ready = Memo::new(move |_| view.is_ready());
+    let ready = memo(move |_| view.is_ready());
     let has_deadlocks = view.select(|summary: &Summary| !summary.deadlocks.is_empty());
 
     let is_used = move || summary.with(|summary| summary.locks > 0 || summary.queues > 0);
@@ -105,8 +106,8 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
 
 fn queue_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
-    let all_queues = Memo::new(move |_| text::all_of(summary.read().queues, "queues"));
-    let paths = Memo::new(move |_| {
+    let all_queues = memo(move |_| text::all_of(summary.read().queues, "queues"));
+    let paths = memo(move |_| {
         let summary = summary.read();
         let queues = summary.top_queues.iter().take(MAX_QUEUES);
         queues
@@ -114,7 +115,7 @@ fn queue_section(summary: Memo<Summary>) -> AnyView {
             .collect::<Vec<_>>()
     });
 
-    let is_empty = Memo::new(move |_| paths.with(Vec::is_empty));
+    let is_empty = memo(move |_| paths.with(Vec::is_empty));
 
     view! {
         <section class="panel" data-testid="overview-queues">

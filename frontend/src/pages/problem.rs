@@ -39,6 +39,7 @@ use crate::components::{
     watches_link, when,
 };
 use crate::format::{Level, format_preview, location_facts};
+use crate::memo::memo;
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
 use crate::router::{MOMENT, Page, Router};
@@ -54,12 +55,12 @@ pub(super) fn problem_page(key: String) -> AnyView {
     request_animation_frame(|| set_focus(find_element("#main")));
 
     let problem = view.select(|row: &Option<Box<ProblemRow>>| row.as_deref().cloned());
-    let error = Memo::new(move |_| {
+    let error = memo(move |_| {
         let is_missing = view.read(Option::<Box<ProblemRow>>::is_none) == Some(true);
         view.refusal()
             .or_else(|| is_missing.then(|| text::NO_SUCH_PROBLEM.to_owned()))
     });
-    let is_loaded = Memo::new(move |_| problem.read().is_some());
+    let is_loaded = memo(move |_| problem.read().is_some());
 
     let body = move || match error.get() {
         Some(error) => error_state("Could not load this problem", error),
@@ -227,7 +228,7 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let open_problems = expect_context::<OpenProblems>();
 
-    let follow_up: ProblemMemo = Memo::new(move |_| {
+    let follow_up: ProblemMemo = memo(move |_| {
         let problem = problem.read();
         let locks = problem.as_ref()?.finding.locks();
 
@@ -386,7 +387,7 @@ fn symptoms_panel(problem: ProblemMemo) -> AnyView {
 
 /// The incidents before the one that the page describes.
 fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
-    let is_recorded = Memo::new(move |_| {
+    let is_recorded = memo(move |_| {
         problem
             .read()
             .as_ref()

@@ -9,6 +9,7 @@ use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
     keyed_rows, latest, loading_state_of, option_control, skeleton, text_of, when,
 };
+use crate::memo::memo;
 use crate::pages::files::start::start_verdicts;
 use crate::pages::problem::parts::{
     ProblemMemo, blocked_count, main_action, problem_age, problem_blocker, problem_name,
@@ -39,7 +40,7 @@ static STATES: [UrlOption<bool>; 2] = [
 #[component]
 pub(crate) fn Problems() -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = Memo::new(move |_| match router.route()?.page {
+    let selected = memo(move |_| match router.route()?.page {
         Page::Problem(key) => Some(key),
         _ => None,
     });
@@ -55,7 +56,7 @@ fn list_page() -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
     let limit = RwSignal::new(FIRST_ROWS);
-    let filter = Memo::new(move |_| url_filter(router, limit.get()));
+    let filter = memo(move |_| url_filter(router, limit.get()));
     let list = use_view(move || View::Problems(filter.get()));
 
     let open_count = move || {
@@ -108,8 +109,8 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
     let cluster = expect_context::<ClusterState>();
 
     // Old rows may stay while the next ones load. An old empty list proves nothing.
-    let error = Memo::new(move |_| list.refusal());
-    let state = Memo::new(move |_| {
+    let error = memo(move |_| list.refusal());
+    let state = memo(move |_| {
         let is_complete = list.read_current(|list: &ProblemList| !list.incomplete) == Some(true);
         let state = match list
             .read(|list: &ProblemList| list.items.len())
@@ -122,9 +123,9 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         state.filtered_if(*filter.read() != ProblemFilter::first(limit.get()))
     });
 
-    let note = Memo::new(move |_| list_note(cluster, list));
+    let note = memo(move |_| list_note(cluster, list));
     let has_caveat =
-        Memo::new(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
+        memo(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
 
     let rows = dynamic(move || match (error.get(), state.get()) {
         (Some(error), _) => error_state("Could not load the problems", error),
@@ -176,7 +177,7 @@ fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
 }
 
 fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
-    let rest = Memo::new(move |_| {
+    let rest = memo(move |_| {
         let rest = |list: &ProblemList| (list.total as usize).saturating_sub(list.items.len());
         list.read(rest).unwrap_or(0)
     });
@@ -196,7 +197,7 @@ fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
 
 /// The open problems, or the others.
 fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
-    let keys: Memo<Vec<String>> = Memo::new(move |_| {
+    let keys: Memo<Vec<String>> = memo(move |_| {
         let keys = |list: &ProblemList| {
             let rows = list
                 .items

@@ -30,6 +30,7 @@ use crate::format::{
     Level, UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size,
     or_unknown,
 };
+use crate::memo::memo;
 use crate::pages::charts::queue_chart;
 use crate::pages::deadlocks::session_link;
 use crate::pages::list::{
@@ -63,14 +64,14 @@ pub(crate) fn queue_page(path: String) -> AnyView {
     });
     let queue = view.select(|detail: &QueueDetail| detail.queue.as_deref().cloned());
 
-    let open_item = Memo::new(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
-    let disabled_reason = Memo::new(move |_| match queue.read().as_ref() {
+    let open_item = memo(move |_| Some(router.query("item")).filter(|item| !item.is_empty()));
+    let disabled_reason = memo(move |_| match queue.read().as_ref() {
         None => Some("No queue at this path".to_owned()),
         Some(queue) => recipe_disabled_reason(queue.protection.as_deref(), queue.confidence),
     });
     let context = QueueContext::new(view, queue_path, queue, disabled_reason);
 
-    let findings = Memo::new(move |_| {
+    let findings = memo(move |_| {
         queue
             .read()
             .as_ref()
@@ -80,10 +81,9 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 
     // Dead letters have their age in the column of the consumer.
     let is_unclaimed =
-        Memo::new(move |_| !context.records_consumers() && !context.is_dead_letter_queue());
+        memo(move |_| !context.records_consumers() && !context.is_dead_letter_queue());
 
-    let protection =
-        Memo::new(move |_| Some(queue.read().as_ref()?.protection.as_ref()?.to_string()));
+    let protection = memo(move |_| Some(queue.read().as_ref()?.protection.as_ref()?.to_string()));
     let explanation = view
         .select(|detail: &QueueDetail| detail.detection_reason.as_ref().map(ToString::to_string));
 
@@ -157,9 +157,9 @@ fn item_list(
 ) -> impl IntoView {
     let router = expect_context::<Router>();
     let view = context.view;
-    let filter = Memo::new(move |_| filter_text(router).to_lowercase());
+    let filter = memo(move |_| filter_text(router).to_lowercase());
 
-    let keys = Memo::new(move |_| {
+    let keys = memo(move |_| {
         let filter = filter.read();
         let matching = |detail: &QueueDetail| {
             let items = detail
@@ -187,8 +187,8 @@ fn item_list(
     });
 
     let queue_state = DetailState::follow(view, context.queue);
-    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
-    let state = Memo::new(move |_| {
+    let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
+    let state = memo(move |_| {
         ListState::of(view, keys.with(Vec::len)).filtered_if(!filter.read().is_empty())
     });
 
@@ -250,7 +250,7 @@ fn queue_history(path: String) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let queue = ZnodePath::parse(&path).ok();
 
-    let marks = Memo::new(move |_| {
+    let marks = memo(move |_| {
         let problem = problems.find(|problem| problem.finding.about.path() == queue.as_ref());
         let mark = |problem: ProblemRow| {
             Some(ChartMark {
@@ -273,7 +273,7 @@ fn queue_history(path: String) -> AnyView {
 }
 
 fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
-    let level = Memo::new(move |_| {
+    let level = memo(move |_| {
         queue
             .read()
             .as_ref()
@@ -329,7 +329,7 @@ fn table_head(
     keys: Memo<Vec<String>>,
     is_dead_letter_queue: bool,
 ) -> AnyView {
-    let all = Memo::new(move |_| {
+    let all = memo(move |_| {
         keys.with(|keys| {
             !keys.is_empty() && keys.iter().all(|name| context.selection.is_selected(name))
         })
@@ -385,7 +385,7 @@ fn item_row(
     let router = expect_context::<Router>();
     let name = StoredValue::new(name);
     let item = latest(move || context.item(&name.read_value()));
-    let is_chosen = Memo::new(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
+    let is_chosen = memo(move |_| open_item.read().as_ref() == Some(&*name.read_value()));
 
     let open = move || {
         let item = if is_chosen.get_untracked() {
@@ -396,7 +396,7 @@ fn item_row(
         router.set_query("item", &item);
     };
 
-    let is_selected = Memo::new(move |_| context.selection.is_selected(&name.read_value()));
+    let is_selected = memo(move |_| context.selection.is_selected(&name.read_value()));
     let select = move |mode: SelectionMode| {
         let order = untrack(|| context.visible_items(keys));
         context.selection.toggle(&name.read_value(), mode, &order);
@@ -487,7 +487,7 @@ fn selection_cell(
 
 /// The worst finding about an item.
 fn finding_mark(name: String, findings: Memo<Vec<Finding>>) -> impl IntoView {
-    let worst = Memo::new(move |_| {
+    let worst = memo(move |_| {
         let findings = findings.read();
         let is_affected =
             |finding: &&Finding| finding.members.iter().any(|member| member.name() == name);
@@ -535,13 +535,13 @@ fn item_age(item: &Item) -> Elapsed {
 
 /// The consumer of an item, or the age of a dead letter.
 fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
-    let taken_by = Memo::new(move |_| {
+    let taken_by = memo(move |_| {
         item.read()
             .as_ref()
             .and_then(|item| Some((item.taken_by?, item.owner.clone().or(item.client.clone()))))
     });
 
-    let set_aside = Memo::new(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
+    let set_aside = memo(move |_| Some(item.read().as_ref()?.dead_letter_origin.as_ref()?.at));
 
     dynamic(move || match (taken_by.get(), set_aside.get()) {
         (Some((session, owner)), _) => session_link(session, owner.as_deref()).into_any(),
@@ -552,7 +552,7 @@ fn taken_by(item: Memo<Option<Item>>) -> impl IntoView {
 
 fn delay_chip(at: Timestamp) -> impl IntoView {
     let clock = expect_context::<Stream>().clock;
-    let waits = Memo::new(move |_| at.0 > clock.now());
+    let waits = memo(move |_| at.0 > clock.now());
     let label = move || match waits.get() {
         true => view! { "due in " {countdown(at)} }.into_any(),
         false => "due".into_any(),
@@ -561,9 +561,9 @@ fn delay_chip(at: Timestamp) -> impl IntoView {
 }
 
 fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
-    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
+    let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
     let actionable = context.actionable_item(item);
-    let is_poison = Memo::new(move |_| match &*item.read() {
+    let is_poison = memo(move |_| match &*item.read() {
         Some(item) => context.is_returning(Some(&item.name)),
         None => actionable.read().is_some(),
     });
@@ -591,7 +591,7 @@ fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoV
 fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
     let router = expect_context::<Router>();
     let item_name = name.clone();
-    let item = Memo::new(move |_| context.item(&item_name));
+    let item = memo(move |_| context.item(&item_name));
 
     // The stream has only a preview. The path stays when the item is consumed, and so does its data.
     let requested_path = RwSignal::new(None::<ZnodePath>);
@@ -623,12 +623,12 @@ fn item_panel(context: QueueContext, name: String) -> impl IntoView + use<> {
         Some(view! { <p class="warn">{prose(&error)}</p> })
     };
 
-    let gone = Memo::new(move |_| item.with(Option::is_none));
-    let is_locked = Memo::new(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
+    let gone = memo(move |_| item.with(Option::is_none));
+    let is_locked = memo(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
     let label = name.clone();
     let title = name.clone();
     let menu_name = name.clone();
-    let origin = Memo::new(move |_| item.read().as_ref()?.dead_letter_origin.clone());
+    let origin = memo(move |_| item.read().as_ref()?.dead_letter_origin.clone());
 
     // The charts may have pushed it out of the window.
     let panel = NodeRef::<leptos::html::Aside>::new();

@@ -10,6 +10,7 @@ use crate::components::{
     worst_level,
 };
 use crate::format::{Level, format_number, format_rate, recipe_title};
+use crate::memo::memo;
 use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
 use crate::pages::queue::{format_optional_count, queue_page};
 use crate::pages::{depth_trend, oldest_item_age, out_rate};
@@ -43,7 +44,7 @@ const RATE_HINT: &str = "The average of the last minute";
 
 const COLUMNS: &[Column<Row<Queue>>] = &[
     Column::untitled("c-sev", "Problems", |queue| {
-        let level = Memo::new(move |_| {
+        let level = memo(move |_| {
             queue
                 .read()
                 .as_ref()

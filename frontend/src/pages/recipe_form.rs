@@ -13,6 +13,7 @@ use crate::components::{
     prose, protection_note,
 };
 use crate::format::{Level, UNKNOWN, member_name, recipe_summary};
+use crate::memo::memo;
 use crate::router::{Page, Route, Router};
 use crate::state::{ClusterState, Fetch, Load, Toasts, use_fetch};
 use crate::{api, text};
@@ -197,8 +198,8 @@ fn is_queue(kind: Option<DeclaredKind>) -> bool {
 /// `recipes` is loaded again after a recipe was saved.
 pub(crate) fn recipe_form(form: RecipeForm, recipes: Fetch<RecipesBody>) -> impl IntoView {
     let router = expect_context::<Router>();
-    let declaration = Memo::new(move |_| form.declaration());
-    let is_complete = Memo::new(move |_| declaration.with(Option::is_some));
+    let declaration = memo(move |_| form.declaration());
+    let is_complete = memo(move |_| declaration.with(Option::is_some));
 
     // Members need a kind.
     Effect::new(move || {
@@ -326,14 +327,14 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
         text_field(&input, field, input.help.map(Signal::from), NodeRef::new())
     };
 
-    let kind = Memo::new(move |_| form.kind.get());
+    let kind = memo(move |_| form.kind.get());
     let kind_field = move || match kind.get() {
         Some(DeclaredKind::ReadWrite) => input(READERS, form.readers).into_any(),
         Some(DeclaredKind::Semaphore) => input(CAPACITY, form.capacity).into_any(),
         _ => ().into_any(),
     };
 
-    let is_lock = Memo::new(move |_| !is_queue(kind.get()));
+    let is_lock = memo(move |_| !is_queue(kind.get()));
     let members_help = Signal::derive(move || match kind.get() {
         Some(DeclaredKind::PriorityQueue) => text::MEMBERS_PRIORITY_HELP,
         _ => text::MEMBERS_HELP,
@@ -518,7 +519,7 @@ fn save_button(
         })
     };
 
-    let disabled_reason = Memo::new(move |_| {
+    let disabled_reason = memo(move |_| {
         cluster
             .action_disabled_reason("/", Permission::DeclareRecipe)
             .or_else(|| recipes.value(|recipes| name_conflict(form, recipes))?)

@@ -11,6 +11,7 @@ use zooscope_protocol::{Declaration, Permission};
 use crate::api::ApiError;
 use crate::components::{dynamic, footnote, level_mark, prose, skeleton};
 use crate::format::Level;
+use crate::memo::memo;
 use crate::pages::recipe_form::{RecipeForm, recipe_form};
 use crate::router::Router;
 use crate::state::{ClusterState, Fetch, Load, ToastAction, Toasts, use_fetch};
@@ -141,7 +142,7 @@ fn row_buttons(
     let cluster = expect_context::<ClusterState>();
     let toasts = expect_context::<Toasts>();
     let disabled_reason =
-        Memo::new(move |_| cluster.action_disabled_reason("/", Permission::DeclareRecipe));
+        memo(move |_| cluster.action_disabled_reason("/", Permission::DeclareRecipe));
     let declaration = StoredValue::new(declaration.clone());
     let edit = move |()| form.edit(&declaration.get_value());
     let remove = move |()| remove_recipe(declaration.get_value(), form, toasts, recipes);

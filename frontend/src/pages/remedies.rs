@@ -10,6 +10,7 @@ use crate::components::{
     prose, remedy_button, stop_command, when,
 };
 use crate::format::{member_name, short_session};
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -61,7 +62,7 @@ fn select<T: Default + PartialEq + Send + Sync + 'static>(
     line: Line,
     part: impl Fn(&LockDetail) -> T + Send + Sync + 'static,
 ) -> Memo<T> {
-    Memo::new(move |_| line.read().as_ref().map(&part).unwrap_or_default())
+    memo(move |_| line.read().as_ref().map(&part).unwrap_or_default())
 }
 
 fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Remedy]> {
@@ -102,7 +103,7 @@ fn holder_remedies(
         text::remedy_order(can_ask).to_vec()
     };
     let rows = keyed_rows(kinds, move |kind, _| {
-        remedy_row(&lock, kind, Memo::new(move |_| remedy_of(kind)), member)
+        remedy_row(&lock, kind, memo(move |_| remedy_of(kind)), member)
     });
 
     let path = path.to_string();
@@ -131,11 +132,11 @@ fn remedy_row(
     remedy: Memo<Option<Remedy>>,
     member: Memo<Option<Member>>,
 ) -> AnyView {
-    let offered = Memo::new(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
-    let line = Memo::new(move |_| remedy.read().as_ref().map(text::remedy_line));
+    let offered = memo(move |_| remedy.read().as_ref().is_some_and(|remedy| remedy.offered));
+    let line = memo(move |_| remedy.read().as_ref().map(text::remedy_line));
     let advice = move || remedy.read().as_ref().map(text::remedy_advice);
 
-    let expires = Memo::new(move |_| remedy.read().as_ref()?.expires);
+    let expires = memo(move |_| remedy.read().as_ref()?.expires);
     let expiry = move || {
         let time_left = countdown(expires.get()?);
         Some(
@@ -174,7 +175,7 @@ fn remedy_row(
 /// Leads to the session, whose page shows its server and everything else that ends with it.
 fn client_link(remedy: Memo<Option<Remedy>>, member: Memo<Option<Member>>) -> AnyView {
     let router = expect_context::<Router>();
-    let client = Memo::new(move |_| {
+    let client = memo(move |_| {
         let session = member.read().as_ref()?.session?;
         let remedy = remedy.get().filter(|remedy| remedy.offered)?;
         Some((session, remedy.client))
@@ -245,7 +246,7 @@ fn fix_row(line: Line, lock: &ZnodePath, remedy: Remedy) -> AnyView {
         )
     });
 
-    let remedy = Memo::new(move |_| Some(remedy.clone()));
+    let remedy = memo(move |_| Some(remedy.clone()));
 
     view! {
         <div class="remedy fix" class:refused=!offered data-testid="fix" data-offered=offered.to_string()>

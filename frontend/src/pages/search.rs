@@ -11,6 +11,7 @@ use crate::components::{
     dynamic, focus_next_row, path_text, prose, skeleton, slice_rows, virtual_rows, when,
 };
 use crate::format::format_size;
+use crate::memo::memo;
 use crate::pages::files::deletions::found_deletions;
 use crate::pages::list::{Column, cells, column_titles, row_attributes};
 use crate::pages::selection::{SelectableRows, ZnodeSelection};
@@ -87,11 +88,11 @@ pub(crate) fn Search() -> impl IntoView {
     let search = ZnodeSearch::follow(move || router.query("q"), PAGE_SIZE);
     let found = search.found;
     let handle = ListHandle::new();
-    let count = Memo::new(move |_| found.with(|found| found.items.len()));
+    let count = memo(move |_| found.with(|found| found.items.len()));
 
     // Another query would hide selected rows.
     let selection = ZnodeSelection::new();
-    let query = Memo::new(move |_| router.query("q"));
+    let query = memo(move |_| router.query("q"));
     Effect::new(move || {
         query.track();
         selection.clear();
@@ -103,7 +104,7 @@ pub(crate) fn Search() -> impl IntoView {
         }
     });
 
-    let state = Memo::new(move |_| match count.get() {
+    let state = memo(move |_| match count.get() {
         0 if search.is_running() => State::Searching,
         0 if found.with(|found| found.searched == 0) => State::NoQuery,
         0 => State::NoMatch,
@@ -144,7 +145,7 @@ pub(crate) fn Search() -> impl IntoView {
         )
     };
 
-    let not_searched = Memo::new(move |_| found.with(text::not_searched));
+    let not_searched = memo(move |_| found.with(text::not_searched));
     let left_out_note = move || {
         let note = prose(&not_searched.get()?);
         Some(
@@ -155,7 +156,7 @@ pub(crate) fn Search() -> impl IntoView {
     let continue_button =
         move || button("search-on", "Search the rest", move || search.load_more());
 
-    let truncated = Memo::new(move |_| found.with(|found| found.truncated));
+    let truncated = memo(move |_| found.with(|found| found.truncated));
     // The button stays while the search starts again, so that it keeps the focus.
     let has_large_znodes = move || search.all_data.get() || truncated.get() > 0;
 

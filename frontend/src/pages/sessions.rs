@@ -8,6 +8,7 @@ use crate::components::{
     Icon, Lines, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
 };
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
+use crate::memo::memo;
 use crate::pages::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::pages::session::{data_sources, session_page, session_timeout};
 use crate::router::Page;
@@ -42,7 +43,7 @@ impl Marker {
 
 const COLUMNS: &[Column<Row<Session>>] = &[
     Column::untitled("c-sev", "Problem", |session: Row<Session>| {
-        let harm = Memo::new(move |_| Some(session.read().as_ref()?.harm_level));
+        let harm = memo(move |_| Some(session.read().as_ref()?.harm_level));
         dynamic(move || harm.get().map(harm_level).map(level_mark)).into_any()
     }),
     Column::untitled("c-marker", "State", |session| {
@@ -128,7 +129,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
 #[component]
 pub(crate) fn Sessions() -> impl IntoView {
     let data = use_list(|query, limit| View::Sessions { query, limit });
-    let sources = Memo::new(move |_| {
+    let sources = memo(move |_| {
         let sources = data.view.read(|list: &SessionList| list.sources.clone())?;
         if !data.view.is_ready() {
             return None;
@@ -189,7 +190,7 @@ pub(crate) fn Sessions() -> impl IntoView {
 
 /// The first path, and the number of further locks.
 fn lock_paths(session: Row<Session>, locks: fn(&Session) -> &Vec<ZnodePath>) -> AnyView {
-    let paths = Memo::new(move |_| {
+    let paths = memo(move |_| {
         session
             .read()
             .as_ref()

@@ -33,6 +33,7 @@ use crate::components::{
     popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
+use crate::memo::memo;
 use crate::pages::node::{export_dialog, node_panel};
 use crate::pages::selection::{SelectableRows, ZnodeSelection};
 use crate::pages::transfer::{TransferDraft, transfer_dialog};
@@ -132,19 +133,19 @@ pub(crate) fn Tree() -> impl IntoView {
         .unwrap_or_default();
     let directories = OpenDirectories::new(cluster);
 
-    let selected = Memo::new(move |_| match router.route()?.page {
+    let selected = memo(move |_| match router.route()?.page {
         Page::Tree(path) => path,
         _ => None,
     });
     let handle = ListHandle::new();
-    let rows = Memo::new(move |_| directories.rows());
+    let rows = memo(move |_| directories.rows());
     let cursor = Cursor::new(directories, rows, handle);
     let dialogs = TreeDialogs::new(None);
 
     let order = sort_order();
     let filtered = filtered_directory(directories, selected);
 
-    let listing = Memo::new(move |_| Listing {
+    let listing = memo(move |_| Listing {
         sort: order.get(),
         filtered: filtered.get(),
         query: name_filter(router),
@@ -155,7 +156,7 @@ pub(crate) fn Tree() -> impl IntoView {
         directories,
         rows,
         selected,
-        filtered: Memo::new(move |_| {
+        filtered: memo(move |_| {
             let filtered = filtered.get()?;
             if listing.read().query.is_empty() {
                 return None;
@@ -163,7 +164,7 @@ pub(crate) fn Tree() -> impl IntoView {
 
             Some(filtered)
         }),
-        tab_stop: Memo::new(move |_| cursor.tab_stop()),
+        tab_stop: memo(move |_| cursor.tab_stop()),
         cursor,
         sort: order,
         problems: ProblemPaths::follow(),
@@ -186,7 +187,7 @@ pub(crate) fn Tree() -> impl IntoView {
 
     let cluster = expect_context::<ClusterState>();
     let ready =
-        Memo::new(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
+        memo(move |_| !cluster.unavailable.get() && directories.with("/", |_| ()).is_some());
 
     let list = move || match ready.get() {
         true => untrack(|| row_list(tree, handle)),
@@ -246,7 +247,7 @@ fn follow_buttons(selection: ZnodeSelection) -> Memo<bool> {
     let listener = window_event_listener(leptos::ev::resize, move |_| resized.notify());
     on_cleanup(move || listener.remove());
 
-    Memo::new(move |_| {
+    memo(move |_| {
         resized.track();
         selection.count() > 0 || is_touch_screen() || !shows_panes_side_by_side()
     })
@@ -263,7 +264,7 @@ fn name_filter(router: Router) -> String {
 /// The order in the URL.
 fn sort_order() -> Memo<ChildSort> {
     let router = expect_context::<Router>();
-    Memo::new(move |_| router.option("sort", &ORDERS))
+    memo(move |_| router.option("sort", &ORDERS))
 }
 
 /// A selected znode with the directory that the filter applies to.
@@ -279,7 +280,7 @@ fn filtered_directory(
     selected: Memo<Option<String>>,
 ) -> Memo<Option<String>> {
     let router = expect_context::<Router>();
-    let scope = Memo::new(move |before: Option<&FilterScope>| {
+    let scope = memo(move |before: Option<&FilterScope>| {
         let selected = selected.get();
         let Some(path) = selected.as_deref().filter(|path| *path != "/") else {
             let directory = Some("/".to_owned());
@@ -306,7 +307,7 @@ fn filtered_directory(
         }
     });
 
-    let directory = Memo::new(move |_| scope.read().directory.clone());
+    let directory = memo(move |_| scope.read().directory.clone());
 
     // The filter ends when another directory is selected.
     Effect::new(move |before: Option<Option<String>>| {
@@ -339,7 +340,7 @@ fn load_visible_rows(tree: TreeState, handle: ListHandle) {
 }
 
 fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
-    let count = Memo::new(move |_| tree.rows.with(TreeRows::len));
+    let count = memo(move |_| tree.rows.with(TreeRows::len));
     let slice = move |range| tree.rows.read().rows(range).iter().map(Row::key).collect();
 
     let kind = ListKind {

@@ -7,6 +7,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Node;
 
 use crate::format::Draft;
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::CurrentUser;
 
@@ -75,7 +76,7 @@ impl Drafts {
             }
         });
 
-        let subject = Memo::new(move |_| user.with(|session| session.subject.clone()));
+        let subject = memo(move |_| user.with(|session| session.subject.clone()));
         Effect::new(move || {
             subject.with(|_| ());
             drafts.clear();

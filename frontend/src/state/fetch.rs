@@ -12,6 +12,7 @@ use zooscope_protocol::request::Request;
 
 use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;
+use crate::memo::memo;
 use crate::router::Router;
 use crate::state::Stream;
 
@@ -91,8 +92,8 @@ where
     T: Send + Sync + 'static,
     F: Future<Output = Result<T, ApiError>> + 'static,
 {
-    let key = Memo::new(move |_| key());
-    let key_number = Memo::new(move |before: Option<&u32>| {
+    let key = memo(move |_| key());
+    let key_number = memo(move |before: Option<&u32>| {
         key.with(|_| ());
         before.map_or(0, |number| number.wrapping_add(1))
     });

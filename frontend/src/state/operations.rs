@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::View;
 use zooscope_protocol::operation::{Operation, OperationState};
 
+use crate::memo::memo;
 use crate::state::{Clock, CurrentUser, ViewHandle, use_view};
 
 /// All methods are reactive.
@@ -19,7 +20,7 @@ impl Operations {
     pub(crate) fn follow(user: CurrentUser, clock: Clock) -> Self {
         let view = use_view(|| View::Operations { id: None });
 
-        let all = Memo::new(move |_| {
+        let all = memo(move |_| {
             let mut all = view.read(Vec::<Operation>::clone)?;
             let now = clock.present();
 

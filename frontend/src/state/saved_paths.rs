@@ -8,6 +8,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use crate::browser::storage;
 use crate::format::Level;
 use crate::lists::{MAX_BOOKMARKS, PathHistory, TooManyBookmarks, Visit};
+use crate::memo::memo;
 use crate::router::{Page, Router, console_url};
 use crate::state::{CurrentUser, Toasts, browser_time_ms};
 
@@ -25,7 +26,7 @@ pub(crate) struct SavedPaths {
 impl SavedPaths {
     pub(crate) fn follow(router: Router, user: CurrentUser, toasts: Toasts) -> Self {
         // The key names the user, because paths may be hidden from the next one who signs in.
-        let storage_key = Memo::new(move |_| {
+        let storage_key = memo(move |_| {
             let subject = user.with(|session| session.subject.clone())?;
             let scope = serde_json::json!([console_url("/"), subject, router.cluster()]);
             Some(format!("zooscope.paths.{scope}"))
@@ -34,7 +35,7 @@ impl SavedPaths {
         let unstored = RwSignal::new(HashMap::new());
         let _ = window_event_listener_untyped("storage", move |_| unstored.notify());
 
-        let history = Memo::new(move |_| {
+        let history = memo(move |_| {
             let history = storage_key.get().map(|key| load(&key, &unstored.read()));
             history.unwrap_or_default()
         });

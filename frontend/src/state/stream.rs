@@ -29,6 +29,7 @@ use zooscope_protocol::{
 
 use crate::api;
 use crate::connection_status::reconnect_delay_ms;
+use crate::memo::memo;
 use crate::router::{Router, console_url};
 use crate::state::{Clock, browser_time_ms};
 use crate::text;
@@ -644,7 +645,7 @@ pub(crate) fn use_cluster_view(
     view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static,
 ) -> ViewHandle {
     let stream = expect_context::<Stream>();
-    let wanted = Memo::new(move |_| {
+    let wanted = memo(move |_| {
         let (cluster, view) = view()?;
         let at = if has_past(&view) {
             stream.clock.moment.get()
@@ -663,7 +664,7 @@ pub(crate) fn use_cluster_view(
 pub(super) fn use_recorded_status() -> ViewHandle {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
-    let wanted = Memo::new(move |_| {
+    let wanted = memo(move |_| {
         let moment = stream.clock.moment.get()?;
         let cluster = router.route()?.cluster;
         let is_recorded = stream.clock.files().is_none();
@@ -786,7 +787,7 @@ impl ViewHandle {
         self,
         part: impl Fn(&C) -> T + Send + Sync + 'static,
     ) -> Memo<T> {
-        Memo::new(move |_| self.read(&part).unwrap_or_default())
+        memo(move |_| self.read(&part).unwrap_or_default())
     }
 
     /// Identifies the shown list, ignoring its limit.

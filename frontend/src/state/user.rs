@@ -7,6 +7,7 @@ use zooscope_protocol::api::UserBody;
 use zooscope_protocol::request::CurrentUserRequest;
 
 use crate::api;
+use crate::memo::memo;
 use crate::state::{Clock, ConnectionState, Stream, browser_time_ms, use_fetch};
 
 #[derive(Clone, Copy)]
@@ -29,7 +30,7 @@ impl CurrentUser {
             clock: stream.clock,
         };
 
-        let connected = Memo::new(move |_| stream.connection.get() == ConnectionState::Open);
+        let connected = memo(move |_| stream.connection.get() == ConnectionState::Open);
         let session = use_fetch(
             move || {
                 let version = stream.permissions_version.get();

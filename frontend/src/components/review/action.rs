@@ -13,6 +13,7 @@ use super::{Content, Dialog, closing_footer};
 use crate::browser::{find_element, set_focus};
 use crate::components::{button, dynamic, level_mark, result_panel, team_note, when};
 use crate::format::Level;
+use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ActionReview, Review, Stage, ViewHandle};
 use crate::text;
@@ -65,7 +66,7 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
 
 fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHandle) -> AnyView {
     let stage = dialog.stage;
-    let plan = Memo::new(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
+    let plan = memo(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
 
     let affected = match review.read_value().action {
         Action::Release(_) => {

@@ -14,6 +14,7 @@ use crate::components::{
     when,
 };
 use crate::format::Level;
+use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ActionReview, ClusterState, Review, Stage};
 use crate::text;
@@ -136,7 +137,7 @@ impl Dialog {
 }
 
 pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
-    let alternative = Memo::new(move |_| {
+    let alternative = memo(move |_| {
         let chosen = dialog.choice.chosen.get();
         chosen.filter(|kind| *kind != RemedyKind::Release)
     });
@@ -182,7 +183,7 @@ fn alternative_footer(dialog: Dialog, kind: RemedyKind, review: ActionReview) ->
 
 fn execution_form(dialog: Dialog) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let disabled_reason = Memo::new(move |_| dialog.disabled_reason(cluster));
+    let disabled_reason = memo(move |_| dialog.disabled_reason(cluster));
 
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
@@ -193,8 +194,7 @@ fn execution_form(dialog: Dialog) -> AnyView {
         }
     };
 
-    let confirmation =
-        Memo::new(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
+    let confirmation = memo(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
     let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
 
     let review = dialog.review.read_value();
@@ -240,7 +240,7 @@ fn reason_and_ticket(dialog: Dialog) -> AnyView {
         )
     };
 
-    let ticket_pattern = Memo::new(move |_| {
+    let ticket_pattern = memo(move |_| {
         let plan = dialog.shown_plan.read();
         let patterns = &plan.as_ref()?.requirements.tickets;
         (!patterns.is_empty()).then(|| patterns.join(" and "))

@@ -9,6 +9,7 @@ use super::Card;
 use crate::browser::throttled;
 use crate::components::{Dynamic, change_count, dynamic, identity_table, level_class, level_mark};
 use crate::format::Level;
+use crate::memo::memo;
 use crate::state::{expected_node, use_cluster_view};
 use crate::text;
 
@@ -24,7 +25,7 @@ pub(super) fn current_znodes(card: Card, znodes: &[ExpectedZnode]) -> AnyView {
     let tables = compared.map(|znode| comparison(cluster.clone(), znode, check_plan));
 
     let has_stats = znodes.iter().all(ExpectedZnode::has_stat);
-    let has_changed = Memo::new(move |_| card.has_changed());
+    let has_changed = memo(move |_| card.has_changed());
     let summary = move || {
         let (level, text) = if has_changed.get() {
             (Level::Warn, text::CHANGED_SINCE_REQUEST)
@@ -60,9 +61,8 @@ fn comparison(
     let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
 
     // `Some(None)` if the znode was deleted.
-    let stat = Memo::new(move |_| {
-        view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat))
-    });
+    let stat =
+        memo(move |_| view.read(|node: &Option<Box<Node>>| node.as_ref().map(|node| node.stat)));
     let now = view.select(|node: &Option<Box<Node>>| node.as_deref().map(expected_node));
 
     // The first content counts too, because the znode may have changed since the plan was loaded.

@@ -9,6 +9,7 @@ use super::test_result::test_result;
 use crate::api;
 use crate::browser::{find_element, set_focus};
 use crate::components::{Submission, button, form_footer, segmented_control, when};
+use crate::memo::memo;
 use crate::pages::recipe_form::{checkbox, select_field};
 use crate::router::{Page, Route, Router};
 use crate::state::Toasts;
@@ -31,9 +32,9 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
     let submission = Submission::default();
 
     // A result is shown only as long as the form would connect in the same way.
-    let connection = Memo::new(move |_| connection_of(draft.request()));
+    let connection = memo(move |_| connection_of(draft.request()));
     let tested = RwSignal::new(None);
-    let result = Memo::new(move |_| {
+    let result = memo(move |_| {
         let (request, result) = tested.get()?;
         (request == connection.get()).then_some(result)
     });

@@ -14,6 +14,7 @@ use crate::components::{
 use crate::format::{
     Level, escape_invisible, format_number, or_unknown, split_address, visible_name,
 };
+use crate::memo::memo;
 use crate::router::{Router, UrlOption};
 use crate::state::{Load, use_fetch};
 
@@ -72,7 +73,7 @@ pub(super) fn client_panels() -> AnyView {
     };
 
     // These have buttons, which must keep the focus while the figures change.
-    let rest = Memo::new(move |_| {
+    let rest = memo(move |_| {
         clients.value(|clients| (clients.total as usize).saturating_sub(clients.hosts.len()))
     });
     let more = move || {
@@ -80,7 +81,7 @@ pub(super) fn client_panels() -> AnyView {
             .filter(|rest| *rest > 0)
             .map(|rest| show_more(rest, shows_all, !shows_all.get()))
     };
-    let whitelist = Memo::new(move |_| clients.value(ClientHosts::whitelist)?);
+    let whitelist = memo(move |_| clients.value(ClientHosts::whitelist)?);
     let setting = move || {
         whitelist
             .get()

@@ -10,6 +10,7 @@ use crate::components::{
     ChartData, Panel, Series, Unit, chart, dynamic, legend_entry, option_control, short_time,
 };
 use crate::format::format_duration_seconds;
+use crate::memo::memo;
 use crate::pages::charts::{chart_note, ensemble_mark, use_history, zoomed};
 use crate::router::{Router, UrlOption};
 use crate::state::Rewind;
@@ -57,18 +58,18 @@ pub(super) fn load_panel(health: Health) -> AnyView {
             to: Some(to),
         })
     });
-    let range = Memo::new(move |_| {
+    let range = memo(move |_| {
         history
             .last_value(|(range, _)| *range)
             .unwrap_or_else(|| wanted.get())
     });
-    let servers = Memo::new(move |_| {
+    let servers = memo(move |_| {
         let members = health.keys();
         let all = history.last_value(|(_, history)| with_former_servers(members.clone(), history));
         all.unwrap_or(members)
     });
 
-    let data = Memo::new(move |_| {
+    let data = memo(move |_| {
         let data = |(range, history): &(TimeRange, LoadHistory)| ChartData {
             panels: panels(history, router.option(GROUP, &GROUPS), &servers.read()),
             gaps: gaps(history, *range),

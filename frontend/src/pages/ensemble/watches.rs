@@ -7,6 +7,7 @@ use zooscope_protocol::ensemble::{ClientHosts, WatchCount, WatchedDirectory, Wat
 use crate::browser::set_focus;
 use crate::components::{config_line, dynamic, guarded_button, path_text, prose, short_time};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
+use crate::memo::memo;
 use crate::router::{PANEL, Page, Router, WATCHES_PANEL};
 use crate::state::Fetch;
 
@@ -16,8 +17,8 @@ const PAUSE: &str = "A count can delay clients, so the servers are asked at most
 
 /// `is_requested` makes the next request of `clients` start a count.
 pub(super) fn watches_panel(clients: Fetch<ClientHosts>, is_requested: RwSignal<bool>) -> AnyView {
-    let count = Memo::new(move |_| clients.last_value(|clients| clients.watches.clone())?);
-    let is_counting = Memo::new(move |_| {
+    let count = memo(move |_| clients.last_value(|clients| clients.watches.clone())?);
+    let is_counting = memo(move |_| {
         is_requested.get() || clients.value(|clients| clients.is_counting_watches) == Some(true)
     });
 
@@ -66,7 +67,7 @@ pub(super) fn watches_panel(clients: Fetch<ClientHosts>, is_requested: RwSignal<
 fn focus_if_linked(clients: Fetch<ClientHosts>) -> NodeRef<leptos::html::Section> {
     let router = expect_context::<Router>();
     let panel = NodeRef::<leptos::html::Section>::new();
-    let is_due = Memo::new(move |_| {
+    let is_due = memo(move |_| {
         let is_loaded = clients.last_value(|_| ()).is_some() || clients.last_error().is_some();
         is_loaded && router.query(PANEL) == WATCHES_PANEL
     });

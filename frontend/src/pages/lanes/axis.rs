@@ -5,6 +5,7 @@ use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
 
 use crate::components::{dynamic, measured_width, percent, short_time, time_shapes};
+use crate::memo::memo;
 use crate::pages::lanes::state::LockState;
 use crate::state::{Rewind, shows_files, utc_offset_minutes};
 use crate::timeline::CHART_WIDTH;
@@ -26,7 +27,7 @@ impl Axis {
         let element = NodeRef::<Div>::new();
         let width = measured_width(element);
 
-        let ticks = Memo::new(move |_| {
+        let ticks = memo(move |_| {
             let range = state.range.get();
             let count = (width.get() / TICK_DISTANCE) as i64 + 1;
             range.ticks(count, utc_offset_minutes(range.to))

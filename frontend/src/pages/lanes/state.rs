@@ -10,6 +10,7 @@ use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
 
 use crate::api;
 use crate::browser::{scoped_timeout, sleep};
+use crate::memo::memo;
 use crate::router::{LOCK_SPAN, Router, UrlOption};
 use crate::state::{
     Clock, ClusterState, Fetch, Rewind, Stream, ViewHandle, browser_time_ms, use_fetch,
@@ -79,14 +80,14 @@ impl LockState {
             path: subscribed.clone(),
         });
         let line = sample(view, clock);
-        let lock = Memo::new(move |_| with_first_members(line.read().as_ref()?));
+        let lock = memo(move |_| with_first_members(line.read().as_ref()?));
 
-        let blame = Memo::new(move |_| {
+        let blame = memo(move |_| {
             let now = Timestamp(clock.now());
             let blame = lock.read().as_ref().map(|lock| Blame::of(lock, now));
             blame.unwrap_or_default()
         });
-        let kind = Memo::new(move |before: Option<&LockKind>| {
+        let kind = memo(move |before: Option<&LockKind>| {
             let kind = lock.read().as_ref().map(|lock| lock.kind);
             kind.or(before.copied()).unwrap_or_default()
         });
@@ -99,18 +100,18 @@ impl LockState {
         });
 
         let period = use_request(|| Some(RecordedPeriodRequest {}));
-        let recorded_since = Memo::new(move |_| period.last_value(|period| period.since)?);
-        let has_recording = Memo::new(move |_| period.last_value(|period| period.since.is_some()));
+        let recorded_since = memo(move |_| period.last_value(|period| period.since)?);
+        let has_recording = memo(move |_| period.last_value(|period| period.since.is_some()));
         // A console that has just started has recorded nothing yet.
         period.refresh_every(Duration::from_secs(2), move || {
             recorded_since.get().is_none()
         });
 
         let range = follow_range(line, recorded_since, given);
-        let is_wanted = Memo::new(move |_| has_past.get() && recorded_since.get().is_some());
+        let is_wanted = memo(move |_| has_past.get() && recorded_since.get().is_some());
         let timeline = load_timeline(path.clone(), range, is_wanted);
 
-        let thinned = Memo::new(move |_| {
+        let thinned = memo(move |_| {
             let range = range.get();
             let periods = timeline.last_value(|timeline| timeline.thinned.clone());
             let periods = periods.filter(|_| timeline.last_error().is_none());
@@ -230,7 +231,7 @@ fn follow_range(
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    Memo::new(move |_| {
+    memo(move |_| {
         let now = Timestamp(clock.now());
         if let Some(zoom) = rewind.zoom.get().filter(|zoom| zoom.from < now) {
             return TimeRange::between(zoom.from, zoom.to.min(now));

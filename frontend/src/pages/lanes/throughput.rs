@@ -6,6 +6,7 @@ use zooscope_protocol::{Lock, LockKind, Timestamp};
 
 use crate::components::{dynamic, percent, time_shapes, when};
 use crate::format::{UNKNOWN, format_average, format_number, format_rate};
+use crate::memo::memo;
 use crate::pages::lanes::state::LockState;
 use crate::state::{ClusterState, Rewind, shows_files};
 use crate::text;
@@ -17,7 +18,7 @@ const RECORDING_DELAY_MS: i64 = 1_000;
 pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
-    Memo::new(move |_| {
+    memo(move |_| {
         let throughput = |timeline: &LockTimeline| {
             let is_recent =
                 state.ends_at_line() && state.clock.moment.get().is_none() && !shows_files();
@@ -52,8 +53,8 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
 
 /// The line has the colour of the blocker from the start of its hold.
 pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -> AnyView {
-    let shapes = Memo::new(move |_| throughput.read().shapes(state.range.get()));
-    let split = Memo::new(move |_| {
+    let shapes = memo(move |_| throughput.read().shapes(state.range.get()));
+    let split = memo(move |_| {
         let since = state.blocked_since();
         since.map_or(CHART_WIDTH, |since| state.range.get().position(since))
     });
@@ -84,7 +85,7 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
 pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> AnyView {
     let rewind = expect_context::<Rewind>();
 
-    let rate = Memo::new(move |_| {
+    let rate = memo(move |_| {
         if let Some(at) = rewind.pointed.get() {
             return throughput.read().rate_at(at);
         }
@@ -100,8 +101,7 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
         live.map(|per_second| per_second * 60.0)
             .or_else(|| throughput.read().last_rate())
     });
-    let has_stopped =
-        Memo::new(move |_| rate.get() == Some(0.0) && state.blocked_since().is_some());
+    let has_stopped = memo(move |_| rate.get() == Some(0.0) && state.blocked_since().is_some());
 
     let unit = move || {
         let before = state
@@ -139,7 +139,7 @@ fn waiter_figure(state: LockState) -> AnyView {
             format_number(lock.waiter_count.into())
         })
     };
-    let total = Memo::new(move |_| {
+    let total = memo(move |_| {
         let is_more = |lock: &&Lock| lock.blocked_total > lock.waiter_count;
         Some(state.lock.read().as_ref().filter(is_more)?.blocked_total)
     });

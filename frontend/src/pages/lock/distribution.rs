@@ -7,6 +7,7 @@ use zooscope_protocol::{MemberState, Timestamp};
 
 use crate::components::{dynamic, level_class, level_of, percent, time_shapes};
 use crate::format::{Level, format_duration, format_latency, or_unknown};
+use crate::memo::memo;
 use crate::pages::family_statistics::{percentile_figures, scale_labels};
 use crate::pages::lanes::{LockState, use_lanes};
 use crate::state::utc_offset_minutes;
@@ -89,7 +90,7 @@ pub(super) fn distributions(state: LockState) -> AnyView {
 }
 
 fn distribution(state: LockState, quantity: Quantity) -> AnyView {
-    let recorded = Memo::new(move |_| {
+    let recorded = memo(move |_| {
         let recorded = state
             .timeline
             .last_value(|timeline| quantity.recorded(&timeline.durations));
@@ -124,7 +125,7 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
         <div class=class data-testid=testid>
             <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
             {percentile_figures(figure)}
-            {histogram(state, quantity, Memo::new(move |_| recorded.read().1.clone()))}
+            {histogram(state, quantity, memo(move |_| recorded.read().1.clone()))}
         </div>
     }
     .into_any()
@@ -148,7 +149,7 @@ fn percentile_text(all: &Percentiles, millis: u64) -> String {
 
 fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> AnyView {
     let lanes = use_lanes(state);
-    let present = Memo::new(move |_| {
+    let present = memo(move |_| {
         let line = state.line.read();
         let line = line.as_ref().filter(|_| state.ends_at_line());
         let starts = line
@@ -161,21 +162,21 @@ fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> An
             .map(|start| start.millis_until(now))
             .collect::<Vec<u64>>()
     });
-    let longest = Memo::new(move |_| present.read().iter().copied().max());
-    let scale = Memo::new(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
+    let longest = memo(move |_| present.read().iter().copied().max());
+    let scale = memo(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
 
     // These must be memos. An effect misses the change of a memo that it reads after an unchanged one derived from it.
-    let bars = Memo::new(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
-    let marks = Memo::new(move |_| {
+    let bars = memo(move |_| vec![("buckets", scale.get().bars(&counts.read()))]);
+    let marks = memo(move |_| {
         let line = |millis: &u64| format!("M{:.1} 20V2", scale.get().position(*millis));
         vec![(
             "present",
             present.read().iter().map(line).collect::<String>(),
         )]
     });
-    let caption_at = Memo::new(move |_| Some(scale.get().position(longest.get()?)));
+    let caption_at = memo(move |_| Some(scale.get().position(longest.get()?)));
 
-    let is_several = Memo::new(move |_| present.read().len() > 1);
+    let is_several = memo(move |_| present.read().len() > 1);
     let caption = move || {
         let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);
         let text = match quantity {

@@ -9,6 +9,7 @@ use crate::components::{
     level_class, level_mark, level_of, path_links, recipe_facts, release_lock, when,
 };
 use crate::format::{Level, location_facts, member_name};
+use crate::memo::memo;
 use crate::pages::lanes::{LockState, session_link};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems};
@@ -60,7 +61,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let lock = state.lock;
 
-    let recipe = Memo::new(move |_| {
+    let recipe = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
         Some((
@@ -77,7 +78,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
     };
 
     let own_path = path.clone();
-    let problem_href = Memo::new(move |_| {
+    let problem_href = memo(move |_| {
         let problem = problems.find(|problem| {
             let mut findings = problem.symptoms.iter().chain([&problem.finding]);
             findings.any(|finding| finding.locks().contains(&&own_path))
@@ -86,7 +87,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
             Page::Problem(problem.key.to_string())
         }))
     });
-    let pills = Memo::new(move |_| problem_pills(state));
+    let pills = memo(move |_| problem_pills(state));
     let pill = move |ProblemPill { label, level, .. }| {
         view! {
             <a class=format!("pill {}", level_class(level)) href=move || problem_href.get() data-testid="lock-problem">
@@ -95,7 +96,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
         }
     };
 
-    let family = Memo::new(move |_| Some(lock.read().as_ref()?.family.as_ref()?.to_string()));
+    let family = memo(move |_| Some(lock.read().as_ref()?.family.as_ref()?.to_string()));
     let family_link = move || {
         let pattern = family.get()?;
         let href = router.live_href(Page::Family(pattern.clone()));
@@ -129,7 +130,7 @@ pub(super) fn headline(state: LockState) -> AnyView {
     } = state;
 
     // The emblem stands beside the holder's name, so the waits of a predecessor don't turn it red.
-    let level = Memo::new(move |_| {
+    let level = memo(move |_| {
         let level = |pill: ProblemPill| match pill.is_inherited {
             true => pill.level.min(Level::Warn),
             false => pill.level,
@@ -137,8 +138,8 @@ pub(super) fn headline(state: LockState) -> AnyView {
         let levels = problem_pills(state).into_iter().map(level);
         levels.max().unwrap_or(Level::Ok)
     });
-    let blocker_level = Memo::new(move |_| blame.read().severity.map_or(Level::Ok, level_of));
-    let parts = Memo::new(move |_| {
+    let blocker_level = memo(move |_| blame.read().severity.map_or(Level::Ok, level_of));
+    let parts = memo(move |_| {
         let parts = lock
             .read()
             .as_ref()
@@ -164,7 +165,7 @@ pub(super) fn headline(state: LockState) -> AnyView {
     };
 
     // The members of a group hold nothing, and each of several holders has a button of its own.
-    let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
+    let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
         kind.get() != LockKind::Group && lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1)
     };
@@ -193,8 +194,8 @@ fn hold_facts(state: LockState) -> AnyView {
     let lock = state.lock;
     let is_held = move || state.has_holds();
 
-    let held = Memo::new(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
-    let usual = Memo::new(move |_| text::usual_hold(lock.read().as_ref()?));
+    let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
+    let usual = memo(move |_| text::usual_hold(lock.read().as_ref()?));
     let hold = move || {
         view! {
             <span>
@@ -209,21 +210,21 @@ fn hold_facts(state: LockState) -> AnyView {
         Some(view! { <span>{format!("A hold typically takes {usual}")}</span> })
     };
 
-    let slots = Memo::new(move |_| {
+    let slots = memo(move |_| {
         let has_slots = |lock: &&Lock| is_held() && lock.capacity > Some(1);
         let lock = lock.read();
         let lock = lock.as_ref().filter(has_slots)?;
         Some(text::holders(lock.kind, lock.held_by, lock.capacity))
     });
 
-    let only_holder = Memo::new(move |_| {
+    let only_holder = memo(move |_| {
         let lock = lock.read();
         lock.as_ref()
             .filter(|lock| lock.held_by == 1 && is_held())?
             .first_holder()
             .cloned()
     });
-    let places = Memo::new(move |_| only_holder.read().as_ref().map(places_beside_name));
+    let places = memo(move |_| only_holder.read().as_ref().map(places_beside_name));
     let place = |(index, (label, value)): (usize, (&'static str, String))| {
         view! {
             <span class="fact" data-testid="holder-place">
@@ -235,7 +236,7 @@ fn hold_facts(state: LockState) -> AnyView {
         let places = places.get().unwrap_or_default();
         places.into_iter().enumerate().map(place).collect_view()
     };
-    let session = Memo::new(move |_| only_holder.read().as_ref()?.session);
+    let session = memo(move |_| only_holder.read().as_ref()?.session);
     let link_subject = move || {
         Some(LinkSubject {
             clients: vec![only_holder.read().as_ref()?.into()],

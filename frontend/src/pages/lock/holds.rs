@@ -10,6 +10,7 @@ use crate::components::{
     Lines, ListHandle, dynamic, footnote, latest, local_time, rows_box, short_time, text_of, when,
 };
 use crate::format::{UNKNOWN, contender_name, escape_invisible, format_duration, format_latency};
+use crate::memo::memo;
 use crate::pages::lanes::LockState;
 use crate::pages::list::{Column, Row, Table, cells, column_titles, grid, row_attributes};
 use crate::router::Router;
@@ -80,7 +81,7 @@ fn hold_duration(contender: &RecordedContender) -> String {
 /// Folded, unless the URL has `as=table`.
 pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
     let router = expect_context::<Router>();
-    let is_open = Memo::new(move |_| router.query("as") == "table");
+    let is_open = memo(move |_| router.query("as") == "table");
     let toggle = move |event: web_sys::MouseEvent| {
         event.prevent_default();
         router.set_query("as", if is_open.get_untracked() { "" } else { "table" });
@@ -88,7 +89,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
 
     let content = move || {
         // The headline of the page describes a hold that still lasts.
-        let worst = Memo::new(move |_| {
+        let worst = memo(move |_| {
             let worst = state
                 .timeline
                 .last_value(|timeline| worst_hold(timeline, timeline.to))?;
@@ -117,7 +118,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
 
 /// Warns of a holder that may still be working.
 pub(super) fn expired_holder_note(state: LockState) -> AnyView {
-    let sentence = Memo::new(move |_| state.timeline.last_value(last_expiry)?);
+    let sentence = memo(move |_| state.timeline.last_value(last_expiry)?);
     let note = |sentence: String| view! { <p class="aside warn" data-testid="expired-holder">{sentence}</p> };
     dynamic(move || sentence.get().map(note)).into_any()
 }
@@ -243,7 +244,7 @@ fn contender_table(state: LockState) -> AnyView {
 
     let rewind = expect_context::<Rewind>();
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
-    let keys = Memo::new(move |_| {
+    let keys = memo(move |_| {
         let keys = state.timeline.last_value(|timeline| {
             let newest_first = timeline.contenders.iter().rev();
             newest_first.map(key).collect::<Vec<Key>>()
@@ -251,7 +252,7 @@ fn contender_table(state: LockState) -> AnyView {
         keys.unwrap_or_default()
     });
 
-    let count = Memo::new(move |_| keys.with(Vec::len));
+    let count = memo(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
             state.timeline.last_value(|timeline| {

@@ -6,6 +6,7 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Lock, LockKind, Permission, ZnodePath};
 
 use crate::components::{dynamic, guarded_button};
+use crate::memo::memo;
 use crate::router::kind_mark;
 use crate::state::{ClusterState, Toasts};
 use crate::{api, text};
@@ -27,7 +28,7 @@ pub(crate) enum ElectionLabel {
 
 /// The reason for the lock's kind, with a button for each kind that it may have instead.
 pub(super) fn mark_buttons(lock: Memo<Option<Lock>>) -> impl IntoView {
-    let detected = Memo::new(move |_| {
+    let detected = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
 

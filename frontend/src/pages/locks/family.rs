@@ -11,6 +11,7 @@ use crate::components::{
     DetailState, FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic,
     error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
 };
+use crate::memo::memo;
 use crate::pages::family_statistics::family_statistics;
 use crate::pages::heat::{heat_legend, heat_strip};
 use crate::pages::list::{ListData, Row, use_list};
@@ -36,7 +37,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
         Err(error) => return error_state("This pattern is not a path", error.to_string()),
     };
 
-    let sort = Memo::new(move |_| router.option("sort", &SORTS));
+    let sort = memo(move |_| router.option("sort", &SORTS));
     let statistics_path = path.clone();
     let data = use_list(move |query, limit| View::Family {
         pattern: path.clone(),
@@ -53,7 +54,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 
     // The rate and the percentiles of a family outlast its holds.
-    let state = Memo::new(move |_| match state.get() {
+    let state = memo(move |_| match state.get() {
         DetailState::Missing if cluster.thinned().is_some() => DetailState::Found,
         state => state,
     });
@@ -89,7 +90,7 @@ fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> 
     let rewind = expect_context::<Rewind>();
     let cluster = expect_context::<ClusterState>();
 
-    let totals = Memo::new(move |_| {
+    let totals = memo(move |_| {
         family
             .read()
             .as_ref()
@@ -101,7 +102,7 @@ fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> 
                 rate: family.rate,
             })
     });
-    let worst = Memo::new(move |_| family.read().as_ref()?.contended_members.first().cloned());
+    let worst = memo(move |_| family.read().as_ref()?.contended_members.first().cloned());
     let present_wait = move || {
         view! { <span class="soft">"Longest wait now " <span data-testid="longest-wait">{longest_wait(worst)}</span></span> }
     };
@@ -118,7 +119,7 @@ fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> 
             </header>
             <div class="family-strip">{heat_strip(pattern.to_string())} {time_axis(move || rewind.axis())}</div>
         </section>
-        {family_statistics(pattern.clone(), Memo::new(move |_| rewind.axis()))}
+        {family_statistics(pattern.clone(), memo(move |_| rewind.axis()))}
         <header class="members-head">
             <h2>"Locks"</h2>
             <span class="soft num">{when(move || cluster.thinned().is_none(), move || text_of(family, text::family_use))}</span>
@@ -138,14 +139,14 @@ fn members(data: ListData) -> AnyView {
         list.rows.iter().map(|lock| lock.path.clone()).collect()
     });
     let ordered = handle.stable_order(paths, move || view.source());
-    let shown = Memo::new(move |_| ordered.read().keys.clone());
+    let shown = memo(move |_| ordered.read().keys.clone());
 
     let has_more = view.select(|list: &LockList| list.rows.len() < list.total as usize);
     load_near_end(data, handle, move || {
         has_more.get().then(|| shown.with(Vec::len))
     });
 
-    let state = Memo::new(move |_| {
+    let state = memo(move |_| {
         ListState::of(view, paths.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let row = move |path, index| lock_row(view, path, index);

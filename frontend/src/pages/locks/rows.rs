@@ -14,6 +14,7 @@ use crate::components::{
 };
 use crate::format::{Level, format_rate, recipe_title, visible_name};
 use crate::lists::{LockGroup, OpenParts};
+use crate::memo::memo;
 use crate::pages::heat::{heat_legend, heat_strip};
 use crate::pages::list::{Column, Row, Table, cells, grid, row_attributes};
 use crate::pages::{longest_wait, time_held};
@@ -33,7 +34,7 @@ const LOCK_COLUMNS: &[Column<Row<Lock>>] = &[
         view! { <span data-testid="blocker">{highlighted(lock, holder_names)}</span> }.into_any()
     }),
     Column::new("c-action", "Action", |lock| {
-        let holder = Memo::new(move |_| lock.read().as_ref()?.holders.first().cloned());
+        let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
         release_lock(RELEASE, lock, holder)
     }),
     Column::new("c-held right", "Held for", |lock| {
@@ -80,7 +81,7 @@ const FAMILY_COLUMNS: &[Column<Row<LockFamily>>] = &[
     .narrow_suffix(" waiting"),
     Column::new("c-rate right num", "Rate", family_rate),
     Column::new("c-wait right", "Longest wait", |family: Row<LockFamily>| {
-        let worst = Memo::new(move |_| family.read().as_ref()?.contended_members.first().cloned());
+        let worst = memo(move |_| family.read().as_ref()?.contended_members.first().cloned());
         view! { <span data-testid="longest-wait">{longest_wait(worst)}</span> }.into_any()
     })
     .narrow_prefix("longest "),
@@ -118,7 +119,7 @@ pub(super) fn lock_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
         lines: Lines::WithChart,
         head: head.into_any(),
     };
-    let count = Memo::new(move |_| keys.with(Vec::len));
+    let count = memo(move |_| keys.with(Vec::len));
     rows_box("locks-box", count, grid(handle, table, keys, row))
 }
 
@@ -131,7 +132,7 @@ fn sortable_title(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let option = sorts.iter().find(|option| option.value == sort);
-    let is_chosen = Memo::new(move |_| router.option("sort", sorts) == sort);
+    let is_chosen = memo(move |_| router.option("sort", sorts) == sort);
 
     let choose = move |_| {
         let next = option.filter(|_| !is_chosen.get_untracked());
@@ -187,7 +188,7 @@ fn row_of_lock(
     let page = StoredValue::new(Page::Lock(path.to_string()));
     let open = move || router.open_page(page.get_value());
 
-    let class = Memo::new(move |_| {
+    let class = memo(move |_| {
         let lock = lock.read();
         let Some(lock) = lock.as_ref() else {
             return "row".to_owned();
@@ -220,8 +221,8 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
         .read_untracked()
         .as_ref()
         .map(|lock| lock.path.to_string());
-    let level = Memo::new(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
-    let is_free = Memo::new(move |_| lock.read().as_ref().is_some_and(Lock::is_free));
+    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let is_free = memo(move |_| lock.read().as_ref().is_some_and(Lock::is_free));
 
     let recipe = text_of(lock, |lock| {
         recipe_title(&lock.recipe, text::lock_kind(lock.kind))
@@ -239,7 +240,7 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
         level => level_mark(level).into_any(),
     };
 
-    let problem = Memo::new(move |_| {
+    let problem = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
         Some((text::problem_label(lock)?, lock.deadlocked))
@@ -298,7 +299,7 @@ fn family_rate(family: Row<LockFamily>) -> AnyView {
 }
 
 fn rate(per_second: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
-    let rate = Memo::new(move |_| per_second());
+    let rate = memo(move |_| per_second());
     let is_busy = move || rate.get().is_some_and(|rate| rate > 0.0);
 
     view! {
@@ -333,7 +334,7 @@ pub(super) fn family_row(
     let router = expect_context::<Router>();
     let family = find_family(view, pattern.clone());
     let name = pattern.to_string();
-    let is_open = Memo::new(move |_| open.read().family.as_ref() == Some(&pattern));
+    let is_open = memo(move |_| open.read().family.as_ref() == Some(&pattern));
 
     let stored = StoredValue::new(name.clone());
     let toggle = move || {
@@ -434,7 +435,7 @@ pub(super) fn heading_row(
 ) -> AnyView {
     let router = expect_context::<Router>();
     let counts = view.select(|list: &LockList| list.counts);
-    let is_open = Memo::new(move |_| open.read().groups.contains(&group));
+    let is_open = memo(move |_| open.read().groups.contains(&group));
     let toggle = move |_| {
         let next = if is_open.get_untracked() {
             "closed"

@@ -11,6 +11,7 @@ use crate::components::{
     EDIT_ACL, ReviewForm, action_button, dynamic, footnote, keyed_rows, prose, review_form,
     section, unreadable_note, when,
 };
+use crate::memo::memo;
 use crate::pages::node::FetchedNode;
 use crate::pages::recipe_form::select_field;
 use crate::router::Router;
@@ -224,7 +225,7 @@ fn acl_form(opened: OpenedAcl, close: Callback<()>) -> AnyView {
     let includes_tree = RwSignal::new(false);
     let scope = scope_choice(opened.znode.path.clone(), includes_tree);
 
-    let review = Memo::new(move |_| {
+    let review = memo(move |_| {
         let acl = checked_acl(&rows.read()).map_err(str::to_owned)?;
         if acl == opened.entries && !includes_tree.get() {
             return Err("Change an entry.".to_owned());

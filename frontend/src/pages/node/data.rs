@@ -6,6 +6,7 @@ use zooscope_protocol::request::NodeRequest;
 
 use crate::components::{CopyButton, dynamic, live_data_text, segmented_control, when};
 use crate::format::{Charset, DataFormat, ZnodeData};
+use crate::memo::memo;
 
 /// More text would slow down the page.
 const MAX_TEXT_BYTES: usize = 16 * 1024 * 1024;
@@ -55,10 +56,10 @@ impl ViewState {
 
     fn new(stored: Signal<ZnodeData>) -> Self {
         let charset = RwSignal::new(Charset::Utf8);
-        let stored = Memo::new(move |_| stored.get());
+        let stored = memo(move |_| stored.get());
         let as_stored = RwSignal::new(false);
 
-        let data = Memo::new(move |_| {
+        let data = memo(move |_| {
             let data = stored.get();
             let data = if as_stored.get() {
                 data
@@ -69,8 +70,8 @@ impl ViewState {
         });
 
         let selected_format = RwSignal::new(None::<DataFormat>);
-        let formats = Memo::new(move |_| data.with(ZnodeData::formats));
-        let format = Memo::new(move |_| {
+        let formats = memo(move |_| data.with(ZnodeData::formats));
+        let format = memo(move |_| {
             let formats = formats.read();
             let selected = selected_format
                 .get()
@@ -81,7 +82,7 @@ impl ViewState {
         });
 
         let max_text_bytes = RwSignal::new(NodeRequest::DEFAULT_BYTES);
-        let rendered = Memo::new(move |_| {
+        let rendered = memo(move |_| {
             let max = max_text_bytes.get();
             let mut text = data.with(|data| data.render(format.get(), max));
             let is_truncated = text.len() > max;
@@ -154,7 +155,7 @@ impl ViewState {
 /// Shows data that cannot be edited. `load_rest` is called if the user wants to see more than the beginning.
 pub(crate) fn data_view(stored: Signal<ZnodeData>, load_rest: Option<Callback<()>>) -> AnyView {
     let state = ViewState::new(stored);
-    let is_empty = Memo::new(move |_| state.is_empty());
+    let is_empty = memo(move |_| state.is_empty());
 
     let format_control = move || {
         let options = state

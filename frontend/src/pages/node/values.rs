@@ -11,6 +11,7 @@ use crate::components::{
     RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, prose, section,
 };
 use crate::format::truncated_text;
+use crate::memo::memo;
 use crate::pages::node::FetchedNode;
 use crate::router::Router;
 use crate::state::{Load, expected_node, use_fetch};
@@ -27,7 +28,7 @@ pub(super) fn values_section(
     is_deleted: Signal<bool>,
 ) -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = Memo::new(move |_| router.query("change").parse::<Zxid>().ok());
+    let selected = memo(move |_| router.query("change").parse::<Zxid>().ok());
 
     let key = move || {
         let exists = fetched.value(|_| ()).is_some();
@@ -35,7 +36,7 @@ pub(super) fn values_section(
         is_needed.then(|| (router.cluster(), path.clone(), exists))
     };
 
-    let version = Memo::new(move |_| fetched.value(|node| node.stat.mzxid));
+    let version = memo(move |_| fetched.value(|node| node.stat.mzxid));
     let values = use_fetch(key, move |(cluster, path, _)| {
         version.with(|_| ());
         let request = EarlierValuesRequest { path, at: None };

@@ -8,6 +8,7 @@ use zooscope_protocol::{Timestamp, View};
 
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
+use crate::memo::memo;
 use crate::pages::charts::use_history;
 use crate::pages::heat::{map_trend, waiter_trend};
 use crate::pages::locks::rate_tile;
@@ -22,7 +23,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
 
     let known = move |read: fn(&Summary) -> Option<String>| {
-        Memo::new(move |_| has_evidence.get().then(|| read(&summary.read()))?)
+        memo(move |_| has_evidence.get().then(|| read(&summary.read()))?)
     };
     let figure = move |read| {
         let value = known(read);
@@ -33,7 +34,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
         Signal::derive(move || value.get().unwrap_or_default())
     };
 
-    let level = Memo::new(move |_| {
+    let level = memo(move |_| {
         let summary = summary.read();
         let is_blocked = has_evidence.get() && summary.blocked > 0;
         let worst = summary.top_locks.iter().map(lock_level).max();
@@ -95,7 +96,7 @@ fn latency_tile() -> Tile {
     let clock = expect_context::<Stream>().clock;
     let ensemble = use_view(|| View::Ensemble).select(Ensemble::clone);
 
-    let latency_us = Memo::new(move |_| {
+    let latency_us = memo(move |_| {
         let ensemble = ensemble.read();
         let age_ms = ensemble.at?.millis_until(Timestamp(clock.now()));
         let slowest = ensemble
@@ -115,7 +116,7 @@ fn latency_tile() -> Tile {
                 .iter()
                 .all(|server| server.watches.is_none())
     };
-    let note = Memo::new(move |_| {
+    let note = memo(move |_| {
         let note = match latency_us.get() {
             Some(_) => "ms",
             None if lacks_mntr() => "needs mntr",
@@ -124,13 +125,13 @@ fn latency_tile() -> Tile {
         note.to_owned()
     });
 
-    let history = use_history(Memo::new(move |_| rewind.axis()), |range| {
+    let history = use_history(memo(move |_| rewind.axis()), |range| {
         Some(LoadHistoryRequest {
             from: Some(range.from),
             to: Some(range.to),
         })
     });
-    let trend = Memo::new(move |_| {
+    let trend = memo(move |_| {
         let loaded = history.last_value(|(range, history)| (*range, highest_latency(history)));
         let (range, steps) = loaded.unwrap_or_else(|| (rewind.axis(), Steps::default()));
         Trend {

@@ -8,6 +8,7 @@ use crate::components::{
     level_name, problem_level, when,
 };
 use crate::format::Level;
+use crate::memo::memo;
 use crate::pages::problem::headline::{headline, headline_detail, names_path};
 use crate::pages::problem::parts::{
     ProblemMemo, main_action, page_of, problem_name, problem_part, problem_subject,
@@ -22,7 +23,7 @@ const MAX_NEXT_PROBLEMS: usize = 3;
 pub(crate) fn problem_banner() -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
-    let worst = Memo::new(move |_| problems.find(|_| true));
+    let worst = memo(move |_| problems.find(|_| true));
 
     let class = move || {
         let level = worst.read().as_ref().map_or(Level::Ok, problem_level);
@@ -70,8 +71,8 @@ fn level_label(level: Level) -> AnyView {
 fn next_problems(problems: OpenProblems) -> AnyView {
     let router = expect_context::<Router>();
 
-    let count = Memo::new(move |_| problems.read(|list| list.open).unwrap_or(0));
-    let keys = Memo::new(move |_| {
+    let count = memo(move |_| problems.read(|list| list.open).unwrap_or(0));
+    let keys = memo(move |_| {
         let keys = |list: &ProblemList| {
             let next = list.items.iter().skip(1).take(MAX_NEXT_PROBLEMS);
             next.map(|problem| problem.key.clone()).collect::<Vec<_>>()

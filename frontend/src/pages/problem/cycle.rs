@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::problem::ProblemRow;
 
 use crate::components::{dynamic, footnote, when};
+use crate::memo::memo;
 use crate::pages::graph::wait_graph_view;
 use crate::pages::problem::parts::ProblemMemo;
 use crate::router::Router;
@@ -12,9 +13,9 @@ use zooscope_protocol::FindingScope;
 
 pub(super) fn cycle_panel(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
-    let selected = Memo::new(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
+    let selected = memo(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
 
-    let graph = Memo::new(move |_| {
+    let graph = memo(move |_| {
         let graph =
             |problem: &ProblemRow| cycle_graph(&problem.cycle, problem.began.unwrap_or_default());
         problem.read().as_ref().map(graph).unwrap_or_default()

@@ -7,6 +7,7 @@ use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of};
 use crate::format::{format_duration, format_number, or_unknown};
+use crate::memo::memo;
 use crate::pages::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
 use crate::pages::{longest_wait, time_held};
 use crate::state::{Fetch, use_view};
@@ -70,7 +71,7 @@ fn lock_figures(path: ZnodePath) -> AnyView {
 }
 
 fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
-    let is_election = Memo::new(move |_| {
+    let is_election = memo(move |_| {
         let kind = lock.read().as_ref().map(|lock| lock.kind);
         kind == Some(LockKind::Election)
     });

@@ -8,6 +8,7 @@ use zooscope_protocol::summary::Phrase;
 
 use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_code};
 use crate::format::{Level, TextPart, format_number, split_timestamps};
+use crate::memo::memo;
 use crate::pages::problem::parts::{ProblemMemo, page_of, problem_part};
 use crate::router::Router;
 use crate::state::OpenProblems;
@@ -41,7 +42,7 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
         let is_in_cycle = problem.cycle.iter().any(|wait| wait.session == session);
         is_in_cycle || blocker == Some(session) && problem.has_holders()
     };
-    let problem = Memo::new(move |_| problems.find(is_cause));
+    let problem = memo(move |_| problems.find(is_cause));
     let href = move || Some(router.href(page_of(problem.read().as_ref()?)));
 
     let content = move || {

@@ -7,6 +7,7 @@ use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::dynamic;
 use crate::format::Level;
+use crate::memo::memo;
 use crate::pages::problem::parts::ProblemMemo;
 use crate::router::Router;
 use crate::state::{Permissions, ToastAction, Toasts};
@@ -45,7 +46,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     let toasts = expect_context::<Toasts>();
     let permissions = expect_context::<Permissions>();
 
-    let disabled_reason = Memo::new(move |_| {
+    let disabled_reason = memo(move |_| {
         let problem = problem.read();
         let problem = problem.as_ref()?;
         let path = problem.finding.about.path().map_or("/", ZnodePath::as_str);
@@ -59,7 +60,7 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
             .or(too_new)
     });
 
-    let is_muted = Memo::new(move |_| {
+    let is_muted = memo(move |_| {
         problem
             .read()
             .as_ref()

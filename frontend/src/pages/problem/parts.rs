@@ -11,6 +11,7 @@ use crate::components::{
     path_text, problem_level, text_of,
 };
 use crate::format::{Level, UNKNOWN, format_number, identity_name};
+use crate::memo::memo;
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::pages::selection::left_over_button;
 use crate::router::{Page, Router};
@@ -25,7 +26,7 @@ pub(crate) fn problem_part<T: Clone + PartialEq + Send + Sync + 'static>(
     select: fn(&ProblemRow) -> T,
     render: impl Fn(T) -> AnyView + Send + 'static,
 ) -> AnyView {
-    let part = Memo::new(move |_| problem.read().as_ref().map(select));
+    let part = memo(move |_| problem.read().as_ref().map(select));
     dynamic(move || part.get().map(|part| untrack(|| render(part)))).into_any()
 }
 
@@ -234,7 +235,7 @@ pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let is_fix =
         move |problem: &ProblemRow| problem.fix.as_ref().is_some_and(|fix| fix.path == queue);
-    fix(Memo::new(move |_| problems.find(&is_fix)))
+    fix(memo(move |_| problems.find(&is_fix)))
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

@@ -5,6 +5,7 @@ use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKin
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
 use crate::components::{ChartMark, reset_zoom_button, when};
+use crate::memo::memo;
 use crate::pages::charts::{depth_sparkline, queue_chart, waiter_sparkline};
 use crate::pages::lanes::lock_lanes_in;
 use crate::pages::problem::parts::{ProblemMemo, problem_part};
@@ -46,7 +47,7 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
 
-    let range = Memo::new(move |_| {
+    let range = memo(move |_| {
         // A new step must not wait for the next tick to appear.
         let last_step = detail.last_value(|detail| Some(detail.steps.last()?.at));
         let recent = rewind
@@ -57,7 +58,7 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
         let now = clock.moment.get().unwrap_or(recent);
         range_around(problem.read().as_ref(), rewind.start(), now)
     });
-    let marks = Memo::new(move |_| {
+    let marks = memo(move |_| {
         let marks = detail.last_value(|detail| marks(&detail.steps));
         marks.unwrap_or_default()
     });

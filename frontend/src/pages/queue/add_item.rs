@@ -9,6 +9,7 @@ use crate::components::{
     segmented_control,
 };
 use crate::format::{Draft, Encoding, Language};
+use crate::memo::memo;
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
@@ -140,7 +141,7 @@ fn put_form(context: QueueContext) -> AnyView {
         })
     };
 
-    let put = Memo::new(move |_| put().map_err(str::to_owned));
+    let put = memo(move |_| put().map_err(str::to_owned));
     let review = move |put: Put| reviews.start_next(put.queue.clone(), Action::Put(put), None);
 
     let formats = vec![(false, "Text"), (true, "Base64")];

@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath};
 
+use crate::memo::memo;
 use crate::state::{ClusterState, ViewHandle, expected_item};
 
 #[derive(Clone, Copy)]
@@ -58,7 +59,7 @@ impl QueueContext {
 
     /// Actions on a returning item stay enabled while it is taken or requeued, because the server follows it.
     pub(crate) fn actionable_item(self, item: Memo<Option<Item>>) -> Memo<Option<Item>> {
-        Memo::new(move |before: Option<&Option<Item>>| match item.get() {
+        memo(move |before: Option<&Option<Item>>| match item.get() {
             Some(item) if self.is_returning(Some(&item.name)) => Some(Item {
                 taken_by: None,
                 ..item

@@ -6,6 +6,7 @@ use zooscope_protocol::{Action, Item, Permission, Target, Timestamp};
 
 use crate::browser::focus_clicked_button;
 use crate::components::{Icon, dynamic, icon, menu_choice, popup_menu};
+use crate::memo::memo;
 use crate::pages::queue::context::{ItemControl, QueueContext};
 use crate::state::{Reviews, expected_item};
 use crate::text;
@@ -92,7 +93,7 @@ pub(crate) fn item_menu(context: QueueContext) -> impl IntoView {
 }
 
 fn menu_dialog(context: QueueContext, name: String) -> AnyView {
-    let item = Memo::new(move |_| context.item(&name));
+    let item = memo(move |_| context.item(&name));
     let close = move || context.menu_item.set(None);
 
     let choices = match context.is_dead_letter_queue() {
@@ -176,7 +177,7 @@ fn item_choice(
     action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> impl IntoView {
     let reviews = expect_context::<Reviews>();
-    let disabled_reason = Memo::new(move |_| {
+    let disabled_reason = memo(move |_| {
         context
             .action_disabled_reason(control.permission)
             .or_else(|| {

@@ -7,6 +7,7 @@ use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
 use crate::components::{dynamic, guarded_button, when};
 use crate::format::format_number;
+use crate::memo::memo;
 use crate::pages::queue::context::{ItemControl, QueueContext};
 use crate::router::Router;
 use crate::state::{JobSource, Review, Reviews};
@@ -62,7 +63,7 @@ pub(crate) fn item_matches(item: &Item, text: &str) -> bool {
 pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
     let router = expect_context::<Router>();
     let selection = context.selection;
-    let filtered = Memo::new(move |_| !filter_text(router).is_empty());
+    let filtered = memo(move |_| !filter_text(router).is_empty());
 
     let label = move || {
         if !selection.is_all_selected() {
@@ -74,7 +75,7 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
         }
     };
 
-    let has_selection = Memo::new(move |_| selection.is_all_selected() || selection.count() > 0);
+    let has_selection = memo(move |_| selection.is_all_selected() || selection.count() > 0);
     let select_all_button = move || {
         (!selection.is_all_selected()).then(|| {
             let label = if filtered.get() { "Select all matching items" } else { "Select all items" };
@@ -87,8 +88,8 @@ pub(crate) fn selection_bar(context: QueueContext) -> impl IntoView {
     };
 
     // Keep the buttons while the numbers of the queue change.
-    let is_dead_letter_queue = Memo::new(move |_| context.is_dead_letter_queue());
-    let supports_delays = Memo::new(move |_| context.supports_delays());
+    let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
+    let supports_delays = memo(move |_| context.supports_delays());
 
     // Clear the selection when a job that was planned here has started.
     let reviews = expect_context::<Reviews>();

@@ -11,6 +11,7 @@ use crate::components::{
     Icon, Point, card_dialog, dynamic, icon, is_too_long, menu_choice, popup_menu_at,
     too_long_state, write_clipboard,
 };
+use crate::memo::memo;
 use crate::pages::transfer::TransferDraft;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, Reviews, expected_node, shows_files, use_view};
@@ -58,7 +59,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let disabled_reason =
         move |permission: Permission, own_reason: fn(&Node) -> Option<&'static str>| {
-            Memo::new(move |_| {
+            memo(move |_| {
                 let common_reason = cluster.action_disabled_reason(&path.read_value(), permission);
                 let own_reason = || match &*node.read() {
                     Some(node) => own_reason(node),
@@ -77,7 +78,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let cannot_create = disabled_reason(Permission::Create, ephemeral);
     let cannot_delete = disabled_reason(Permission::Delete, |_| None);
-    let has_children = Memo::new(move |_| {
+    let has_children = memo(move |_| {
         node.read()
             .as_ref()
             .is_some_and(|node| node.stat.num_children > 0)
@@ -131,8 +132,8 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
 
     let choices = view! {
         {menu_choice("znode-create", "New child znode…", cannot_create, create)}
-        {menu_choice("znode-copy", "Copy path", Memo::new(|_| None), copy_path)}
-        {menu_choice("znode-export", "Export…", Memo::new(|_| None), export)}
+        {menu_choice("znode-copy", "Copy path", memo(|_| None), copy_path)}
+        {menu_choice("znode-export", "Export…", memo(|_| None), export)}
         {(!shows_files()).then(|| transfer_choices(dialogs, znode, cannot_create, cannot_delete))}
         <div class="destructive live-only">{dynamic(delete)}</div>
     };
@@ -171,8 +172,8 @@ fn transfer_choices(
 
     view! {
         {menu_choice("znode-import", "Import here…", cannot_import, open(ActionKind::Import))}
-        {menu_choice("znode-compare", "Compare subtree", Memo::new(|_| None), compare)}
-        {menu_choice("znode-copy-to", "Copy…", Memo::new(|_| None), open(ActionKind::Copy))}
+        {menu_choice("znode-compare", "Compare subtree", memo(|_| None), compare)}
+        {menu_choice("znode-copy-to", "Copy…", memo(|_| None), open(ActionKind::Copy))}
         {menu_choice("znode-move", "Move or rename…", cannot_move, open(ActionKind::Move))}
     }
     .into_any()

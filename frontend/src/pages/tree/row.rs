@@ -16,6 +16,7 @@ use crate::components::{
 };
 use crate::format::{readable_name, visible_name};
 use crate::lists::{ancestors, parent_path};
+use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Drafts, Stream, shows_files};
 
@@ -43,10 +44,9 @@ impl TreeRow {
                 .as_ref()
                 .is_some_and(|child| child.left_out.is_some())
         };
-        let is_open =
-            Memo::new(move |_| tree.directories.is_open(&path.read_value()) && !is_left_out());
+        let is_open = memo(move |_| tree.directories.is_open(&path.read_value()) && !is_left_out());
 
-        let has_children = Memo::new(move |_| {
+        let has_children = memo(move |_| {
             let is_parent =
                 |child: &Child| can_open && child.num_children > 0 && child.left_out.is_none();
             is_open.get() || child.read().as_ref().is_some_and(is_parent)
@@ -186,7 +186,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     let level = ancestors(&key).len();
     let name = readable_name(key.rsplit('/').next().unwrap_or_default());
 
-    let position = Memo::new(move |_| {
+    let position = memo(move |_| {
         let position = tree.rows.read().get(index.get()).map(|row| Position {
             number: row.index + 1,
             siblings: row.siblings,
@@ -201,7 +201,7 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         has_children,
         ..
     } = row;
-    let is_chosen = Memo::new(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
+    let is_chosen = memo(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
     let is_fresh = follow_freshness(child);
 
     let is_match = move || {
@@ -264,7 +264,7 @@ fn follow_freshness(child: Memo<Option<Child>>) -> Memo<bool> {
     let clock = expect_context::<Stream>().clock;
     let is_live = !untrack(shows_files);
 
-    Memo::new(move |_| {
+    memo(move |_| {
         let modified = child.read().as_ref().map(|child| child.modified);
         let is_fresh =
             || modified.is_some_and(|at| FRESH_AGES_MS.contains(&clock.now().saturating_sub(at.0)));
@@ -284,8 +284,8 @@ fn content(
     let drafts = expect_context::<Drafts>();
     let znode = ZnodePath::parse(&path.read_value()).ok();
 
-    let symbol = Memo::new(move |_| child.read().as_ref().map(Symbol::of));
-    let fact = Memo::new(move |_| {
+    let symbol = memo(move |_| child.read().as_ref().map(Symbol::of));
+    let fact = memo(move |_| {
         let problems = |znode| tree.problems.read().within(znode);
         let context = RowContext {
             has_draft: drafts.has(&path.read_value()),
@@ -298,7 +298,7 @@ fn content(
     });
 
     // The sizes of directories change constantly.
-    let own_state = Memo::new(move |_| {
+    let own_state = memo(move |_| {
         child
             .read()
             .as_ref()

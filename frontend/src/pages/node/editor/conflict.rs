@@ -6,6 +6,7 @@ use leptos::prelude::*;
 
 use crate::components::{BannerText, age, diff_line, dynamic, footnote, problem_banner};
 use crate::format::{DiffKind, Level, MergeRegion, RegionText, folded_range};
+use crate::memo::memo;
 use crate::pages::node::editor::Editor;
 use crate::text;
 
@@ -29,7 +30,7 @@ struct Banner {
 }
 
 pub(super) fn conflict_banner(editor: Editor, is_deleted: Signal<bool>) -> impl IntoView {
-    let banner = Memo::new(move |_| {
+    let banner = memo(move |_| {
         if is_deleted.get() && editor.is_edited() {
             return Some(Banner {
                 title: text::DELETED_MEANWHILE.to_owned(),

@@ -12,6 +12,7 @@ use crate::components::{
     segmented_control, syntax_label, unreadable_note, when,
 };
 use crate::format::{DataFormat, Draft, Language};
+use crate::memo::memo;
 use crate::pages::node::data::{charset_select, layers_note, rest_note};
 use crate::pages::node::editor::conflict::{conflict_banner, merge_view};
 use crate::pages::node::editor::{Editor, has_all_data, in_format};
@@ -38,15 +39,15 @@ impl Pane {
         let cluster = expect_context::<ClusterState>();
         let permissions = expect_context::<Permissions>();
         let reviews = expect_context::<Reviews>();
-        let shows_draft = Memo::new(move |_| editor.shows_draft());
+        let shows_draft = memo(move |_| editor.shows_draft());
 
-        let denial = Memo::new(move |_| {
+        let denial = memo(move |_| {
             let path = editor.node.read().as_ref()?.path.clone();
             let denial = cluster.action_disabled_reason(path.as_str(), Permission::SetData);
             denial.or_else(|| editor.read_only_reason(permissions))
         });
 
-        let save_disabled_reason = Memo::new(move |_| {
+        let save_disabled_reason = memo(move |_| {
             let is_loaded = editor.node.read().as_ref().is_some_and(has_all_data);
             let problem = match is_deleted.get() {
                 true => Some("This znode was deleted."),
@@ -56,7 +57,7 @@ impl Pane {
             denial.get().or(problem.map(str::to_owned))
         });
 
-        let text = Memo::new(move |_| match shows_draft.get() {
+        let text = memo(move |_| match shows_draft.get() {
             true => editor
                 .with_draft(|draft| draft.text.clone())
                 .unwrap_or_default(),
@@ -65,11 +66,11 @@ impl Pane {
 
         Self {
             editor,
-            is_edited: Memo::new(move |_| editor.is_edited()),
+            is_edited: memo(move |_| editor.is_edited()),
             shows_draft,
-            is_writable: Memo::new(move |_| denial.read().is_none()),
+            is_writable: memo(move |_| denial.read().is_none()),
             text: text.into(),
-            language: Memo::new(move |_| language_of(editor, shows_draft.get())).into(),
+            language: memo(move |_| language_of(editor, shows_draft.get())).into(),
             save_disabled_reason,
             save: Callback::new(move |()| {
                 if save_disabled_reason.read_untracked().is_none() {
@@ -104,7 +105,7 @@ fn language_of(editor: Editor, shows_draft: bool) -> Language {
 /// Must not be rendered again while the znode changes, because the user may be typing.
 pub(in crate::pages::node) fn editor_pane(editor: Editor, is_deleted: Signal<bool>) -> AnyView {
     let pane = Pane::new(editor, is_deleted);
-    let is_unreadable = Memo::new(move |_| {
+    let is_unreadable = memo(move |_| {
         editor
             .node
             .read()
@@ -148,12 +149,12 @@ fn text_field(pane: Pane) -> AnyView {
     let editor = pane.editor;
 
     // Not computed for each key, because it indents the whole text.
-    let form = Memo::new(move |_| {
+    let form = memo(move |_| {
         let edit = editor.edit.read();
         let edit = edit.as_ref()?;
         Some((edit.original.stat.mzxid, edit.draft.encoding.clone()))
     });
-    let original = Memo::new(move |_| {
+    let original = memo(move |_| {
         form.with(|_| ());
         let edit = editor.edit.read_untracked();
         let edit = edit.as_ref()?;
@@ -183,7 +184,7 @@ fn tools(pane: Pane) -> AnyView {
     let view = editor.view;
 
     // Other formats would show the stored data instead of the draft.
-    let formats = Memo::new(move |_| {
+    let formats = memo(move |_| {
         let mut formats = view.formats();
         if pane.is_edited.get() {
             let is_text = editor.with_draft(Draft::is_text) == Some(true);
@@ -363,7 +364,7 @@ fn notes(pane: Pane) -> AnyView {
     let editor = pane.editor;
     let is_null = move || editor.node.read().as_ref().is_some_and(|node| node.is_null);
 
-    let note = Memo::new(move |_| {
+    let note = memo(move |_| {
         let is_base64 = pane.shows_draft.get() && editor.with_draft(Draft::is_text) == Some(false);
         match pane.is_edited.get() {
             false if is_null() => Some(text::NULL_DATA),
@@ -395,7 +396,7 @@ pub(in crate::pages::node) fn editor_facts(editor: Editor) -> AnyView {
         format!("Ln {}, Col {}", line.max(1), column.max(1))
     };
 
-    let encodings = Memo::new(move |_| {
+    let encodings = memo(move |_| {
         let names = editor
             .shows_draft()
             .then(|| editor.with_draft(Draft::stored_as));
