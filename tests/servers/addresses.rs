@@ -208,13 +208,12 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
     let balancer = load_balancer("127.0.0.9", &ensemble.servers).await;
     let console = start_console(&balancer, NO_ADMIN).await;
 
-    let first_has = |report: &Report, spot| {
+    let is_balanced = |report: &Report| {
         let first = report.servers.first();
-        first.is_some_and(|server| server.blind_spot == Some(spot))
+        first.is_some_and(|server| server.blind_spot == Some(BlindSpot::LoadBalanced))
     };
     let is_healthy = |report: &Report| {
-        first_has(report, BlindSpot::LoadBalanced)
-            && report.summary() == "ZooKeeper is healthy: 3 of 3 servers serving"
+        is_balanced(report) && report.summary() == "ZooKeeper is healthy: 3 of 3 servers serving"
     };
     wait_for(&console, "all serve", is_healthy).await;
 
@@ -229,7 +228,7 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
             query.write_all(answer).await.ok();
         }
     };
-    let is_starting = |report: &Report| !first_has(report, BlindSpot::LoadBalanced);
+    let is_starting = |report: &Report| !is_balanced(report);
     tokio::select! {
         () = answer_queries => {}
         _ = wait_for(&console, "the unrelated server starts", is_starting) => {}
@@ -240,11 +239,11 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
         ..Ensemble::options()
     })
     .await;
-    wait_for(&console, "it is no member", |report| {
-        first_has(report, BlindSpot::NoAddress)
-    })
-    .await;
+    wait_for(&console, "it is no member", is_healthy).await;
 
     drop(unrelated);
-    wait_for(&console, "its end is no fault", is_healthy).await;
+    let ended = zooscope::clock::now();
+    let is_later = |report: &Report| report.at > Some(ended);
+    let report = wait_for(&console, "the servers are asked again", is_later).await;
+    assert!(is_balanced(&report), "{report:?}");
 }

@@ -51,7 +51,7 @@ use server::{OwnSession, ServerAnswer};
 pub(crate) use details::{Details, DetailsRequest};
 pub(crate) use merge::MAX_TICK_MS;
 pub(crate) use responses::below_chroot;
-pub(crate) use sampler::{Failure, Sample, Sampler, has_member_answered};
+pub(crate) use sampler::{Failure, Sample, Sampler};
 pub(crate) use statistics::{LatencyTotals, Statistics};
 pub(crate) use survey::Sightings;
 pub(crate) use watch_list::{WatchList, WatchSource};

@@ -28,7 +28,7 @@ use super::round::{Round, Streak};
 use super::slow_writes::SlowWrites;
 use super::split::Split;
 use super::zxid::ZxidCounter;
-use crate::servers::{Failure, LatencyTotals, Sample, Statistics, has_member_answered};
+use crate::servers::{Failure, LatencyTotals, Sample, Statistics};
 
 const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
@@ -54,7 +54,6 @@ pub(super) struct Evaluation {
 
 #[derive(Debug, Default)]
 struct ServerHistory {
-    has_answered: bool,
     /// Kept while the server is out, so that each restart of a rolling upgrade does not end the finding.
     version: Option<String>,
     out: Streak,
@@ -153,9 +152,8 @@ impl Evaluation {
 
     fn row(&self, sample: &Sample, round: &Round) -> EnsembleServer {
         let has_console = round.has_console(sample);
-        let has_answered = self.has_ever_answered(&sample.name);
-        let is_reachable = sample.is_configured || has_answered;
-        let is_blocked = sample.is_configured && !has_answered && self.are_queries_blocked(round);
+        let is_reachable = sample.is_configured || sample.has_answered;
+        let is_blocked = sample.is_configured && !sample.has_answered && are_queries_blocked(round);
 
         let (role, blind_spot) = match &sample.answer {
             Ok(statistics) => (
@@ -212,24 +210,6 @@ impl Evaluation {
         }
     }
 
-    fn has_ever_answered(&self, server: &str) -> bool {
-        let history = self.servers.get(server);
-        history.is_some_and(|history| history.has_answered)
-    }
-
-    /// Whether even the server of the mirror's session has never answered a query. The silence of the others then proves nothing.
-    fn are_queries_blocked(&self, round: &Round) -> bool {
-        let Some(own) = &round.own else {
-            return false;
-        };
-
-        let is_own_silent = round.samples.iter().any(|sample| {
-            sample.name == own.server
-                && matches!(sample.answer, Err(Failure::Silent | Failure::Closed))
-        });
-        is_own_silent && !self.has_ever_answered(&own.server)
-    }
-
     fn lag_ms(&self, statistics: &Statistics) -> Option<u64> {
         if !matches!(statistics.role, ServerRole::Follower | ServerRole::Observer) {
             return None;
@@ -249,7 +229,6 @@ impl Evaluation {
             }
 
             let mut history = known.remove(&server.name).unwrap_or_default();
-            history.has_answered = has_member_answered(history.has_answered, &sample.answer);
             history.version = server.version.clone().or(history.version);
 
             history.out.advance(server.role.is_out(), now);
@@ -450,6 +429,18 @@ impl Evaluation {
             ..ConsoleLoad::default()
         }
     }
+}
+
+/// Whether even the server of the mirror's session has never answered a query. The silence of the others then proves nothing.
+fn are_queries_blocked(round: &Round) -> bool {
+    let Some(own) = &round.own else {
+        return false;
+    };
+
+    round.samples.iter().any(|sample| {
+        let is_silent = matches!(sample.answer, Err(Failure::Silent | Failure::Closed));
+        sample.name == own.server && is_silent && !sample.has_answered
+    })
 }
 
 fn server_facts(

@@ -1,5 +1,6 @@
 mod census;
 
+use std::collections::BTreeSet;
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
@@ -26,6 +27,8 @@ struct Servers {
     evaluation: Evaluation,
     now: ClockReading,
     marks: Vec<EnsembleMark>,
+    /// The names of those that have answered.
+    answered: BTreeSet<String>,
     /// The data of `/zookeeper/config`.
     config: String,
     sightings: Sightings,
@@ -47,6 +50,7 @@ impl Servers {
                 time: Timestamp(0),
             },
             marks: Vec::new(),
+            answered: BTreeSet::new(),
             config: voters(&[1, 2, 3]),
             sightings: Sightings::default(),
             own: None,
@@ -85,6 +89,13 @@ impl Servers {
         });
         let mut samples: Vec<Sample> = samples.collect();
         change(&mut samples);
+
+        for sample in &mut samples {
+            if matches!(sample.answer, Ok(_) | Err(Failure::NotServing)) {
+                self.answered.insert(sample.name.clone());
+            }
+            sample.has_answered = self.answered.contains(&sample.name);
+        }
 
         let round = Round {
             now: self.now,

@@ -69,6 +69,8 @@ pub(crate) struct Sample {
     pub(crate) id: Option<u64>,
     /// Whether it is in the connect string.
     pub(crate) is_configured: bool,
+    /// Whether it has answered at this address, in this round or an earlier one.
+    pub(crate) has_answered: bool,
     /// Whether it was seen at another address, and the console can reach the addresses of other members. Its silence then counts.
     pub(crate) is_expected: bool,
     /// Whether the address leads to several servers. The answer then has no counters.
@@ -93,6 +95,7 @@ impl Sample {
             aliases: Vec::new(),
             id,
             is_configured: false,
+            has_answered: false,
             is_expected: false,
             is_balanced: false,
             answer: Err(Failure::Blind(BlindSpot::NoAddress)),
@@ -123,16 +126,6 @@ impl Sample {
 
     pub(crate) fn has_address(&self, address: &str) -> bool {
         self.name == address || self.aliases.iter().any(|alias| alias == address)
-    }
-}
-
-/// Whether an address has ever answered for its member, given the newest result. An unrelated standalone server does not serve while
-/// it starts, and only shows afterwards that it is no member.
-pub(crate) fn has_member_answered(earlier: bool, answer: &Result<Statistics, Failure>) -> bool {
-    match answer {
-        Ok(_) | Err(Failure::NotServing) => true,
-        Err(Failure::Blind(BlindSpot::NoAddress)) => false,
-        Err(_) => earlier,
     }
 }
 
@@ -426,6 +419,7 @@ impl Sampler {
                     .id()
                     .or_else(|| group.iter().find_map(|address| address.id())),
                 is_configured: configured().next().is_some(),
+                has_answered: main.has_answered,
                 is_expected: false,
                 is_balanced,
                 answer,
@@ -479,12 +473,8 @@ impl Sampler {
             }
         }
 
-        let is_unreached = |sample: &Sample| {
-            let has_answered = self
-                .address(&sample.name)
-                .is_some_and(|address| address.has_answered);
-            !sample.is_configured && !sample.is_expected && !has_answered
-        };
+        let is_unreached =
+            |sample: &Sample| !sample.is_configured && !sample.is_expected && !sample.has_answered;
         let is_unnamed = |sample: &&Sample| sample.id.is_none() && !sample.is_balanced;
         let unnamed = samples.iter().filter(is_unnamed).count();
         if unnamed > 0 {
@@ -598,7 +588,12 @@ impl Address {
         let is_continuous = matches!((&self.answer, &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
         let is_steady = is_continuous && !has_several;
 
-        self.has_answered = has_member_answered(self.has_answered, &answer);
+        self.has_answered = match answer {
+            Ok(_) | Err(Failure::NotServing) => true,
+            // An unrelated standalone server does not serve while it starts, and only shows afterwards that it is no member.
+            Err(Failure::Blind(BlindSpot::NoAddress)) => false,
+            Err(_) => self.has_answered,
+        };
         self.steady_rounds = if is_steady {
             self.steady_rounds.saturating_add(1)
         } else {
