@@ -1,13 +1,13 @@
 //! Other programs that run beside the console, such as Prometheus or nginx.
 
 use std::fs::File;
-use std::net::TcpListener;
+use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU16, Ordering};
 
 use tempfile::TempDir;
-use tokio::net::TcpStream;
+use tokio::net::{TcpSocket, TcpStream};
 use zooscope_demo::child::Child;
 
 use crate::requirements::{binary, require_program};
@@ -90,7 +90,11 @@ pub fn unused_port() -> u16 {
     static COUNT: AtomicU16 = AtomicU16::new(0);
     let first = 20_000 + (std::process::id() % 100) as u16 * 100;
     let mut ports = std::iter::repeat_with(|| first + COUNT.fetch_add(1, Ordering::Relaxed));
-    ports
-        .find(|port| TcpListener::bind(("127.0.0.1", *port)).is_ok())
-        .expect("a free port")
+
+    // Binding the wildcard fails if any address has the port. The socket never listens.
+    let is_free = |port: &u16| {
+        let socket = TcpSocket::new_v4().expect("a socket");
+        socket.bind((Ipv4Addr::UNSPECIFIED, *port).into()).is_ok()
+    };
+    ports.find(is_free).expect("a free port")
 }
