@@ -30,7 +30,7 @@ struct Inputs {
     sources: Mutex<Vec<AnySource>>,
     /// Whether one of them is known to have changed since they were read.
     has_changed: AtomicBool,
-    /// Grows when one has changed. It is all that the memo itself depends on.
+    /// Grows when one has changed. It is the memo's only direct source.
     version: ArcMemo<u32>,
 }
 

@@ -118,7 +118,7 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     candidates.any(|path| state.tree.get(&path).is_some_and(Znode::is_partial))
 }
 
-/// Whether its application is stopped, or has only just started. A node of Solr can leave its last message behind (observed with 9.10.1).
+/// Whether its application is stopped, or has only just started. A Solr node can leave its last message behind (observed with 9.10.1).
 fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     let is_new =
         |member: &&Znode| state.seconds_since(member.stat().ctime) < state.thresholds.waiting.warn;

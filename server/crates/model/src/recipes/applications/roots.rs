@@ -302,7 +302,7 @@ impl ApplicationRoots {
             .map(|(application, _)| application)
     }
 
-    /// The registrations of the members, if only the leader of an application works off this queue. Empty while the application is
+    /// The registrations of the members, if only the leader of an application consumes this queue. Empty while the application is
     /// stopped. `None` for other queues, and if the console cannot list the members.
     pub(crate) fn possible_consumers<'a>(
         &self,
