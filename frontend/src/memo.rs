@@ -16,6 +16,8 @@ use reactive_graph::graph::{
 use reactive_graph::traits::Get as _;
 
 /// Use it in place of `Memo::new`. `compute` gets the previous value, and runs when the memo is read after a change of its inputs.
+///
+/// To follow a memo without using its value, call `with(|_| ())`. `track` does not run it, and a memo that has never run has no inputs.
 #[track_caller]
 #[expect(clippy::disallowed_methods)]
 pub(crate) fn memo<T: PartialEq + Send + Sync + 'static>(

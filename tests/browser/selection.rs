@@ -43,6 +43,14 @@ async fn selection_is_exported_deleted_and_restored() {
     // In the search, with the mouse.
     open_screen(&browser, &fixture.console, "search?q=chosen-value").await;
     let check_box = |path| format!("{} input", row_selector("search", path));
+
+    // Another query would hide the selected row.
+    browser.click_selector(&check_box("/chosen/d")).await;
+    browser.wait_for_exact_text(COUNT, "1 selected").await;
+    browser.fill("filter", "path:/chosen/b").await;
+    browser.wait_until_gone(COUNT).await;
+
+    open_screen(&browser, &fixture.console, "search?q=chosen-value").await;
     browser.click_selector(&check_box("/chosen/b")).await;
     let shift_click = "new MouseEvent('click', {bubbles: true, shiftKey: true})";
     dispatch(&browser, &check_box("/chosen/d"), shift_click).await;

@@ -275,7 +275,7 @@ pub(crate) fn split_page(
 ) -> AnyView {
     // The search dialog returns the focus to the row that had it before.
     Effect::new(move || {
-        selected.track();
+        selected.with(|_| ());
         after_dialog_closes(focus_selected_row);
     });
 

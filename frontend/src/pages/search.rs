@@ -94,7 +94,7 @@ pub(crate) fn Search() -> impl IntoView {
     let selection = ZnodeSelection::new();
     let query = memo(move |_| router.query("q"));
     Effect::new(move || {
-        query.track();
+        query.with(|_| ());
         selection.clear();
     });
 

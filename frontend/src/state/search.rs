@@ -128,7 +128,7 @@ impl ZnodeSearch {
 
         Effect::new(move || {
             let is_empty = search.query.read().text.trim().is_empty();
-            search.at.track();
+            search.at.with(|_| ());
             search.all_data.set(false);
             search.reset();
 

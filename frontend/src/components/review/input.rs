@@ -73,7 +73,7 @@ impl InputState {
             let is_complete = self.review.read().is_ok();
             let is_job = matches!(*self.review.read(), Ok(Review::Job(_)));
             // Plan again after a connection loss.
-            self.cluster.disabled_reason.track();
+            self.cluster.disabled_reason.with(|_| ());
             if is_executing(&dialog.stage.read_untracked()) {
                 return;
             }
