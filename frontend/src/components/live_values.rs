@@ -204,17 +204,15 @@ pub(crate) fn highlighted<T: Send + Sync + 'static>(
     text: fn(&T) -> String,
 ) -> AnyView {
     let value = memo(move |_| row.read().as_ref().map(text).unwrap_or_default());
-    let class = highlight_class(move || value.with(|_| ()));
+    let class = highlight_class(value);
     view! { <span class=class>{value}</span> }.into_any()
 }
 
-/// The class of an element that is highlighted when `track` changes.
-pub(crate) fn highlight_class(
-    track: impl Fn() + Send + Sync + 'static,
-) -> impl Fn() -> &'static str + Copy + Send + 'static {
+/// The class of an element that is highlighted when `value` changes.
+fn highlight_class(value: Memo<String>) -> impl Fn() -> &'static str + Copy + Send + 'static {
     let stream = expect_context::<Stream>();
     let highlight = memo(move |before: Option<&Highlight>| {
-        track();
+        value.with(|_| ());
         let now = browser_time_ms();
         before.map_or_else(
             || Highlight::new(now),

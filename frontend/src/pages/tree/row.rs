@@ -11,9 +11,7 @@ use super::facts::{Fact, RowContext, Symbol};
 use super::menu::menu_button;
 use super::{TreeDialog, TreeState};
 use crate::browser::{has_modifier, shows_panes_side_by_side};
-use crate::components::{
-    Icon, Point, dynamic, highlight_class, icon, is_too_long, latest, name_text, when,
-};
+use crate::components::{Icon, Point, dynamic, icon, is_too_long, latest, name_text, when};
 use crate::format::{readable_name, visible_name};
 use crate::lists::{ancestors, parent_path};
 use crate::memo::memo;
@@ -297,15 +295,6 @@ fn content(
         Fact::of(child.read().as_ref()?, context)
     });
 
-    // The sizes of directories change constantly.
-    let own_state = memo(move |_| {
-        child
-            .read()
-            .as_ref()
-            .map(|child| (child.czxid, child.version, child.num_children))
-    });
-    let highlight = highlight_class(move || own_state.track());
-
     // Sequential names differ at their end, so they are truncated in the middle.
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     let name = match digits >= SEQUENCE_DIGITS {
@@ -315,7 +304,7 @@ fn content(
 
     view! {
         {dynamic(move || symbol.read().as_ref().map(Symbol::view))}
-        <span class=move || format!("name mono {}", highlight()) title=visible_name(&path.read_value())>{name}</span>
+        <span class="name mono" title=visible_name(&path.read_value())>{name}</span>
         {dynamic(move || fact.get().map(Fact::view))}
     }
     .into_any()
