@@ -39,11 +39,13 @@ async fn editor_takes_any_text_by_keyboard_alone() {
     browser.compose(&["n", "ni", "ni hao"], "你好").await;
     browser.press_key(Key::End).await;
 
-    // Out of sight, the line of the cursor has no marks for its invisible characters.
-    let scroll_away = format!("{SHADOW_ROOT}.querySelector('.cm-scroller').scrollTop = 1e6");
-    browser.script(&scroll_away).await;
-    let has_marks = format!("return !!{SHADOW_ROOT}.querySelector('.invisible')");
-    browser.wait_for_script(&has_marks, json!(false)).await;
+    // Out of sight, the line of the cursor has no marks for its invisible characters. CodeMirror scrolls to the cursor in the frame
+    // after a key, which can undo the first scroll.
+    let scroll_away = format!(
+        "{SHADOW_ROOT}.querySelector('.cm-scroller').scrollTop = 1e6;
+        return !{SHADOW_ROOT}.querySelector('.invisible')"
+    );
+    browser.wait_for_script(&scroll_away, json!(true)).await;
 
     // Outside of the editor these are shortcuts, and other editors would close the bracket.
     browser.type_keys("t?[gl").await;
