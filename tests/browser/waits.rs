@@ -125,9 +125,12 @@ async fn graph_can_close_during_a_drag_or_a_frame() {
     browser
         .script("window.held = []; window.requestAnimationFrame = frame => window.held.push(frame)")
         .await;
-    browser.click_selector(&node).await;
+
+    // The harness's own click would wait for a frame.
+    let click = async |selector: &str| browser.find(selector).await.click().await.unwrap();
+    click(&node).await;
     browser.script("document.querySelector('.graph-window').dispatchEvent(new PointerEvent('pointerdown', {bubbles: true}))").await;
-    browser.click_selector(".rail-item[href$=queues]").await;
+    click(".rail-item[href$=queues]").await;
     browser.wait_for_text("h1", "Queues").await;
     browser
         .script("window.dispatchEvent(new PointerEvent('pointermove', {clientX: 50}))")

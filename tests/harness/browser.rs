@@ -235,6 +235,7 @@ impl Browser {
     pub async fn fill(&self, id: &str, text: &str) {
         self.wait_for(&format!("{id} accepts text"), async || {
             let element = self.find_id(id).await;
+            self.wait_for_frame().await;
             element.clear().await?;
             element.send_keys(text).await
         })
@@ -256,6 +257,7 @@ impl Browser {
                 .then(KeyAction::Up { value: key });
         }
 
+        self.wait_for_frame().await;
         self.client
             .perform_actions(actions)
             .await
@@ -295,6 +297,13 @@ impl Browser {
             .perform_actions(actions)
             .await
             .expect("the browser accepts the mouse");
+    }
+
+    /// Comes before each click and key. The page moves the focus and scrolls in the frame after a change, and no user is faster than that.
+    async fn wait_for_frame(&self) {
+        let script = "const done = arguments[0]; document.hidden ? done() : requestAnimationFrame(() => done())";
+        // The script fails if another page loads meanwhile.
+        let _ = self.client.execute_async(script, Vec::new()).await;
     }
 
     pub async fn script(&self, script: &str) -> Value {

@@ -51,6 +51,7 @@ impl Browser {
     }
 
     async fn try_click(&self, element: &Element) -> Result<(), Box<dyn Error>> {
+        self.wait_for_frame().await;
         if !element.is_enabled().await? {
             return Err("disabled".into());
         }

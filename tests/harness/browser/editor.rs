@@ -61,6 +61,7 @@ impl Browser {
             .then(KeyAction::Up { value: key })
             .then(KeyAction::Up { value: modifier });
 
+        self.wait_for_frame().await;
         let pressed = self.client.perform_actions(actions).await;
         pressed.expect("the browser accepts keys");
     }
