@@ -172,6 +172,8 @@ async fn rejection_shows_person_and_reason() {
     ann.click("plan-execute").await;
     ann.wait_for_attribute(REQUEST, "data-state", "waiting")
         .await;
+    // The stream can bring the request before the response. Until then, Escape does nothing.
+    ann.wait_for_text(EXECUTE, "Ask for approval").await;
     ann.press_key(Key::Escape).await;
     ann.wait_until_gone(PLAN_DIALOG).await;
     ann.open(&fixture.console.url("/c/test/approvals")).await;

@@ -113,9 +113,11 @@ async fn only_change_after_pause_is_highlighted() {
     // A new row is not highlighted either.
     tokio::time::sleep(Duration::from_secs(1)).await;
 
-    for _ in 0..20 {
+    for depth in 2..=21 {
         put().await;
-        tokio::time::sleep(Duration::from_millis(100)).await;
+        browser
+            .wait_for_exact_text("[data-testid=queue-row] .c-depth", &depth.to_string())
+            .await;
     }
 
     let (change_times, highlights) = read_changes("21").await;

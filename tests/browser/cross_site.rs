@@ -59,7 +59,11 @@ async function attack(base, digest) {
         document.body.append(script);
     });
     const opened = window.open(base + "/c/test/locks");
-    await new Promise((done) => setTimeout(done, 1500));
+    const isBlank = () => {
+        try { return opened?.location.href === "about:blank" && !opened.closed; }
+        catch (error) { return false; }
+    };
+    do await new Promise((done) => setTimeout(done, 1500)); while (isBlank());
     try { results.window = opened ? String(opened.closed || opened.document.title) : "none"; }
     catch (error) { results.window = "blocked"; }
     return results;

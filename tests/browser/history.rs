@@ -28,6 +28,10 @@ async fn start() -> (Fixture, Peer, Browser) {
     kazoo
         .queue_for_lock(&fixture.client().await, LOCK, &["ann", "bob"])
         .await;
+    fixture
+        .console
+        .wait_for_lock(LOCK, |lock| lock.waiter_count == 1)
+        .await;
     (fixture, kazoo, browser)
 }
 

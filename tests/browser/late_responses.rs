@@ -58,14 +58,25 @@ async fn late_answer_for_an_old_key_is_never_shown() {
     open_screen(&browser, &fixture.console, "search").await;
     browser.script(RECORD_PATHS).await;
 
+    // A pause between two keys would search for a part of the text.
+    browser.find_id("filter").await;
+    let search = async |text: &str| {
+        let paste = format!(
+            "const field = document.querySelector('[data-testid=filter]');
+            field.value = {text:?};
+            field.dispatchEvent(new Event('input', {{bubbles: true}}))"
+        );
+        browser.script(&paste).await;
+    };
+
     // The new query does not wait for the answer to the old one.
-    hold_response(&browser, "q=ant", browser.fill("filter", "ant")).await;
-    browser.fill("filter", "bee").await;
+    hold_response(&browser, "q=ant", search("ant")).await;
+    search("bee").await;
     wait_for_rows(&browser, "search", &["/bee"]).await;
 
     // The page has had the late answer by the time that it shows the next one.
     browser.script("window.deliver()").await;
-    browser.fill("filter", "cat").await;
+    search("cat").await;
     wait_for_rows(&browser, "search", &["/cat"]).await;
 
     let shown: Vec<String> = browser.script_as("return [...window.shown]").await;

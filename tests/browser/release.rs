@@ -38,6 +38,10 @@ async fn released_lock_passes_to_next_waiter() {
     let holder = browser.attribute(HOLDER, "data-path").await.unwrap();
 
     browser.click_selector(RELEASE_BUTTON).await;
+    // The name comes from the stream, and the plan from a request.
+    browser
+        .wait_for_exact_text("[data-testid=plan-next] .party-name", "bob")
+        .await;
     let plan = plan_text(&browser).await;
     assert!(
         plan.contains(&holder) && plan.contains(&sessions[0]),

@@ -67,8 +67,8 @@ async fn wait_for_drawing(browser: &Browser) {
         .await;
 }
 
-/// Checks all rows of a list, and returns how many there are.
-async fn scroll_through(browser: &Browser, what: &str) -> usize {
+/// Checks all rows of a list, which must have at least `min_rows`.
+async fn scroll_through(browser: &Browser, what: &str, min_rows: usize) {
     let mut seen = std::collections::BTreeSet::new();
     loop {
         wait_for_drawing(browser).await;
@@ -82,8 +82,11 @@ async fn scroll_through(browser: &Browser, what: &str) -> usize {
             const before = list.scrollTop;
             list.scrollTop += list.clientHeight * 0.8;
             return list.scrollTop > before;";
-        if browser.script(scroll_down).await != json!(true) {
-            return seen.len();
+        if seen.len() < min_rows {
+            // At the end of the list, the next rows may still be loading.
+            browser.wait_for_script(scroll_down, json!(true)).await;
+        } else if browser.script(scroll_down).await != json!(true) {
+            return;
         }
     }
 }
@@ -166,12 +169,7 @@ async fn hostile_text_is_harmless_in_the_tree() {
         .find("[data-testid=tree-row][data-path^='/hostile/tree/']")
         .await;
 
-    let seen = scroll_through(&browser, "the tree").await;
-    assert!(
-        seen > names.len(),
-        "{seen} of {} rows were checked",
-        names.len()
-    );
+    scroll_through(&browser, "the tree", names.len() + 1).await;
 
     for (index, text) in untrusted_strings().iter().enumerate() {
         let path = format!("/hostile/data/n{index:03}");
@@ -226,11 +224,8 @@ async fn hostile_text_is_harmless_on_all_other_screens() {
     for screen in screens.split(' ') {
         open_screen(&browser, &fixture.console, screen).await;
         browser.wait_until_gone("main .bone").await;
-        let seen = scroll_through(&browser, screen).await;
-        assert!(
-            screen != "locks" || seen >= names.len(),
-            "{seen} locks were checked"
-        );
+        let min_rows = if screen == "locks" { names.len() } else { 0 };
+        scroll_through(&browser, screen, min_rows).await;
     }
 
     check_dialogs(&browser, &fixture, &names).await;

@@ -61,7 +61,11 @@ async fn url_restores_its_screen() {
             &format!("queue?path=/addresses/queue&item={item}&q=/addresses/"),
             "peek",
         ),
-        (&format!("tree?path={path}"), "/addresses/ü&=?# true"),
+        // The table of children loads last.
+        (
+            &format!("tree?path={path}"),
+            r#"/addresses/ü&=?# true","/addresses/ü&=?#/"#,
+        ),
         (
             "events?q=path%3A/addresses/queue/%2A%2A%20type%3Acreated",
             "created",
