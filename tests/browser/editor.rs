@@ -178,6 +178,8 @@ async fn draft_survives_navigation_in_memory() {
 
     // A deletion leaves the text on the page.
     edit(&browser, "port=2", "port=3").await;
+    // The page may still be reading the saved version.
+    browser.ignore_failed_requests(&format!("/node?path={PATH}&"));
     client.delete(PATH, None).await.unwrap();
     browser.wait_for_text(CONFLICT, "was deleted").await;
     wait_for_shown(&browser, "port=3").await;

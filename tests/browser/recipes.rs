@@ -38,6 +38,10 @@ async fn recipe_is_tried_saved_changed_and_removed() {
         .await;
     assert_eq!(browser.count(&format!("{configured} button")).await, 0);
 
+    // The form also tries half-typed input.
+    browser.ignore_failed_requests(
+        "/recipes/try - Failed to load resource: the server responded with a status of 4",
+    );
     replace_text(&browser, "recipe-name", "ours").await;
     replace_text(&browser, "recipe-path", "/app/orders/*").await;
     replace_text(&browser, "recipe-members", r"who-(?<sequence>\d{10})").await;

@@ -92,6 +92,8 @@ async fn check_changes(browser: &Browser, client: &Client) {
     assert_eq!(browser.count(&unchanged).await, 0);
 
     wait_for_shown(browser, "other data").await;
+    // The page may still be reading the last change.
+    browser.ignore_failed_requests("/node?path=/tree/one/two&");
     client.delete("/tree/one/two", None).await.unwrap();
     browser
         .wait_until_gone(&row_selector("tree", "/tree/one/two"))

@@ -79,7 +79,7 @@ pub struct Browser {
     session: String,
     driver: Driver,
     console_errors: Mutex<Vec<ConsoleLine>>,
-    ignored_failures: Mutex<Vec<&'static str>>,
+    ignored_failures: Mutex<Vec<String>>,
     defects: Mutex<Vec<String>>,
 }
 
@@ -184,7 +184,7 @@ impl Browser {
             session,
             driver,
             console_errors: Mutex::default(),
-            ignored_failures: Mutex::new(EXPECTED_REFUSALS.to_vec()),
+            ignored_failures: Mutex::new(EXPECTED_REFUSALS.map(str::to_owned).to_vec()),
             defects: Mutex::default(),
         }
     }
@@ -391,8 +391,8 @@ impl Browser {
     }
 
     /// Ignores failed requests whose message has this text, until the end of the test. For those that the page repeats or sends late.
-    pub fn ignore_failed_requests(&self, text: &'static str) {
-        self.ignored_failures.lock().push(text);
+    pub fn ignore_failed_requests(&self, text: &str) {
+        self.ignored_failures.lock().push(text.to_owned());
     }
 
     /// Ignores the errors so far, which the test has caused on purpose. No more of them may follow. Panics still count.
