@@ -152,9 +152,19 @@ impl ApiClient {
         path: &str,
         check: impl Fn(&T) -> bool,
     ) -> T {
+        self.wait_for_json_within(path, TIMEOUT, check).await
+    }
+
+    /// For changes that the console delays on purpose, such as a new incident.
+    pub async fn wait_for_json_within<T: DeserializeOwned>(
+        &self,
+        path: &str,
+        limit: Duration,
+        check: impl Fn(&T) -> bool,
+    ) -> T {
         eventually(
             &format!("GET {path} returns the expected body"),
-            TIMEOUT,
+            limit,
             async || {
                 let reply = self.get(path).await;
                 assert!(

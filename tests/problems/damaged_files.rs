@@ -9,6 +9,8 @@ use harness::zookeeper::options;
 use harness::{Fixture, TIMEOUT, eventually};
 use zooscope_protocol::history::{ContentionMap, IncidentPage, LockTimeline};
 
+use crate::incidents::INCIDENT_TIMEOUT;
+
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
 const CONTENTION: &str = "/clusters/test/history/contention";
 const INCIDENTS: &str = "/clusters/test/incidents";
@@ -38,7 +40,9 @@ async fn bad_pages_leave_gaps_and_new_files() {
     block_lock(&clients, "/lock").await;
 
     let incident = console
-        .wait_for_json(INCIDENTS, |page: &IncidentPage| page.open > 0)
+        .wait_for_json_within(INCIDENTS, INCIDENT_TIMEOUT, |page: &IncidentPage| {
+            page.open > 0
+        })
         .await
         .items
         .remove(0);

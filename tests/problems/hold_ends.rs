@@ -9,6 +9,8 @@ use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 use zooscope_protocol::problem::{ProblemDetail, ProblemList, StepKind};
 
+use crate::incidents::INCIDENT_TIMEOUT;
+
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\n";
 /// Covers a session timeout and the next report.
 const END_TIMEOUT: Duration = Duration::from_secs(60);
@@ -80,7 +82,9 @@ async fn contended_holds_say_how_they_ended() {
     let expected = holds.map(|(_, name, end)| (name, end));
     for (name, _) in expected {
         let is_incident = |detail: &ProblemDetail| !detail.incidents.is_empty();
-        console.wait_for_json(&problem_url(name), is_incident).await;
+        console
+            .wait_for_json_within(&problem_url(name), INCIDENT_TIMEOUT, is_incident)
+            .await;
     }
 
     healthy.release("releases").await.unwrap();

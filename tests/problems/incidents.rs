@@ -19,8 +19,8 @@ use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCo
 
 /// A wait is a warning after a second.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
-/// An incident opens and closes ten seconds after its finding.
-const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
+/// An incident opens and closes ten seconds after its finding. That delay starts again if the mirror falls behind.
+pub(crate) const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
 const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
 
 /// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.

@@ -19,6 +19,8 @@ use zooscope_protocol::summary::Phrase;
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
 
+use crate::incidents::INCIDENT_TIMEOUT;
+
 /// A hold is a warning after two seconds, and so is a wait.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 2, 3600]\nwaiting_s = [1, 2, 3600]\n";
 
@@ -105,7 +107,8 @@ async fn wait_for_problem(
     check: impl Fn(&ProblemRow) -> bool,
 ) -> ProblemRow {
     let url = format!("/clusters/test/problems/at?key={key}");
-    let detail = user.wait_for_json(&url, |detail: &ProblemDetail| check(&detail.problem));
+    let passes = |detail: &ProblemDetail| check(&detail.problem);
+    let detail = user.wait_for_json_within(&url, INCIDENT_TIMEOUT, passes);
     detail.await.problem
 }
 

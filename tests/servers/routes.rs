@@ -20,7 +20,7 @@ use crate::sickness::{NO_ADMIN, options, wait_for, wait_for_health};
 const HOSTS: &str = "127.0.0.1 zk1.invalid\n127.0.0.2 zk2.invalid\n127.0.0.3 zk3.invalid\n";
 const UNIFIED_PORT: &str = "client.portUnification=true";
 /// An AdminServer that was not ready is asked again after a minute.
-const SOURCES_TIMEOUT: Duration = Duration::from_secs(90);
+pub(crate) const SOURCES_TIMEOUT: Duration = Duration::from_secs(90);
 
 async fn assert_sees_all(console: &Console, by: SourceKind) {
     assert_eq!(wait_for_health(console).await.servers.len(), 3);

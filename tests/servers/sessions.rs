@@ -13,6 +13,8 @@ use zooscope_protocol::FindingCode;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
 use zooscope_protocol::session::{SessionSource, SourceKind};
 
+use crate::routes::SOURCES_TIMEOUT;
+
 /// The timeout of sessions whose client disconnects.
 const SESSION_LIFETIME: Duration = Duration::from_secs(20);
 
@@ -124,27 +126,34 @@ async fn assert_client_matches_socket(
     let (client_address, server) = socket_addresses(&peer, "worker").await;
 
     // Client address, expiry and znodes come from different sources.
-    let detail = eventually("client, expiry and znode are known", TIMEOUT, async || {
-        let detail = get_session(console, &id).await;
-        let complete = |detail: &ClientSessionDetail| {
-            let ClientSessionBody {
-                client_info: client,
-                expires_in_ms,
-                ephemerals,
-                ..
-            } = &detail.session;
-            let all_replied = detail
-                .sources
-                .iter()
-                .all(|source| source.problems.is_empty());
-            client.client.is_some() && expires_in_ms.is_some() && *ephemerals == 1 && all_replied
-        };
+    let detail = eventually(
+        "client, expiry and znode are known",
+        SOURCES_TIMEOUT,
+        async || {
+            let detail = get_session(console, &id).await;
+            let complete = |detail: &ClientSessionDetail| {
+                let ClientSessionBody {
+                    client_info: client,
+                    expires_in_ms,
+                    ephemerals,
+                    ..
+                } = &detail.session;
+                let all_replied = detail
+                    .sources
+                    .iter()
+                    .all(|source| source.problems.is_empty() && source.by == kind);
+                client.client.is_some()
+                    && expires_in_ms.is_some()
+                    && *ephemerals == 1
+                    && all_replied
+            };
 
-        match detail {
-            Some(detail) if complete(&detail) => Ok(detail),
-            detail => Err(detail),
-        }
-    })
+            match detail {
+                Some(detail) if complete(&detail) => Ok(detail),
+                detail => Err(detail),
+            }
+        },
+    )
     .await;
 
     let ClientSessionBody {
@@ -164,10 +173,6 @@ async fn assert_client_matches_socket(
     let remaining = expires_in_ms.expect("a standalone server reports the expiry");
     assert!(remaining <= 5_000, "{remaining}");
     assert_eq!(detail.sources.len(), 1);
-    assert_eq!(
-        (detail.sources[0].by, detail.sources[0].problem_text()),
-        (kind, None)
-    );
     assert_eq!(detail.sources[0].server, zookeeper.connect());
     assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
 
@@ -500,13 +505,14 @@ async fn sessions_of_all_servers_are_merged() {
 
         for (id, client_address, server_address, _) in &holders {
             // The replies of the servers may be from different moments.
-            let detail = eventually("client and expiry are known", TIMEOUT, async || {
+            let detail = eventually("client and expiry are known", SOURCES_TIMEOUT, async || {
                 let detail = get_session(&console, id).await;
                 let complete = |detail: &ClientSessionDetail| {
                     detail.session.client_info.client.is_some()
                         && detail.session.expires_in_ms.is_some()
+                        && detail.sources.iter().all(|source| source.by == kind)
                 };
-                detail.filter(complete).ok_or(())
+                detail.clone().filter(complete).ok_or(detail)
             })
             .await;
 
@@ -522,11 +528,6 @@ async fn sessions_of_all_servers_are_merged() {
 
             let remaining = detail.session.expires_in_ms.unwrap_or_default();
             assert!((1_000..=11_500).contains(&remaining), "{remaining}");
-            assert!(
-                detail.sources.iter().all(|source| source.by == kind),
-                "{:?}",
-                detail.sources
-            );
         }
 
         if kind == SourceKind::FourLetterWords {
