@@ -139,12 +139,12 @@ async fn taken_item_is_returned_by_force() {
     let (_, executed) = console
         .execute_action(&give_back(&taken, ReturnPosition::Tail, true))
         .await;
-    let items = console.wait_for_items("/back/queue", 2).await;
-    assert_eq!(
-        executed.created.as_ref(),
-        Some(&items[1].path),
-        "it is the last item"
-    );
+    eventually("it is the last item", TIMEOUT, async || {
+        let items = console.wait_for_items("/back/queue", 2).await;
+        let is_last = executed.created.as_ref() == Some(&items[1].path);
+        is_last.then_some(()).ok_or(items)
+    })
+    .await;
 
     let error = kazoo
         .try_command(json!({"do": "finish", "object": "new"}))

@@ -9,7 +9,7 @@ use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{Quantiles, caches, many_browsers, memory, rescan, scan};
 use harness::wait::{env_count, env_seconds};
 use harness::zookeeper::long_session_options;
-use harness::{Fixture, eventually, print_line};
+use harness::{Fixture, TIMEOUT, eventually, print_line};
 use zooscope_protocol::ensemble::Ensemble;
 
 /// Only stops a test that hangs.
@@ -154,9 +154,14 @@ async fn live_through_a_day(server: &fleet::Server, span: Duration) {
 
     let (busy, load) = fleet.measure_busy(span * 3).await.unwrap();
     let churn = fleet.measure_churn(&load).await.unwrap();
-    let rewind = fleet.rewind(&load, 20).await;
+
+    // The holds last 200 ms, and a busy machine can delay the mirror by more.
+    let rewind = eventually("a past holder is shown", TIMEOUT, async || {
+        let rewind = fleet.rewind(&load, 20).await;
+        (rewind.right_holders > 0).then_some(rewind).ok_or(rewind)
+    })
+    .await;
     print_line(&format!("busy: {busy:.2?}\nchurn: {churn:.2?}\n{rewind:?}"));
 
-    assert!(rewind.right_holders > 0, "{rewind:?}");
     console.assert_no_panic();
 }

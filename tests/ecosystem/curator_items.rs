@@ -244,7 +244,7 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
         let action = dead_letter_action(&item);
 
         // The plan stays valid when the item gets a new znode.
-        let reviewed = console.plan(&action).await.unwrap();
+        let reviewed = console.wait_for_plan(&action).await;
         eventually(
             "the plan follows the item",
             TIMEOUT,

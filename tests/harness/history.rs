@@ -29,7 +29,8 @@ pub async fn wait_for_recording(console: &Console) -> RecordedPeriod {
 
 pub async fn lock_at(console: &Console, at: Timestamp) -> Lock {
     let url = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
-    console.get_json::<LockBody>(&url).await.lock
+    // The writer may not have reached the moment yet.
+    console.wait_for_json::<LockBody>(&url, |_| true).await.lock
 }
 
 pub fn sessions(lock: &Lock) -> Vec<String> {

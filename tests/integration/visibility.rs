@@ -802,12 +802,11 @@ async fn actions_of_others_on_hidden_znodes_are_not_revealed() {
         .add_rules("[[policy]]\npath = '/later/**'\ndeny = { operator = ['view'] }\n")
         .await;
 
-    let letter = bob
-        .wait_for_items("/aside", 1)
-        .await
-        .remove(0)
-        .dead_letter_origin
-        .unwrap();
+    let letter = eventually("the letter has its origin", TIMEOUT, async || {
+        let letter = bob.wait_for_items("/aside", 1).await.remove(0);
+        letter.dead_letter_origin.ok_or(letter.name)
+    })
+    .await;
     assert_eq!(
         letter.queue.as_str(),
         "/later/queue",

@@ -305,6 +305,11 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     client.delete(&short, None).await.unwrap();
     console.wait_for_lock("/short", Lock::is_free).await;
 
+    // A read saves the counts. Otherwise the kill below could lose those of the last ten seconds.
+    let family_url = "/clusters/test/history/family?path=/short";
+    let has_hold = |family: &FamilyStatistics| family.acquisitions == 1 && family.held.is_some();
+    console.wait_for_json(family_url, has_hold).await;
+
     // The names of ephemeral znodes are recorded, and random ones do not compress.
     let noisy = seeded_zookeeper::client(&zookeeper.connect()).await;
     let random = RandomState::new();
@@ -332,6 +337,7 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
 
     let at = clock::now();
     let short = format!("/clusters/test/locks/at?path=/short&at={at}");
+    console.wait_for_json::<LockBody>(&short, |_| true).await;
     let free = console.get(&short).await;
     assert!(free.json::<LockBody>().lock.is_free());
     assert_eq!(free.headers[STATUS_HEADER], "past");
@@ -357,13 +363,8 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     assert_eq!(unknown.headers[STATUS_HEADER], "thinned");
     assert_eq!(unknown.error_response().code, RefusalCode::BeforeHistory);
 
-    let family: FamilyStatistics = console
-        .get_json("/clusters/test/history/family?path=/short")
-        .await;
-    assert!(
-        family.acquisitions == 1 && family.held.is_some(),
-        "{family:?}"
-    );
+    let family: FamilyStatistics = console.get_json(family_url).await;
+    assert!(has_hold(&family), "{family:?}");
 }
 
 #[tokio::test]
