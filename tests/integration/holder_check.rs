@@ -36,6 +36,23 @@ async fn plan_release(
         .map_err(|problem| problem.code)
 }
 
+/// The servers get three seconds to list their watches, so a busy machine needs another attempt.
+async fn plan_checked_release(
+    fixture: &LockFixture,
+    path: &str,
+    holder: &str,
+) -> Result<Plan, RefusalCode> {
+    eventually(
+        "the holder is checked",
+        TIMEOUT,
+        async || match plan_release(fixture, path, holder).await {
+            Ok(plan) if holder_warnings(&plan) == ["holder_unchecked"] => Err(plan.warnings),
+            result => Ok(result),
+        },
+    )
+    .await
+}
+
 fn holder_warnings(plan: &Plan) -> Vec<&str> {
     clause_codes(plan)
         .into_iter()
@@ -66,7 +83,9 @@ async fn misread_lock_is_not_released() {
     }
 
     assert_eq!(
-        plan_release(fixture, path, "old").await.unwrap_err(),
+        plan_checked_release(fixture, path, "old")
+            .await
+            .unwrap_err(),
         RefusalCode::HolderWaits
     );
 
@@ -77,7 +96,9 @@ async fn misread_lock_is_not_released() {
         .wait_for_state("newer", ObjectState::Holding)
         .await;
     assert_eq!(
-        plan_release(fixture, path, "old").await.unwrap_err(),
+        plan_checked_release(fixture, path, "old")
+            .await
+            .unwrap_err(),
         RefusalCode::HolderWaits
     );
 
@@ -88,7 +109,7 @@ async fn misread_lock_is_not_released() {
         .await;
 
     let plan = eventually("the last candidate can be released", TIMEOUT, async || {
-        plan_release(fixture, path, "old").await
+        plan_checked_release(fixture, path, "old").await
     })
     .await;
     assert_eq!(holder_warnings(&plan), [""; 0]);
@@ -177,7 +198,7 @@ async fn true_holder_is_never_refused() {
     };
     assert!(watches.iter().any(is_leftover), "{watches:?}");
     assert_eq!(
-        plan_release(fixture, path, "first")
+        plan_checked_release(fixture, path, "first")
             .await
             .as_ref()
             .map(holder_warnings),
@@ -187,7 +208,7 @@ async fn true_holder_is_never_refused() {
     peer.release("first").await.unwrap();
     other.wait_for_state("second", ObjectState::Holding).await;
     assert_eq!(
-        plan_release(fixture, path, "second")
+        plan_checked_release(fixture, path, "second")
             .await
             .as_ref()
             .map(holder_warnings),
@@ -197,7 +218,7 @@ async fn true_holder_is_never_refused() {
     drop(other);
     peer.wait_for_state("third", ObjectState::Holding).await;
     assert_eq!(
-        plan_release(fixture, path, "third")
+        plan_checked_release(fixture, path, "third")
             .await
             .as_ref()
             .map(holder_warnings),

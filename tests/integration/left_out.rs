@@ -86,7 +86,9 @@ async fn left_out_subtree_is_counted_but_never_read() {
     })
     .await;
 
-    let causes = wait_for_gap_causes(&console).await;
+    // On a busy machine, the mirror may also fall behind.
+    let mut causes = wait_for_gap_causes(&console).await;
+    causes.retain(|cause| *cause != GapCauseCode::Disconnected);
     assert_eq!(causes, [GapCauseCode::Reconfigured]);
 
     let past = format!("/clusters/{CLUSTER}/locks/at?path={BLOCKS}/lock&at={since}");

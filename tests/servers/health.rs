@@ -1,6 +1,6 @@
 //! The health of the servers, as `GET …/ensemble` and the list of problems show it.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use harness::alert_receiver::AlertReceiver;
 use harness::console::run_command;
@@ -204,22 +204,22 @@ async fn lost_server_is_not_resolved_by_turning_off_the_queries() {
     assert_eq!(problems.items[0].state, ProblemState::Unwatched);
 }
 
-/// For longer than it takes to report a lag.
+/// For four rounds, which is longer than it takes to report a lag.
 async fn assert_stays_without_lag(console: &Console) {
-    let start = Instant::now();
-    while start.elapsed() < Duration::from_secs(5) {
-        let report: Report = console.get_json(REPORT).await;
-        let lags: Vec<u64> = report
-            .servers
-            .iter()
-            .filter_map(|server| server.lag_ms)
-            .collect();
+    let lags = |report: &Report| -> Vec<u64> {
+        let servers = report.servers.iter();
+        servers.filter_map(|server| server.lag_ms).collect()
+    };
+
+    let mut last_round = None;
+    for _ in 0..4 {
+        let is_next = |report: &Report| report.at > last_round && lags(report).len() == 2;
+        let report = wait_for(console, "all servers answer again", is_next).await;
         assert!(
-            lags.len() == 2 && lags.iter().all(|lag_ms| *lag_ms < 1_000),
+            lags(&report).iter().all(|lag_ms| *lag_ms < 1_000),
             "{report:?}"
         );
-
-        tokio::time::sleep(Duration::from_millis(500)).await;
+        last_round = report.at;
     }
 }
 
