@@ -394,9 +394,7 @@ impl Trials {
         let clients: [String; N] = std::array::from_fn(|number| format!("{application}-{number}"));
 
         for client in &clients {
-            // kazoo's default, because the peer's own 4 s are too short for a busy machine.
-            let command = json!({"do": "client", "client": client, "timeout": 10});
-            self.peer.command(command).await;
+            self.peer.connect_client(client).await;
         }
         clients
     }

@@ -43,7 +43,7 @@ def execute(command):
         return {}
     if verb == "client":
         auth = [("digest", command["digest"])] if "digest" in command else None
-        zk = KazooClient(hosts=CONNECT, timeout=command.get("timeout", 4.0), auth_data=auth)
+        zk = KazooClient(hosts=CONNECT, timeout=command.get("timeout", 10.0), auth_data=auth)
         zk.start(timeout=15)
         CLIENTS[command["client"]] = zk
         return {"session": session(zk)}

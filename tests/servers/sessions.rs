@@ -17,6 +17,8 @@ use crate::routes::SOURCES_TIMEOUT;
 
 /// The timeout of sessions whose client disconnects.
 const SESSION_LIFETIME: Duration = Duration::from_secs(20);
+/// Differs from the console's own timeout, so that a mix-up shows.
+const HOLDER_TIMEOUT: Duration = Duration::from_secs(9);
 
 /// `admin` is the URL of the AdminServers, or `off`.
 async fn start_console(connect: &str, admin: &str) -> Console {
@@ -122,7 +124,7 @@ async fn assert_client_matches_socket(
 ) {
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     let path = format!("/who-{}", zookeeper.port());
-    let id = create_holder(&peer, "worker", &path, Duration::from_secs(4)).await;
+    let id = create_holder(&peer, "worker", &path, HOLDER_TIMEOUT).await;
     let (client_address, server) = socket_addresses(&peer, "worker").await;
 
     // Client address, expiry and znodes come from different sources.
@@ -165,13 +167,13 @@ async fn assert_client_matches_socket(
     assert_eq!(client.server.as_deref(), Some(server.as_str()));
     assert_eq!(
         (client.timeout_ms, client.connected),
-        (Some(4_000), Some(true))
+        (Some(9_000), Some(true))
     );
     assert!(client.last_operation.is_some(), "{client:?}");
 
-    // The client pings every 1.3 s, and a tick takes 0.5 s.
+    // The client pings every 3 s, and a tick takes 0.5 s.
     let remaining = expires_in_ms.expect("a standalone server reports the expiry");
-    assert!(remaining <= 5_000, "{remaining}");
+    assert!(remaining <= 10_000, "{remaining}");
     assert_eq!(detail.sources.len(), 1);
     assert_eq!(detail.sources[0].server, zookeeper.connect());
     assert_eq!(detail.ephemerals.len(), 1, "{detail:?}");
@@ -332,7 +334,7 @@ async fn disabled_commands_are_explained() {
     let zookeeper = zookeeper::start(Options { extra, ..options() }).await;
     let peer = Peer::kazoo(&zookeeper.connect()).await;
     let console = start_console(&zookeeper.connect(), "off").await;
-    let id = create_holder(&peer, "worker", "/quiet", Duration::from_secs(4)).await;
+    let id = create_holder(&peer, "worker", "/quiet", HOLDER_TIMEOUT).await;
 
     let (detail, problem) = eventually("an explanation is shown", TIMEOUT, async || {
         let detail = get_session(&console, &id).await.ok_or("no session")?;
@@ -445,7 +447,7 @@ async fn waiter_without_watch_is_reported() {
         };
         let name = path.trim_start_matches('/');
         let client = zookeeper::client(&zookeeper.connect()).await;
-        create_holder(&peer, name, path, Duration::from_secs(4)).await;
+        create_holder(&peer, name, path, HOLDER_TIMEOUT).await;
 
         // A contender of kazoo that doesn't watch the one before it.
         let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
