@@ -2,6 +2,7 @@
 
 use std::time::Duration;
 
+use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
@@ -9,7 +10,8 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::editor::wait_for_shown;
 use crate::helpers::{
-    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_screen, short_pause, start_with_users, wait_for_rows,
+    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_finder, open_screen, short_pause, start_with_users,
+    wait_for_rows,
 };
 
 /// Runs `trigger`, and holds back the first response whose URL contains `url`.
@@ -81,6 +83,46 @@ async fn late_answer_for_an_old_key_is_never_shown() {
 
     let shown: Vec<String> = browser.script_as("return [...window.shown]").await;
     assert_eq!(shown, ["/bee", "/cat"]);
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn finder_does_not_open_a_lock_of_an_earlier_query() {
+    const FIRST: &str = "/late-finder/first";
+    const WANTED: &str = "/late-finder/wanted";
+
+    let fixture = FIXTURE.get().await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    kazoo.hold_lock("ann", FIRST).await;
+    kazoo.hold_lock("bob", WANTED).await;
+    for lock in [FIRST, WANTED] {
+        fixture.console.wait_for_holder(lock).await;
+    }
+
+    open_screen(&browser, &fixture.console, "overview").await;
+    open_finder(&browser).await;
+    browser.type_keys("late-finder").await;
+    browser.wait_for_texts("#found", &[FIRST, WANTED]).await;
+
+    let hold_messages = "const send = WebSocket.prototype.send;
+        window.held = [];
+        WebSocket.prototype.send = function (message) { held.push([this, message.slice()]); };
+        window.deliver = () => {
+            WebSocket.prototype.send = send;
+            for (const [socket, message] of held) socket.send(message);
+        }";
+    browser.script(hold_messages).await;
+    browser.type_keys("/wanted").await;
+    let has_asked =
+        "return held.some(([, message]) => new TextDecoder().decode(message).includes('/wanted'))";
+    browser.wait_for_script(has_asked, json!(true)).await;
+
+    browser.press_key(Key::Enter).await;
+    browser.script("window.deliver()").await;
+    browser.find_id("lock-page").await;
+    let location = browser.location().await;
+    assert!(location.contains(WANTED), "{location}");
     browser.close().await;
 }
 

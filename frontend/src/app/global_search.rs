@@ -334,7 +334,13 @@ fn follow_results(
             let paths = list.rows.iter().map(|queue| &queue.path);
             results.extend(paths.map(|path| SearchResult::of_path(Page::Queue, path)));
         });
-        results.retain(|result| !text.starts_with('/') || result.contains(&text));
+
+        // The lists of an earlier query stay until the new ones arrive.
+        let are_current = locks.read_current(|_: &LockList| ()).is_some()
+            && queues.read_current(|_: &QueueList| ()).is_some();
+        if !are_current || text.starts_with('/') {
+            results.retain(|result| result.contains(&text));
+        }
 
         // The server also finds sessions by the locks they hold. Show only those whose visible text matches.
         sessions.read(|list: &SessionList| {
