@@ -42,9 +42,9 @@ const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
 thread_local! {
-    // A step-up replaces the session, so requests that overlap with it may arrive with a cookie that has just ended.
-    static STARTED_STEP_UPS: Cell<u32> = const { Cell::new(0) };
-    static FINISHED_STEP_UPS: Cell<u32> = const { Cell::new(0) };
+    // A step-up or a sign-out ends the session, so requests that overlap with it may arrive with a cookie that has just ended.
+    static STARTED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
+    static FINISHED_SESSION_CHANGES: Cell<u32> = const { Cell::new(0) };
 }
 
 #[derive(Clone, Debug, PartialEq)]
@@ -343,13 +343,19 @@ pub(crate) async fn revoke_invitation(id: &str) -> Result<()> {
 }
 
 pub(crate) async fn sign_out() -> Result<()> {
-    send("POST", "/api/v1/logout", None).await.map(drop)
+    let request = send("POST", "/api/v1/logout", None);
+    change_session(request).await.map(drop)
 }
 
 pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
-    STARTED_STEP_UPS.set(STARTED_STEP_UPS.get() + 1);
-    let answer = post("/api/v1/session/step-up", body).await;
-    FINISHED_STEP_UPS.set(FINISHED_STEP_UPS.get() + 1);
+    change_session(post("/api/v1/session/step-up", body)).await
+}
+
+/// Suspends redirects to the sign-in page until `request` is answered. A redirect would abort it before the cookie changes.
+async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T> {
+    STARTED_SESSION_CHANGES.set(STARTED_SESSION_CHANGES.get() + 1);
+    let answer = request.await;
+    FINISHED_SESSION_CHANGES.set(FINISHED_SESSION_CHANGES.get() + 1);
 
     answer.inspect_err(redirect_if_signed_out)
 }
@@ -459,14 +465,14 @@ async fn successful_response(
     body: Option<Body>,
     accept: &str,
 ) -> Result<web_sys::Response> {
-    let earlier_step_ups = FINISHED_STEP_UPS.get();
+    let earlier_changes = FINISHED_SESSION_CHANGES.get();
     let response = fetch(method, url, body, accept).await?;
     if response.ok() {
         return Ok(response);
     }
 
     let error = parse_error(&read_text(response).await?);
-    if STARTED_STEP_UPS.get() == earlier_step_ups {
+    if STARTED_SESSION_CHANGES.get() == earlier_changes {
         redirect_if_signed_out(&error);
     }
     Err(error)

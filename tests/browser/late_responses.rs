@@ -10,8 +10,8 @@ use serde_json::json;
 use crate::FIXTURE;
 use crate::editor::wait_for_shown;
 use crate::helpers::{
-    PLAN_DIALOG, RELEASE_BUTTON, open_as, open_finder, open_screen, short_pause, start_with_users,
-    wait_for_rows,
+    PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, open_as, open_finder, open_screen, short_pause,
+    start_with_users, wait_for_rows,
 };
 
 /// Runs `trigger`, and holds back the first response whose URL contains `url`.
@@ -123,6 +123,33 @@ async fn finder_does_not_open_a_lock_of_an_earlier_query() {
     browser.find_id("lock-page").await;
     let location = browser.location().await;
     assert!(location.contains(WANTED), "{location}");
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn sign_out_finishes_although_the_stream_ends_first() {
+    const RECORD_REFUSAL: &str = "const fetch = window.fetch;
+        window.fetch = async request => {
+            const response = await fetch(request);
+            window.isRefused ||= response.status === 401;
+            return response;
+        }";
+
+    let fixture = start_with_users("").await;
+    let browser = Browser::start().await;
+    open_as(&browser, &fixture.console, "ann", "locks").await;
+    browser.ignore_failed_requests("/api/");
+    browser.script(RECORD_REFUSAL).await;
+
+    browser.click("person").await;
+    hold_response(&browser, "/logout", browser.click("sign-out")).await;
+    let is_refused = "return window.isRefused || !window.deliver";
+    browser.wait_for_script(is_refused, json!(true)).await;
+    short_pause().await;
+    assert_eq!(browser.location().await, "/c/test/locks");
+
+    browser.script("window.deliver()").await;
+    browser.find(SIGN_IN_FORM).await;
     browser.close().await;
 }
 
