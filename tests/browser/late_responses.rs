@@ -4,14 +4,14 @@ use std::time::Duration;
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::{Fixture, TIMEOUT, eventually, zookeeper};
+use harness::{Fixture, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 
 use crate::FIXTURE;
 use crate::editor::wait_for_shown;
 use crate::helpers::{
     PLAN_DIALOG, RELEASE_BUTTON, SIGN_IN_FORM, open_as, open_finder, open_screen, short_pause,
-    start_with_users, wait_for_rows,
+    start_with_users, wait_for_rows, wait_until_done,
 };
 
 /// Runs `trigger`, and holds back the first response whose URL contains `url`.
@@ -206,8 +206,8 @@ async fn recipe_is_removed_after_leaving_the_page() {
     browser.close().await;
 }
 
-#[tokio::test]
-async fn cancelled_release_ignores_a_late_step_up() {
+/// Starts the release of a lock that needs a step-up, and types the password.
+async fn start_step_up() -> (Fixture, Peer, Browser) {
     let rules = "[[policy]]\npath = '/**'\nrequire = { step_up = '4s' }\n";
     let fixture = start_with_users(rules).await;
     let kazoo = fixture.kazoo().await;
@@ -225,8 +225,44 @@ async fn cancelled_release_ignores_a_late_step_up() {
     browser
         .fill("prove-password", harness::user::PASSWORD)
         .await;
+
+    (fixture, kazoo, browser)
+}
+
+#[tokio::test]
+async fn step_up_survives_a_reload_of_the_user() {
+    // The page also reloads the user when the stream ends, which a step-up causes.
+    const RELOAD_DURING_STEP_UP: &str = "const fetch = window.fetch;
+        window.fetch = async request => {
+            if (request.url.endsWith('/step-up')) await new Promise(resolve => {
+                window.send = resolve;
+                dispatchEvent(new PageTransitionEvent('pageshow', {persisted: true}));
+            });
+            const response = await fetch(request);
+            window.isReloaded ||= !!window.send && request.url.endsWith('/session');
+            return response;
+        }";
+
+    let (fixture, _kazoo, browser) = start_step_up().await;
+    browser.ignore_failed_requests("/api/");
+    browser.script(RELOAD_DURING_STEP_UP).await;
+    browser.click("prove-execute").await;
+    browser
+        .wait_for_script("return window.isReloaded", json!(true))
+        .await;
+    short_pause().await;
+
+    browser.script("window.send()").await;
+    wait_until_done(&browser).await;
+    zookeeper::wait_for_children(&fixture.client().await, "/lock", 0).await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn cancelled_release_ignores_a_late_step_up() {
+    let (fixture, _kazoo, browser) = start_step_up().await;
     hold_response(&browser, "/step-up", browser.click("prove-execute")).await;
-    browser.press_key(fantoccini::key::Key::Escape).await;
+    browser.press_key(Key::Escape).await;
     browser.wait_until_gone(PLAN_DIALOG).await;
     browser.clear_console_errors().await;
     deliver_response(&browser).await;

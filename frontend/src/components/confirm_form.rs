@@ -62,10 +62,12 @@ pub(crate) fn reset_password_field(field: NodeRef<Input>) {
 /// `done` is called after the password was accepted, or when the user clicks Continue after an OIDC step-up.
 pub(crate) fn step_up_form(done: impl Fn() + Copy + 'static) -> AnyView {
     let user = expect_context::<CurrentUser>();
-    match user.session().map(|session| session.mode) {
+
+    // A step-up reloads the user. Tracking that would replace the form, and `done` would never be called.
+    untrack(|| match user.with(|session| session.mode) {
         Some(AuthMode::Oidc) => provider_form(done),
         _ => password_form(done),
-    }
+    })
 }
 
 fn password_form(done: impl Fn() + Copy + 'static) -> AnyView {
