@@ -72,6 +72,11 @@ pub(crate) fn set_focus(element: Option<impl JsCast>) {
     }
 }
 
+/// The state of the `details` element after its `toggle` event.
+pub(crate) fn is_toggled_open(event: &Event) -> bool {
+    event_target::<Element>(event).has_attribute("open")
+}
+
 /// Safari does not focus a button that is clicked.
 pub(crate) fn focus_clicked_button(event: &Event) {
     set_focus(closest_target(event, "button"));

@@ -130,6 +130,26 @@ async fn change_event_opens_its_diff() {
         .wait_for_text("[data-testid=earlier-values]", "Version 3")
         .await;
 
+    // An opened change stays open when a write moves it down.
+    let fold = |number: u32| format!("[data-testid=earlier-values] details:nth-of-type({number})");
+    browser.wait_for_text(&fold(3), "Version 1").await;
+    browser
+        .click_selector(&format!("{} summary", fold(2)))
+        .await;
+    browser.wait_for_text(&fold(2), "max=3").await;
+    client
+        .set_data(PATH, b"max=4\nmin=0\n", None)
+        .await
+        .unwrap();
+    browser.wait_for_text(&fold(4), "Version 1").await;
+    browser
+        .wait_for_texts(&fold(3), &["Version 2", "max=3"])
+        .await;
+    browser
+        .click_selector(&format!("{} summary", fold(3)))
+        .await;
+    browser.wait_for_count(CHANGE, 1).await;
+
     // The diff stays when the znode is deleted.
     client.delete(PATH, None).await.unwrap();
     let panel = "[data-testid=node-panel]";

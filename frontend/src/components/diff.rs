@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::compare::ShownData;
 
+use crate::browser::is_toggled_open;
 use crate::components::{data_text, dynamic, footnote, json_text};
 use crate::format::{
     Charset, Compression, DataFormat, DiffKind, DiffLine, ZnodeData, diff_lines, folded_range,
@@ -208,11 +209,12 @@ fn folded_lines(lines: Vec<NumberedLine>) -> Option<AnyView> {
         DiffKind::Added => ("more added line", "more added lines"),
     };
     let label = text::many(lines.len() as u64, one, several);
+    // A new diff reuses the element, so `prop:open` must close it again.
     let opened = RwSignal::new(false);
 
     Some(
         view! {
-            <details class="fold" on:toggle=move |_| opened.set(true)>
+            <details class="fold" prop:open=move || opened.get() on:toggle=move |event| opened.set(is_toggled_open(&event))>
                 <summary>{label}</summary>
                 {dynamic(move || opened.get().then(|| lines.iter().map(NumberedLine::view).collect_view()))}
             </details>

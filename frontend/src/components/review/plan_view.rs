@@ -6,6 +6,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::{Action, Plan};
 
+use crate::browser::is_toggled_open;
 use crate::components::{
     Dynamic, Icon, age, dialog_section, dynamic, excluded_znodes, icon, identity_table, level_mark,
     plan_changes, prose, risk_summary, sentences, steps_and_checks, warning_list, znode_table,
@@ -113,13 +114,6 @@ pub(super) fn details(
         }
     });
 
-    let element = NodeRef::<leptos::html::Details>::new();
-    let toggled = move |_| {
-        if let Some(details) = element.get_untracked() {
-            open.set(details.open());
-        }
-    };
-
     let count = move || {
         plan.read()
             .as_ref()
@@ -144,7 +138,7 @@ pub(super) fn details(
     };
 
     view! {
-        <details class="technical" node_ref=element prop:open=move || open.get() on:toggle=toggled data-testid="plan-details">
+        <details class="technical" prop:open=move || open.get() on:toggle=move |event| open.set(is_toggled_open(&event)) data-testid="plan-details">
             <summary>
                 <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
                 <span class="strong">"Details"</span>

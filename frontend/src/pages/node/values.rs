@@ -1,5 +1,7 @@
 //! The earlier values of a znode, as changes from one to the next.
 
+use std::collections::HashMap;
+
 use leptos::prelude::*;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::api::ZnodeValue;
@@ -7,6 +9,7 @@ use zooscope_protocol::request::EarlierValuesRequest;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};
+use crate::browser::is_toggled_open;
 use crate::components::{
     RESTORE_VALUE, action_button, age, data_diff, dynamic, footnote, prose, section,
 };
@@ -20,6 +23,9 @@ use crate::text;
 /// More would slow down the page.
 const MAX_CHANGES: usize = 50;
 const SELECTED_ID: &str = "selected-change";
+
+/// Whether the user has opened or closed a change, by the `mzxid` of its new value. It outlasts the list, which each write renders again.
+type OpenChanges = RwSignal<HashMap<Zxid, bool>>;
 
 /// Of a deleted znode, it is shown only if an event was opened. `change` in the URL is the `previous_zxid` of the event.
 pub(super) fn values_section(
@@ -43,6 +49,12 @@ pub(super) fn values_section(
         async move { api::read(&cluster, &request).await }
     });
     let is_pending = move || values.with(|load| matches!(load, Load::Pending));
+
+    let open = OpenChanges::default();
+    Effect::new(move || {
+        selected.with(|_| ());
+        open.write().clear();
+    });
 
     // Scroll only once, because the changes are rendered again when the znode changes.
     Effect::new(move |shown: Option<Option<Zxid>>| {
@@ -74,8 +86,10 @@ pub(super) fn values_section(
 
         values.with(|load| match load {
             Load::Pending => None,
-            Load::Failed(error) => Some(change_list(node.as_ref(), &[], Some(error), selected)),
-            Load::Ready(earlier) => Some(change_list(node.as_ref(), earlier, None, selected)),
+            Load::Failed(error) => {
+                Some(change_list(node.as_ref(), &[], Some(error), selected, open))
+            }
+            Load::Ready(earlier) => Some(change_list(node.as_ref(), earlier, None, selected, open)),
         })
     };
 
@@ -101,6 +115,7 @@ fn change_list(
     earlier: &[ZnodeValue],
     error: Option<&ApiError>,
     selected: Option<Zxid>,
+    open: OpenChanges,
 ) -> AnyView {
     let current = node.filter(|node| node.stat.is_known()).map(current_value);
     let values = current.iter().chain(earlier);
@@ -125,7 +140,7 @@ fn change_list(
     for (index, &change) in changes.iter().enumerate() {
         let is_selected = change.is_selected(selected);
         if index < MAX_CHANGES || is_selected {
-            folds.push(change_fold(node, change, is_selected));
+            folds.push(change_fold(node, change, is_selected, open));
         }
     }
 
@@ -150,7 +165,12 @@ fn current_value(node: &Node) -> ZnodeValue {
 }
 
 /// The values of a deleted znode cannot be restored.
-fn change_fold(node: Option<&Node>, change: Change<'_>, is_selected: bool) -> AnyView {
+fn change_fold(
+    node: Option<&Node>,
+    change: Change<'_>,
+    is_selected: bool,
+    open: OpenChanges,
+) -> AnyView {
     let Change { before, after } = change;
     let missed = text::missed_versions(before.version, after.version);
     let version = after.version;
@@ -158,16 +178,25 @@ fn change_fold(node: Option<&Node>, change: Change<'_>, is_selected: bool) -> An
     let restore = node.map(|node| restore_button(node, before));
     let incomplete = (!before.complete || !after.complete).then_some(text::INCOMPLETE_VALUE);
 
-    let opened = RwSignal::new(is_selected);
+    let zxid = after.mzxid;
+    let is_open = memo(move |_| open.read().get(&zxid).copied().unwrap_or(is_selected));
+    let remember = move |event: web_sys::Event| {
+        // The event also comes when the page sets `open` itself.
+        let is_open_now = is_toggled_open(&event);
+        if is_open.try_get_untracked() == Some(!is_open_now) {
+            open.write().insert(zxid, is_open_now);
+        }
+    };
+
     let [before, after] = comparable_data(before, after);
-    let difference = move || opened.get().then(|| data_diff(&before, &after));
+    let difference = move || is_open.get().then(|| data_diff(&before, &after));
 
     view! {
         <details
             class="fold"
             id=is_selected.then_some(SELECTED_ID)
-            open=is_selected
-            on:toggle=move |_| opened.set(true)
+            prop:open=move || is_open.get()
+            on:toggle=remember
         >
             <summary>{format!("Version {version}")} " " <span class="quiet">{age(modified)}</span></summary>
             {dynamic(difference)}
