@@ -37,6 +37,11 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     browser.click_selector(MENU_BUTTON).await;
     browser.click("znode-compare").await;
     browser.fill("compare-target", "/compare/prod").await;
+
+    // Another parameter of the URL, such as the page, leaves the fields alone.
+    let change_url = "history.replaceState(null, '', location.href + '&after=/');
+        dispatchEvent(new PopStateEvent('popstate'))";
+    browser.script(change_url).await;
     browser.click("compare-submit").await;
 
     let paths =

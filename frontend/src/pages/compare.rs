@@ -132,15 +132,26 @@ impl CompareFields {
         ]
     }
 
-    /// Reactive.
-    fn fill_from_url(self, router: Router) {
-        for (key, field) in self.by_parameter() {
-            field.set(router.query(key));
-        }
+    /// The browser's Back button changes the URL without opening the page again. Other parameters leave the typed input alone.
+    fn follow_url(self, router: Router) {
+        let parameters = self.by_parameter();
+        let in_url = memo(move |_| {
+            (
+                router.cluster(),
+                parameters.map(|(key, _)| router.query(key)),
+            )
+        });
 
-        if router.query("from").is_empty() && router.query("upload").is_empty() {
-            self.from.set(router.cluster());
-        }
+        Effect::new(move || {
+            let (cluster, values) = in_url.get();
+            for ((_, field), value) in parameters.into_iter().zip(values) {
+                field.set(value);
+            }
+
+            if self.from.read_untracked().is_empty() && self.upload.read_untracked().is_empty() {
+                self.from.set(cluster);
+            }
+        });
     }
 }
 
@@ -155,8 +166,7 @@ fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
         acl,
     } = fields;
 
-    // This is an effect, because the browser's Back button changes the URL without opening the page again.
-    Effect::new(move || fields.fill_from_url(router));
+    fields.follow_url(router);
 
     let is_file = memo(move |_| *from.read() == FILE);
     let missing = move || match is_file.get() {
