@@ -211,7 +211,7 @@ fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
 }
 
 fn undone_entry(audit_id: String) -> AnyView {
-    let href = expect_context::<Router>().href(Page::Audit(Some(audit_id.clone())));
+    let href = expect_context::<Router>().live_href(Page::Audit(Some(audit_id.clone())));
 
     view! { <dt>"Undoes"</dt><dd class="mono"><a class="link" href=href data-testid="undoes">{audit_id}</a></dd> }
         .into_any()
