@@ -1,6 +1,7 @@
 //! A headless Chromium with a new profile, driven by chromedriver.
 
 mod clicks;
+mod delays;
 mod devtools;
 mod driver;
 mod editor;
@@ -179,14 +180,16 @@ impl Browser {
             .flatten()
             .expect("a chromedriver session");
 
-        Self {
+        let browser = Self {
             client,
             session,
             driver,
             console_errors: Mutex::default(),
             ignored_failures: Mutex::new(EXPECTED_REFUSALS.map(str::to_owned).to_vec()),
             defects: Mutex::default(),
-        }
+        };
+        browser.delay_pages().await;
+        browser
     }
 
     /// The fantoccini client, for everything else.
