@@ -60,20 +60,18 @@ async fn memory_is_freed_when_tree_shrinks() {
     let seeded = start_seeded_zookeeper(60, 2_500).await;
     let console = seeded.console(Budget::Default).await;
     let empty = console
-        .resident_kib()
+        .heap_kib()
         .expect("the system reports the memory of a process");
     console.wait_until_live(SCAN_TIMEOUT).await;
 
-    let full = memory::wait_until_stable(&console, SCAN_TIMEOUT)
-        .await
-        .unwrap_or_default()
-        / 1_024;
+    memory::wait_until_stable(&console, SCAN_TIMEOUT).await;
+    let full = console.heap_kib().unwrap();
     seeded.delete_all_but(10).await;
 
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
     memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, SCAN_TIMEOUT).await;
     eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
-        let now = console.resident_kib().unwrap_or_default();
+        let now = console.heap_kib().unwrap();
         if now <= full - full.saturating_sub(empty) / 2 {
             Ok(())
         } else {

@@ -391,10 +391,17 @@ impl Console {
 
     /// `None` if the operating system does not report it.
     pub fn resident_kib(&self) -> Option<u64> {
+        self.status_kib("VmRSS:")
+    }
+
+    /// Like [`Self::resident_kib`], without the pages of the program's own code, which are loaded as it runs and then stay.
+    pub fn heap_kib(&self) -> Option<u64> {
+        self.status_kib("RssAnon:")
+    }
+
+    fn status_kib(&self, label: &str) -> Option<u64> {
         let status = std::fs::read_to_string(format!("/proc/{}/status", self.pid())).ok()?;
-        let line = status
-            .lines()
-            .find_map(|line| line.strip_prefix("VmRSS:"))?;
+        let line = status.lines().find_map(|line| line.strip_prefix(label))?;
         line.trim().trim_end_matches(" kB").parse().ok()
     }
 
