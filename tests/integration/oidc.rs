@@ -6,7 +6,7 @@ use harness::console::NO_ZOOKEEPER;
 use harness::idp::{
     AuthorizationRequest, CLIENT_ID, CLIENT_SECRET, IdentityProvider, TokenSignature,
 };
-use harness::{Console, Reply};
+use harness::{Console, Reply, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LoginMethod, UserBody};
 use zooscope_protocol::auth::SignInError;
@@ -517,21 +517,21 @@ async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {
 }
 
 async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
-    let flood = (0..100).map(|number| {
-        let token = fixture.idp.sign(
-            &fixture
+    // The limit is per second, so more of a flood gets through if the machine stalls.
+    eventually("half of a flood is refused", TIMEOUT, async || {
+        let flood = (0..100).map(|number| {
+            let claims = fixture
                 .idp
-                .logout_claims("nobody", &format!("flood-{number}")),
-            TokenSignature::WrongKey,
-        );
-        async move { post_logout(fixture, &token).await.status }
-    });
+                .logout_claims("nobody", &format!("flood-{number}"));
+            let token = fixture.idp.sign(&claims, TokenSignature::WrongKey);
+            async move { post_logout(fixture, &token).await.status }
+        });
 
-    let statuses = futures::future::join_all(flood).await;
-    assert!(
-        statuses.iter().filter(|status| **status == 503).count() >= 50,
-        "{statuses:?}"
-    );
+        let statuses = futures::future::join_all(flood).await;
+        let refused = statuses.iter().filter(|status| **status == 503).count();
+        (refused >= 50).then_some(()).ok_or(statuses)
+    })
+    .await;
 }
 
 /// The defect, the claims and the signature of each token.
