@@ -53,7 +53,7 @@ jobs:
           - { target: test-ecosystem, cache: frontend, conda: true }
           - { target: test-platforms, cache: platforms }
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - uses: ./.github/actions/setup
         with:
           cache: ${{ matrix.cache }}
@@ -72,7 +72,7 @@ jobs:
           - { system: macOS, runner: macos-15, binary: zooscope }
           - { system: Windows, runner: windows-2025, binary: zooscope.exe }
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - uses: ./.github/actions/setup
         with: { cache: desktop }
       - run: cargo clippy --locked --package zooscope --package zooscope-host -- --deny warnings
@@ -91,5 +91,5 @@ jobs:
       matrix:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     steps:
-      - uses: actions/checkout@v6
+      - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
       - run: make test-compose

@@ -27,17 +27,17 @@ runs:
 
     # On Linux, `.ci/install` takes these two from Debian.
     - if: runner.os != 'Linux'
-      uses: actions/setup-java@v5
+      uses: actions/setup-java@b6effb05e454b25005698d916606bdc6ffcbf961 # v5.7.0
       with: { distribution: temurin, java-version: "17" }
     - if: runner.os != 'Linux'
-      uses: actions/setup-python@v6
+      uses: actions/setup-python@ece7cb06caefa5fff74198d8649806c4678c61a1 # v6.3.0
       with: { python-version: "3.13" }
 
     - if: inputs.conda == 'true'
-      uses: mamba-org/setup-micromamba@v3
+      uses: mamba-org/setup-micromamba@d7c9bd84e824b79d2af72a2d4196c7f4300d3476 # v3.0.0
 
     - if: inputs.cache != ''
-      uses: Swatinem/rust-cache@v2
+      uses: Swatinem/rust-cache@6323deb102c322ba6fcbdcafc7e3dddab59af2b6 # v2.9.2
       with:
         shared-key: ${{ inputs.cache }}
         save-if: ${{ github.ref == 'refs/heads/main' }}
