@@ -54,6 +54,7 @@ jobs:
           - { target: test-platforms, cache: platforms }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
         with:
           cache: ${{ matrix.cache }}
@@ -73,6 +74,7 @@ jobs:
           - { system: Windows, runner: windows-2025, binary: zooscope.exe }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
         with: { cache: desktop }
       - run: cargo clippy --locked --package zooscope --package zooscope-host -- --deny warnings
@@ -92,4 +94,5 @@ jobs:
         runner: [ubuntu-24.04, ubuntu-24.04-arm]
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - run: make test-compose

@@ -3,7 +3,7 @@ name: Release
 
 on:
   push:
-    tags: ["v*"]
+    tags: ["v[0-9]+.[0-9]+.[0-9]+"]
   workflow_dispatch:
 
 permissions:
@@ -23,8 +23,12 @@ jobs:
     timeout-minutes: 5
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false, fetch-depth: 0 }
       - if: github.event_name == 'push'
-        run: make release-notes TAG="$GITHUB_REF_NAME"
+        # Without make, which would evaluate the tag before the script has checked it.
+        run: |
+          git merge-base --is-ancestor HEAD origin/main || { echo "the tag must be on a commit of main" >&2; exit 1; }
+          server/packaging/release-notes "$GITHUB_REF_NAME"
 
   ci:
     needs: version
@@ -38,6 +42,7 @@ jobs:
     container: rust:bookworm
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
       - run: make frontend
       - uses: actions/upload-artifact@bbbca2ddaa5d8feaa63e36b76fdaad77386f024f # v7.0.0
@@ -60,6 +65,7 @@ jobs:
           - { target: x86_64-apple-darwin, runner: macos-15-intel }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { name: frontend, path: target/frontend }
@@ -84,6 +90,7 @@ jobs:
           - { target: x86_64-apple-darwin, runner: macos-15-intel }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { name: "packages-${{ matrix.target }}", path: target/dist }
@@ -104,6 +111,7 @@ jobs:
       options: --privileged --init
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: ./.github/actions/setup
         with: { conda: true }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
@@ -139,9 +147,11 @@ jobs:
     needs: [ci, test-archive, start-on-arm64]
     runs-on: ubuntu-24.04
     timeout-minutes: 15
+    environment: release
     permissions: { contents: read, packages: write }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { name: dist, path: target/dist }
       - if: env.IMAGE != ''
@@ -158,9 +168,11 @@ jobs:
     needs: push-image
     runs-on: ubuntu-24.04
     timeout-minutes: 15
+    environment: release
     permissions: { contents: write }
     steps:
       - uses: actions/checkout@d23441a48e516b6c34aea4fa41551a30e30af803 # v6.1.0
+        with: { persist-credentials: false }
       - uses: actions/download-artifact@3e5f45b2cfb9172054b4087a40e8e0b5a5461e7c # v8.0.1
         with: { name: dist, path: target/dist }
       - run: make release-notes TAG="$GITHUB_REF_NAME" SOURCE="$GITHUB_SERVER_URL/$GITHUB_REPOSITORY/blob/$GITHUB_REF_NAME"
