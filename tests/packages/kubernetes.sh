@@ -156,6 +156,10 @@ test "$(container '{{.image}}')" = "localhost:5000/zooscope:$version"
 test ! -e $account
 prints '^No resources found' kubectl get ingress,servicemonitor,clusterrole -l app.kubernetes.io/name=zooscope
 
+# The notes say how to add an ensemble.
+three_servers='zookeeper = "zk1:2181,zk2:2181,zk3:2181"'
+helm get notes zooscope | grep -o -- "--set.*'" | prints "$three_servers" xargs helm template "$chart"
+
 # A certificate of its own, and a claim and an account that exist already.
 kubectl create secret tls own --cert tls.crt --key tls.key
 helm upgrade zooscope "$chart" --values - <<END
@@ -175,6 +179,7 @@ helm uninstall zooscope
 test "$(get pvc/zooscope '{{with .metadata.deletionTimestamp}}deleted{{else}}kept{{end}}')" = kept
 documented install/kubernetes.md >commands.sh
 source ./commands.sh <<<'correct horse battery' >commands.log
+prints "$three_servers" helm get manifest zooscope --revision 1
 
 # Everything on. Another configuration restarts the pod.
 checksum() { get deployment/zooscope '{{index .spec.template.metadata.annotations "checksum/config"}}'; }
