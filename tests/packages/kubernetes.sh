@@ -54,6 +54,8 @@ refuses 'config.auth.oidc: required' 'config: {auth: {mode: oidc}}'
 refuses 'config.auth.mode: must be static' 'config: {auth: {users_file: /users}}'
 refuses 'ingress.host: set' 'ingress: {enabled: true}'
 refuses 'config.trusted_proxies: set' 'ingress: {enabled: true, host: ops}'
+refuses 'lets every client claim' 'config: {trusted_proxies: [0.0.0.0/0]}'
+refuses 'lets every client claim' 'config: {trusted_proxies: [10.1.0.0/16, "::/0"]}'
 refuses 'sign-in needs encryption' "config: {$static}"
 refuses 'config.allowed_hosts: set' "config: {$static, trusted_proxies: [10.1.0.0/16]}"
 refuses 'service.type: this would publish' 'service: {type: LoadBalancer}'

@@ -41,6 +41,11 @@
 {{- if and $ingress.enabled (not $config.trusted_proxies) -}}
   {{- fail "config.trusted_proxies: set the network from which the ingress controller connects, such as [10.42.0.0/16]" -}}
 {{- end -}}
+{{- range $config.trusted_proxies -}}
+  {{- if regexMatch "/0+$" . -}}
+    {{- fail (printf "config.trusted_proxies: %s lets every client claim another address; set the network of your proxy, such as [10.42.0.0/16]" .) -}}
+  {{- end -}}
+{{- end -}}
 {{- if and (ne $mode "key") (not (or $config.tls $config.trusted_proxies)) -}}
   {{- fail "config.auth.mode: sign-in needs encryption; enable the ingress, or set config.tls, or config.trusted_proxies for a proxy of your own" -}}
 {{- end -}}
