@@ -58,6 +58,8 @@ refuses 'lets every client claim' 'config: {trusted_proxies: [0.0.0.0/0]}'
 refuses 'lets every client claim' 'config: {trusted_proxies: [10.1.0.0/16, "::/0"]}'
 refuses 'sign-in needs encryption' "config: {$static}"
 refuses 'config.allowed_hosts: set' "config: {$static, trusted_proxies: [10.1.0.0/16]}"
+refuses 'consoleFrom: add' '{networkPolicy: {enabled: true}, ingress: {enabled: true, host: ops}, config: {trusted_proxies: [10.1.0.0/16]}}'
+refuses 'metricsFrom: add' '{networkPolicy: {enabled: true}, serviceMonitor: {enabled: true}}'
 refuses 'service.type: this would publish' 'service: {type: LoadBalancer}'
 refuses 'persistence.enabled: must be true' 'persistence: {enabled: false, existingClaim: own}'
 refuses 'persistence.enabled: the audit log' \
@@ -156,13 +158,15 @@ start_console
 signs_in_viewer http://localhost:9180
 test "$(container '{{.image}}')" = "localhost:5000/zooscope:$version"
 test ! -e $account
-prints '^No resources found' kubectl get ingress,servicemonitor,clusterrole -l app.kubernetes.io/name=zooscope
+prints '^No resources found' kubectl get ingress,networkpolicy,servicemonitor,clusterrole -l app.kubernetes.io/name=zooscope
 
 # The notes say how to add an ensemble.
 three_servers='zookeeper = "zk1:2181,zk2:2181,zk3:2181"'
 helm get notes zooscope | grep -o -- "--set.*'" | prints "$three_servers" xargs helm template "$chart"
 
-# A certificate of its own, and a claim and an account that exist already.
+# A certificate of its own, and a claim and an account that exist already. Also a digest, a CA, and closed ports.
+digest=sha256:$(openssl rand -hex 32)
+kubectl create configmap ca --from-file tls.crt
 kubectl create secret tls own --cert tls.crt --key tls.key
 helm upgrade zooscope "$chart" --values - <<END
 secrets: [own]
@@ -170,10 +174,17 @@ config: {tls: {certificate: /secrets/own/tls.crt, key: /secrets/own/tls.key}}
 service: {type: LoadBalancer}
 persistence: {existingClaim: own}
 serviceAccountName: default
+image: {digest: "$digest"}
+extraVolumes: [{name: ca, configMap: {name: ca}}]
+extraVolumeMounts: [{name: ca, mountPath: /ca}]
+networkPolicy: {enabled: true}
 END
 start_console
 signs_in_viewer https://localhost:9180
 test "$(pod '{{.serviceAccountName}} {{range .volumes}}{{with .persistentVolumeClaim}}{{.claimName}}{{end}}{{end}}')" = 'default own'
+test "$(container '{{.image}}')" = "localhost:5000/zooscope@$digest"
+cmp tls.crt root/ca/tls.crt
+test "$(get networkpolicy/zooscope '{{.spec.policyTypes}}{{range .spec.ingress}} open{{end}}')" = '[Ingress]'
 
 # The claim survives, and the documented installation takes it over. Without a controller, a deleted claim would only be marked.
 helm upgrade zooscope "$chart" --reset-values
@@ -192,6 +203,7 @@ kubectl create secret generic alerts.example.com --from-literal url=http://alert
 helm lint --strict --quiet "$chart" "${everything[@]}"
 helm upgrade zooscope "$chart" "${everything[@]}" --set config.auth.mode=key,config.auth.users_file=null
 test "$(checksum)" != "$old_checksum"
+prints 'name:ingress.*port:9180.*name:monitoring.*port:9181' get networkpolicy/zooscope '{{.spec.ingress}}'
 
 # nginx does the work of an ingress controller.
 rule() { get ingress/zooscope "{{with index .spec.rules 0}}$1{{end}}"; }

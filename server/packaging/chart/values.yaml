@@ -4,6 +4,8 @@ image:
   repository: localhost/zooscope
   # If it is empty, the version of the chart.
   tag: "latest"
+  # Such as "sha256:…". If it is set, the tag is not used.
+  digest: ""
   pullPolicy: IfNotPresent
 # Such as [{name: registry}].
 imagePullSecrets: []
@@ -24,6 +26,11 @@ config:
 # The names of existing Secrets. Each key of a Secret becomes the file /secrets/NAME/KEY.
 secrets: []
 
+# More volumes of the pod, such as [{name: ca, configMap: {name: company-ca}}].
+extraVolumes: []
+# Their folders in the container, such as [{name: ca, mountPath: /ca, readOnly: true}].
+extraVolumeMounts: []
+
 # More variables of the container, such as [{name: ZOOSCOPE_LOG, value: zooscope=debug}].
 env: []
 
@@ -40,6 +47,14 @@ ingress:
   # The Secret with the certificate. If it is empty, the ingress controller must have a certificate for the host.
   tlsSecret: ""
   annotations: {}
+
+# Limits connections to the pod, but not those from it. Each list is the `from` of a NetworkPolicy, but an empty one closes its port.
+networkPolicy:
+  enabled: false
+  # Port 9180, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ingress}}}].
+  consoleFrom: []
+  # Port 9181.
+  metricsFrom: []
 
 # The data folder, with the audit log and the history. `helm uninstall` keeps the claim.
 persistence:

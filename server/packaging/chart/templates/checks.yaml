@@ -56,6 +56,15 @@
   {{- fail "service.type: this would publish the console without encryption; set config.tls, or use ClusterIP and the ingress" -}}
 {{- end -}}
 
+{{- /* Network policy */ -}}
+{{- $policy := .Values.networkPolicy -}}
+{{- if and $policy.enabled $ingress.enabled (not $policy.consoleFrom) -}}
+  {{- fail "networkPolicy.consoleFrom: add the ingress controller, or it cannot reach the console" -}}
+{{- end -}}
+{{- if and $policy.enabled .Values.serviceMonitor.enabled (not $policy.metricsFrom) -}}
+  {{- fail "networkPolicy.metricsFrom: add Prometheus, or it cannot read the metrics" -}}
+{{- end -}}
+
 {{- /* Storage */ -}}
 {{- if and (not .Values.persistence.enabled) .Values.persistence.existingClaim -}}
   {{- fail "persistence.enabled: must be true if persistence.existingClaim is set" -}}

@@ -38,7 +38,11 @@ spec:
       {{- end }}
       containers:
         - name: zooscope
+          {{- if .Values.image.digest }}
+          image: {{ print .Values.image.repository "@" .Values.image.digest | quote }}
+          {{- else }}
           image: {{ print .Values.image.repository ":" (.Values.image.tag | default .Chart.AppVersion) | quote }}
+          {{- end }}
           imagePullPolicy: {{ .Values.image.pullPolicy }}
           env:
             - { name: ZOOSCOPE_CONFIG, value: /etc/zooscope/zooscope.toml }
@@ -80,6 +84,9 @@ spec:
             {{- range $index, $secret := .Values.secrets }}
             - { name: secret-{{ $index }}, mountPath: /secrets/{{ $secret }}, readOnly: true }
             {{- end }}
+            {{- with .Values.extraVolumeMounts }}
+            {{- toYaml . | nindent 12 }}
+            {{- end }}
       volumes:
         - name: config
           configMap: { name: {{ include "zooscope.name" . }} }
@@ -95,4 +102,7 @@ spec:
         - name: secret-{{ $index }}
           # The console refuses a secret with the default mode 0644.
           secret: { secretName: {{ quote $secret }}, defaultMode: 0440 }
+        {{- end }}
+        {{- with .Values.extraVolumes }}
+        {{- toYaml . | nindent 8 }}
         {{- end }}
