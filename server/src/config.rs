@@ -62,7 +62,7 @@ pub struct Flags {
     /// The folder for the audit log and other data. Default: `zooscope` in the user's standard folder for data, such as ~/.local/share.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     pub data_dir: Option<PathBuf>,
-    /// The configuration file. Default: `zooscope.toml` in the current folder, if it exists.
+    /// The configuration file.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CONFIG")]
     pub config: Option<PathBuf>,
     /// Disable all actions.

@@ -154,7 +154,7 @@ struct DataDirFlags {
     /// The data folder of the console. Default: that of the configuration.
     #[arg(long, value_name = "DIR", env = "ZOOSCOPE_DATA_DIR")]
     data_dir: Option<PathBuf>,
-    /// The configuration file. Default: `zooscope.toml` in the current folder, if it exists.
+    /// The configuration file.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CONFIG")]
     config: Option<PathBuf>,
 }
@@ -190,7 +190,7 @@ struct OpenFlags {
     /// The address to listen on. Default: 127.0.0.1:9180.
     #[arg(long, value_name = "ADDR", env = "ZOOSCOPE_LISTEN")]
     listen: Option<String>,
-    /// The configuration file with sign-in, rules, masks and recipes. Default: `zooscope.toml` in the current folder, if it exists.
+    /// The configuration file with sign-in, rules, masks and recipes.
     #[arg(long, value_name = "FILE", env = "ZOOSCOPE_CONFIG")]
     config: Option<PathBuf>,
     /// The clusters of the running console, whose chroots matter for its rules.
@@ -278,7 +278,7 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::DemoClients { zookeeper, pace } => {
             block_on(run_demo_clients(zookeeper, pace.into()))?;
         }
-        Command::Config(flags) => print_settings(&Config::load(&flags)?)?,
+        Command::Config(flags) => print_settings(&load_config(&flags)?)?,
         Command::Completions { shell } => {
             let mut script = Vec::new();
             clap_complete::generate(shell, &mut Cli::command(), "zooscope", &mut script);
@@ -296,12 +296,12 @@ fn run(command: Command) -> Result<(), Failure> {
         Command::Invite { flags, console } => {
             block_on(cli::invite::run(flags, &console.resolve()?))?;
         }
-        Command::CheckConfig(flags) => check_config(&Config::load(&flags)?)?,
+        Command::CheckConfig(flags) => check_config(&load_config(&flags)?)?,
         Command::RemoveCluster { name, console } => {
             block_on(remove_cluster(&name, &console.resolve()?))?;
         }
         Command::TestAlert(flags) => {
-            let config = Config::load(&flags)?;
+            let config = load_config(&flags)?;
             if config.alerts.is_empty() {
                 return Err(Failure::usage("alert: the configuration has no [[alert]]"));
             }
@@ -319,6 +319,29 @@ fn run(command: Command) -> Result<(), Failure> {
     Ok(())
 }
 
+fn load_config(flags: &config::Flags) -> Result<Config, config::Error> {
+    note_unused_file(flags.config.as_deref());
+    Config::load(flags)
+}
+
+/// Another user or a cloned repository may have put a file into the current folder, so it is read only on request.
+fn note_unused_file(chosen: Option<&Path>) {
+    if chosen.is_none() && Path::new("zooscope.toml").exists() {
+        note!(
+            "zooscope.toml in the current folder is not read. If you trust it, add: --config zooscope.toml"
+        );
+    }
+}
+
+fn describe_config_file(config: &Config) -> String {
+    let Some(file) = &config.flags.config else {
+        return "no configuration file".to_owned();
+    };
+
+    let file = std::path::absolute(file).unwrap_or_else(|_| file.clone());
+    format!("configuration from {}", file.display())
+}
+
 fn check_config(config: &Config) -> Result<(), Failure> {
     data_dir::check_versions(&config.data_dir).map_err(zooscope::Error::from)?;
     let clusters = KnownClusters::load(config).map_err(zooscope::Error::from)?;
@@ -327,6 +350,7 @@ fn check_config(config: &Config) -> Result<(), Failure> {
         "listen on {}",
         config.listen.url(config.listen.address)
     ))?;
+    say(&describe_config_file(config))?;
     say(&describe_auth_mode(config))?;
 
     let wanted: String = clusters.wanted().iter().map(describe_cluster).collect();
@@ -508,7 +532,7 @@ async fn serve(
 }
 
 async fn run_serve(flags: &ServeFlags) -> Result<(), Failure> {
-    let config = Config::load(&flags.console)?;
+    let config = load_config(&flags.console)?;
     let ready = |app: &App, address| announce(app, address, flags.browser);
 
     let served = serve(config.clone(), None, ready).await;
@@ -516,6 +540,7 @@ async fn run_serve(flags: &ServeFlags) -> Result<(), Failure> {
 }
 
 fn run_open(flags: OpenFlags) -> Result<(), Failure> {
+    note_unused_file(flags.config.as_deref());
     let config = Config::load_for_files(&config::Flags {
         listen: flags.listen,
         config: flags.config,
@@ -577,6 +602,7 @@ fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
     let url = app.config.listen.url(address);
 
     let mut text = format!("listening on {url}\n");
+    text += &format!("{}\n", describe_config_file(&app.config));
     if !app.shows_files() {
         let clusters = app.clusters();
         text.extend(

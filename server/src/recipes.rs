@@ -65,7 +65,7 @@ pub enum ChangeError {
 impl Recipes {
     const FILE: &'static str = "recipes.toml";
     const HEADER: &'static str = "# Recipes that were saved in the console, which overwrites this file with each change.\n\
-                                  # Add recipes by hand to zooscope.toml instead.\n\n";
+                                  # Add recipes by hand to the configuration file instead.\n\n";
 
     /// Reads the saved recipes. A configured recipe replaces a saved one with the same name.
     pub fn open(data_dir: &Path, configured: Arc<Declarations>) -> Result<Self, Error> {

@@ -17,7 +17,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
     let zookeeper = zookeeper::start(zookeeper::options()).await;
     let browser = Browser::start().await;
     let command = format!(
-        "zooscope serve --listen 127.0.0.1:0 --zookeeper {}",
+        "zooscope serve --config zooscope.toml --listen 127.0.0.1:0 --zookeeper {}",
         zookeeper.connect()
     );
     let console = Service::start(

@@ -76,7 +76,7 @@ pub struct ApiClient {
 }
 
 impl ApiClient {
-    pub(crate) fn new(http: reqwest::Client, base_url: String) -> Self {
+    pub fn new(http: reqwest::Client, base_url: String) -> Self {
         Self {
             http,
             base_url,

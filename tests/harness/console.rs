@@ -168,9 +168,7 @@ impl Console {
             .prefix("zooscope-console-")
             .tempdir()
             .expect("a directory");
-        if !config.is_empty() {
-            crate::write_private_file(directory.path(), "zooscope.toml", config);
-        }
+        crate::write_private_file(directory.path(), "zooscope.toml", config);
 
         let command = command(directory.path());
         let (child, mut url) =

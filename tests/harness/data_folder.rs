@@ -160,6 +160,7 @@ impl Trial {
         let log = File::create(directory.join("console.log")).unwrap();
         let mut command = crate::command(binary());
         command.args(["--listen", "127.0.0.1:0", "--data-dir", "data"]);
+        command.args(["--config", "zooscope.toml"]);
         command
             .current_dir(directory)
             .env("ZOOSCOPE_FAILPOINTS", directory);

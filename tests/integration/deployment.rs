@@ -32,7 +32,7 @@ async fn wait_for_exit(console: &mut Console) {
 #[tokio::test]
 async fn key_works_once_and_guards_every_route() {
     let console = Service::start(
-        "zooscope --zookeeper 127.0.0.1:1 --listen 127.0.0.1:0",
+        "zooscope --config zooscope.toml --zookeeper 127.0.0.1:1 --listen 127.0.0.1:0",
         &[("zooscope.toml", "auth.mode = 'key'")],
     );
     let link = console.wait_for_word("?key=", 0).await;

@@ -277,7 +277,7 @@ async fn second_start_compares_with_the_settings_in_force() {
     let folder = data_dir.parent().unwrap();
 
     let laptop = Laptop::create();
-    let arguments = format!("{SERVE} --no-browser --data-dir data");
+    let arguments = format!("{SERVE} --no-browser --data-dir data --config zooscope.toml");
     let start = || laptop.start_with(&arguments, |command| command.current_dir(folder));
     assert_found(start(), &console.url("")).await;
 

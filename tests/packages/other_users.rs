@@ -3,6 +3,7 @@
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
+use std::path::Path;
 use std::process::Stdio;
 
 use harness::console::{CLUSTER, NO_ZOOKEEPER, binary, run_command, run_command_with_env};
@@ -16,14 +17,20 @@ use zooscope_protocol::api::UserBody;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::{Role, View};
 
+const NOBODY: u32 = 65_534;
+
 /// Linux gives each thread its own user, and a socket belongs to the user of the thread that creates it.
 fn as_nobody<T: Send>(work: impl AsyncFnOnce() -> T + Send) -> T {
     let run = || {
-        rustix::thread::set_thread_uid(Uid::from_raw(65_534)).expect("the test runs as root");
+        rustix::thread::set_thread_uid(Uid::from_raw(NOBODY)).expect("the test runs as root");
         let mut builder = tokio::runtime::Builder::new_current_thread();
         builder.enable_all().build().unwrap().block_on(work())
     };
     std::thread::scope(|scope| scope.spawn(run).join().unwrap())
+}
+
+fn give_to_nobody(path: &Path) {
+    std::os::unix::fs::lchown(path, Some(NOBODY), None).expect("the test runs as root");
 }
 
 async fn read_link(console: &Console) -> String {
@@ -263,5 +270,35 @@ sys.exit(os.waitstatus_to_exitcode(os.waitpid(pid, 0)[1]))";
             .output()
             .unwrap();
         assert!(output.status.success(), "{output:?}");
+    }
+}
+
+#[tokio::test]
+async fn file_in_the_current_folder_applies_only_on_request() {
+    let laptop = Laptop::create();
+    let file = laptop.work().join("zooscope.toml");
+    std::fs::write(&file, "auth.trust_local_users = true").unwrap();
+    give_to_nobody(&file);
+
+    let serve = format!("--zookeeper {NO_ZOOKEEPER} --listen 127.0.0.1:0");
+    let in_force = format!("configuration from {}", file.display());
+    for (flag, announced, status) in [
+        ("", "no configuration file", 401),
+        ("--config zooscope.toml", in_force.as_str(), 200),
+    ] {
+        let console = laptop.start(&format!("{serve} {flag}"));
+        let client = ApiClient::new(harness::HTTP.clone(), console.wait_until_serving().await);
+        assert_eq!(
+            as_nobody(async || client.get("/clusters").await).status,
+            status
+        );
+
+        let output = console.interrupt().await;
+        assert!(output.contains(announced), "{output}");
+        assert_eq!(
+            output.contains("add: --config zooscope.toml"),
+            flag.is_empty(),
+            "{output}"
+        );
     }
 }

@@ -85,7 +85,7 @@ fn load_error(error: &ApiError, recipes: Fetch<RecipesBody>) -> AnyView {
 
 fn declaration_list(body: &RecipesBody, form: RecipeForm, recipes: Fetch<RecipesBody>) -> AnyView {
     if body.declared.is_empty() {
-        return footnote("None yet. Declare one below, or add it to zooscope.toml.");
+        return footnote("None yet. Declare one below, or add it to the configuration file.");
     }
 
     let row = |declaration: &Declaration| {

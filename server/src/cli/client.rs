@@ -204,7 +204,7 @@ impl Client {
             .transpose()
             .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
-        // A `zooscope.toml` in the current folder must not decide where a token is sent.
+        // A console that has a key accepts no token.
         let url = url.or_else(|| token.is_none().then(find_console_url).flatten());
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let token = token.or_else(|| find_access_key(&url));
@@ -590,7 +590,7 @@ fn configured_data_dir() -> Option<PathBuf> {
     Config::load_data_dir(&flags).ok()
 }
 
-/// Finds only a console that has a key and is this user's. Another user's `zooscope.toml` in the current folder can name any folder.
+/// Finds only a console that has a key and is this user's.
 fn find_console_url() -> Option<String> {
     let saved = SavedAccess::read_own(&configured_data_dir()?)?;
 

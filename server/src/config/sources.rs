@@ -11,7 +11,6 @@ use super::{Config, Error, Flags, invalid};
 
 /// It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and others for a service of this name.
 const PREFIX: &str = "ZOOSCOPE__";
-const DEFAULT_FILE: &str = "zooscope.toml";
 /// A test checks that its values are the defaults.
 const EXAMPLE: &str = include_str!("../../console.example.toml");
 const SECRET_KEYS: [&str; 3] = ["password", "sha256", "url"];
@@ -45,9 +44,8 @@ impl Setting {
 
 impl Sources {
     pub(super) fn read(flags: &Flags) -> Result<Self, Error> {
-        let default = || Some(PathBuf::from(DEFAULT_FILE)).filter(|path| path.exists());
-        let file = flags.config.clone().or_else(default);
-        let mut sources = file
+        let mut sources = flags
+            .config
             .as_deref()
             .map(Self::read_file)
             .transpose()?

@@ -28,8 +28,10 @@ pub(super) fn sandbox_command(folder: &Path) -> Command {
     const NOBODY: u32 = 65_534;
 
     assert!(is_root(), "the sandbox needs root for its namespace");
-    std::os::unix::fs::chown(folder, Some(NOBODY), Some(NOBODY))
-        .expect("root can change the owner");
+    for path in [folder, &folder.join("zooscope.toml")] {
+        std::os::unix::fs::chown(path, Some(NOBODY), Some(NOBODY))
+            .expect("root can change the owner");
+    }
 
     let mut command = crate::command("unshare");
     command
@@ -63,6 +65,7 @@ pub(super) async fn spawn(
         .open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
     command.current_dir(directory);
+    command.env("ZOOSCOPE_CONFIG", "zooscope.toml");
     let opens_files = arguments.first().is_some_and(|name| name == "open");
     if opens_files {
         // A killed console cannot remove its temporary folder.
