@@ -44,6 +44,7 @@ mod routes;
 mod search;
 mod secret_leaks;
 mod startup;
+mod surroundings;
 mod unusual_znodes;
 mod upgrades;
 mod values;

@@ -7,10 +7,8 @@ use serde::{Deserialize, Serialize};
 use zooscope_host::secret::sha256_hex;
 
 use super::Config;
-use super::sources::{Setting, Sources};
+use super::sources::{Setting, Sources, names_file};
 
-/// The keys that name a file, besides those that end with `_file`.
-const FILE_KEYS: [&str; 5] = ["ca", "certificate", "key", "keystore", "keytab"];
 /// The top-level keys that a reload applies.
 const RELOADED_KEYS: [&str; 6] = [
     "auth",
@@ -74,8 +72,7 @@ fn is_reloaded(key: &str) -> bool {
 
 /// The real path, the size and the time of the last change. A hash of the content could be used to guess a password.
 fn describe_file(setting: &Setting) -> Option<String> {
-    let name = setting.name();
-    if !name.ends_with("_file") && !FILE_KEYS.contains(&name) {
+    if !names_file(setting.name()) {
         return None;
     }
 

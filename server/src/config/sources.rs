@@ -13,6 +13,8 @@ use super::{Config, Error, Flags, invalid};
 const PREFIX: &str = "ZOOSCOPE__";
 /// A test checks that its values are the defaults.
 const EXAMPLE: &str = include_str!("../../console.example.toml");
+/// The keys that name a file, besides those that end with `_file`.
+const FILE_KEYS: [&str; 5] = ["ca", "certificate", "key", "keystore", "keytab"];
 const SECRET_KEYS: [&str; 3] = ["password", "sha256", "url"];
 
 /// The values of the file, overridden by those of the environment.
@@ -73,7 +75,7 @@ impl Sources {
             source,
         })?;
 
-        let table: Table = toml::from_str(&text).map_err(|error| {
+        let mut table: Table = toml::from_str(&text).map_err(|error| {
             // The complete error would quote the line, which may contain a secret.
             let offset = error.span().map_or(0, |span| span.start);
             let line = 1 + text
@@ -91,6 +93,11 @@ impl Sources {
                 ),
             )
         })?;
+
+        let folder = path.parent().unwrap_or(Path::new(""));
+        for (name, value) in &mut table {
+            resolve_paths(name, value, folder);
+        }
 
         let file_has_passwords = table
             .get("auth")
@@ -261,6 +268,31 @@ impl Config {
             settings.remove("auth.trust_local_users");
         }
         settings.into_values().collect()
+    }
+}
+
+/// `name` is the last part of a key.
+pub(super) fn names_file(name: &str) -> bool {
+    name.ends_with("_file") || FILE_KEYS.contains(&name)
+}
+
+/// Starts relative paths at the folder of the configuration, because the current folder may be another user's.
+fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
+    match value {
+        Value::String(path) if name == "data_dir" || names_file(name) => {
+            *path = folder.join(&path).to_string_lossy().into_owned();
+        }
+        Value::Table(table) => {
+            for (name, value) in table {
+                resolve_paths(name, value, folder);
+            }
+        }
+        Value::Array(list) => {
+            for value in list {
+                resolve_paths(name, value, folder);
+            }
+        }
+        _ => {}
     }
 }
 

@@ -120,13 +120,12 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
     )
 }
 
-/// Quotes a path only if it is one. It may be the secret itself, written in place of the name of its file.
+/// Quotes only the part of a path that exists. The rest may be the secret itself, written in place of the name of its file.
 fn describe_file(path: &Path) -> String {
-    let is_path = path.exists() || (path.is_absolute() && path.parent().is_some_and(Path::exists));
-    if is_path {
-        format!("`{}`", path.display())
-    } else {
-        "the file".to_owned()
+    match path.parent() {
+        _ if path.exists() => format!("`{}`", path.display()),
+        Some(folder) if folder.exists() => format!("the file in `{}`", folder.display()),
+        _ => "the file".to_owned(),
     }
 }
 
