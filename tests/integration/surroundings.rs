@@ -23,3 +23,19 @@ async fn relative_paths_start_at_the_configuration() {
     assert!(laptop.home().join("data/audit.db").exists());
     assert!(!laptop.work().join("data").exists());
 }
+
+#[tokio::test]
+async fn zoo_cfg_does_not_lead_to_the_current_folder() {
+    let laptop = Laptop::create();
+    let file = write_private_file(laptop.home(), "zoo.cfg", "dataDir=data");
+    let planted = laptop.work().join("data/version-2");
+    std::fs::create_dir_all(&planted).unwrap();
+    write_private_file(&planted, "log.1", "");
+
+    let command = laptop.start(&format!("locks --from {}", file.display()));
+    let (code, output) = command.wait_for_exit().await;
+    assert!(
+        code == Some(2) && output.contains("sets dataDir=data, but"),
+        "{output}"
+    );
+}

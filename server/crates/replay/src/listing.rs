@@ -374,7 +374,7 @@ fn is_config(path: &Path) -> bool {
 }
 
 /// ZooKeeper resolves a relative `dataDir` from the folder in which it was started, and no file records that. This takes the first in
-/// which it exists: the folder of the configuration, the installation above `conf`, or the current one.
+/// which it exists: the folder of the configuration, or the installation above `conf`. The current folder may have unrelated files.
 fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
     let folder = folder_of(config);
     let installation = fs::canonicalize(&folder)
@@ -382,7 +382,7 @@ fn working_directory(config: &Path, data_dir: &str) -> PathBuf {
         .filter(|folder| folder.ends_with("conf") || folder.ends_with("config"))
         .map(|conf| folder_of(&conf));
 
-    [Some(folder.clone()), installation, Some(".".into())]
+    [Some(folder.clone()), installation]
         .into_iter()
         .flatten()
         .find(|base| base.join(data_dir).join(VERSION_FOLDER).is_dir())
