@@ -1,7 +1,8 @@
 //! The console and its commands do not trust what only happens to be nearby: files in the current folder, or a proxy.
 
 use harness::laptop::Laptop;
-use harness::write_private_file;
+use harness::requirements::python_packages;
+use harness::{write_private_file, zookeeper};
 
 #[tokio::test]
 async fn relative_paths_start_at_the_configuration() {
@@ -38,4 +39,24 @@ async fn zoo_cfg_does_not_lead_to_the_current_folder() {
         code == Some(2) && output.contains("sets dataDir=data, but"),
         "{output}"
     );
+}
+
+#[tokio::test]
+async fn demo_imports_no_module_from_the_current_folder() {
+    let server = zookeeper::start(zookeeper::options()).await;
+    let laptop = Laptop::create();
+    write_private_file(&laptop.work(), "kazoo.py", "open('imported', 'w')");
+
+    let arguments = format!(
+        "demo-clients --fast-forward --zookeeper {}",
+        server.connect()
+    );
+    let clients = laptop.start_with(&arguments, |command| {
+        command.env("PYTHONPATH", python_packages())
+    });
+
+    // Only kazoo's clients use this queue.
+    clients.wait_for("/jobs/mail").await;
+    clients.interrupt().await;
+    assert!(!laptop.work().join("imported").exists());
 }

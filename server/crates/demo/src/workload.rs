@@ -176,6 +176,11 @@ async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, Stri
     })
 }
 
+/// With `-c`, Python imports from the current folder first, where another user may have left a module. `-P` needs Python 3.11.
+fn without_current_folder(script: &str) -> String {
+    format!("import sys; sys.path = [folder for folder in sys.path if folder]\n{script}")
+}
+
 fn spawn_kazoo(options: &Options, hosts: &[String]) -> Result<Child, String> {
     let python = options
         .python
@@ -190,7 +195,7 @@ fn spawn_kazoo(options: &Options, hosts: &[String]) -> Result<Child, String> {
 
     let mut probe = python_command();
     probe
-        .args(["-c", "import kazoo"])
+        .args(["-c", &without_current_folder("import kazoo")])
         .stdin(Stdio::null())
         .stdout(Stdio::null())
         .stderr(Stdio::null());
@@ -210,7 +215,7 @@ fn spawn_kazoo(options: &Options, hosts: &[String]) -> Result<Child, String> {
         .args([
             "-u",
             "-c",
-            KAZOO_SCRIPT,
+            &without_current_folder(KAZOO_SCRIPT),
             &hosts.join(" "),
             &options.deadlock_period.as_secs().to_string(),
             &FIX_DURATION.as_secs().to_string(),
