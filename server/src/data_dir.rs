@@ -44,8 +44,9 @@ pub enum Error {
 /// Locks the folder until the returned file is dropped, and marks it with this layout. Each store then upgrades itself when it is opened.
 ///
 /// # Errors
-/// Those of [`check_versions`], before anything is changed. Also if another console has the lock, or the folder is not writable.
+/// Those of [`storage::check_owners`] and [`check_versions`], before anything is changed. Also if another console has the lock, or the folder is not writable.
 pub fn open(data_dir: &Path) -> Result<File, Error> {
+    storage::check_owners(data_dir)?;
     check_versions(data_dir)?;
     let lock = lock_data_dir(data_dir)?;
 

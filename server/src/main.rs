@@ -343,6 +343,14 @@ fn describe_config_file(config: &Config) -> String {
 }
 
 fn check_config(config: &Config) -> Result<(), Failure> {
+    // Root may be checking the folder of a service, and must not be told to take it over.
+    if let Err(storage::Error::Foreign(path)) = storage::check_owners(&config.data_dir) {
+        note!(
+            "`{}` belongs to another user, so only that user can start this console.",
+            path.display()
+        );
+    }
+
     data_dir::check_versions(&config.data_dir).map_err(zooscope::Error::from)?;
     let clusters = KnownClusters::load(config).map_err(zooscope::Error::from)?;
 
@@ -684,7 +692,9 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     let client_log = if log_path.as_os_str() == "-" {
         ClientLog::to_stdout()
     } else {
-        std::fs::create_dir_all(&data_dir).context("cannot create the folder for the audit log")?;
+        storage::create_private_folder(&data_dir)
+            .context("cannot create the folder for the audit log")?;
+        storage::check_owners(&data_dir).map_err(|error| Failure::usage(error.to_string()))?;
         ClientLog::to_file(&log_path)
     };
     let client_log = client_log.context("cannot open the log of the clients")?;

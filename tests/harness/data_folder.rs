@@ -131,7 +131,7 @@ impl Trial {
 
         let mut copy = crate::command("cp");
         let copied = copy
-            .arg("-a")
+            .args(["-a", "--no-preserve=ownership"])
             .arg(folder)
             .arg(directory.path().join("data"));
         assert!(copied.status().unwrap().success());

@@ -1,5 +1,6 @@
 //! A console without sign-in, as another user of the machine meets it.
 
+use std::fs::Permissions;
 use std::io::{Read as _, Write as _};
 use std::net::{TcpListener, TcpStream};
 use std::os::unix::fs::PermissionsExt as _;
@@ -299,6 +300,53 @@ async fn file_in_the_current_folder_applies_only_on_request() {
             output.contains("add: --config zooscope.toml"),
             flag.is_empty(),
             "{output}"
+        );
+    }
+}
+
+#[tokio::test]
+async fn prepared_data_folder_is_refused_until_taken_over() {
+    for foreign in [
+        "folder",
+        "folder/clusters.json.new",
+        "folder/history",
+        "link",
+    ] {
+        // Like a volume of Kubernetes, the folder is root's and writable by all.
+        let laptop = Laptop::create();
+        let folder = laptop.work().join("folder");
+        std::fs::create_dir_all(folder.join("history")).unwrap();
+        std::fs::set_permissions(&folder, Permissions::from_mode(0o777)).unwrap();
+        std::fs::write(folder.join("clusters.json.new"), "").unwrap();
+        std::os::unix::fs::symlink(&folder, laptop.work().join("link")).unwrap();
+        give_to_nobody(&laptop.work().join(foreign));
+
+        let start = || laptop.start_without_terminal("--listen 127.0.0.1:0 --data-dir link/");
+        let (code, output) = start().wait_for_exit().await;
+        assert_eq!(code, Some(2), "{foreign}: {output}");
+        assert_eq!(folder.read_dir().unwrap().count(), 2, "nothing is written");
+
+        let (_, advice) = output.split_once("as root: ").expect(&output);
+        harness::run(
+            harness::command("sh")
+                .args(["-c", advice])
+                .current_dir(laptop.work()),
+        );
+        start().wait_until_serving().await;
+    }
+}
+
+#[tokio::test]
+async fn commands_of_root_work_on_the_folder_of_a_service() {
+    let console = Console::start_sandboxed(NO_ZOOKEEPER).await;
+    let folder = console.data_dir();
+    let variables = [("ZOOSCOPE_DATA_DIR", folder.to_str().unwrap())];
+
+    for command in [&["link"][..], &["check-config"], &["audit", "verify"]] {
+        let (code, output) = run_command_with_env(command, &variables).await;
+        assert!(
+            code == Some(0) && !output.contains("chown"),
+            "{command:?}: {output}"
         );
     }
 }

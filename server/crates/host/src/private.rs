@@ -19,17 +19,18 @@ use self::windows as system;
 /// Opens a file for writing, and creates it if it is missing. An existing file keeps its contents and its permissions.
 ///
 /// # Errors
-/// If the file or its folder is not writable.
+/// If the file or its folder is not writable, or the file [is foreign](is_foreign).
 pub fn open(path: &Path) -> io::Result<File> {
-    system::options(path)?.truncate(false).open(path)
-}
+    match create_new(path) {
+        Err(error) if error.kind() == io::ErrorKind::AlreadyExists => {}
+        created => return created,
+    }
 
-/// Like [`open`], but empties an existing file.
-///
-/// # Errors
-/// Those of [`open`].
-pub fn create(path: &Path) -> io::Result<File> {
-    system::options(path)?.truncate(true).open(path)
+    if is_foreign(path) {
+        let kind = io::ErrorKind::PermissionDenied;
+        return Err(io::Error::new(kind, "it belongs to another user"));
+    }
+    File::options().write(true).open(path)
 }
 
 /// Like [`open`], but follows no link.
@@ -69,6 +70,16 @@ pub fn is_own(path: &Path) -> bool {
     system::is_own(path)
 }
 
+/// Whether a name belongs to neither this user nor root. For a link, the owner of the link counts. `false` if the name is missing.
+pub fn is_foreign(path: &Path) -> bool {
+    system::is_foreign(path)
+}
+
+/// The command with which an administrator gives a file, or a folder with its contents, to this user.
+pub(crate) fn take_over_command(path: &Path) -> String {
+    system::take_over_command(path)
+}
+
 /// Lets all users read a file or a folder.
 #[cfg(test)]
 pub(crate) fn expose(path: &Path) {
@@ -86,7 +97,7 @@ mod tests {
         let folder = tempfile::tempdir().unwrap();
         expose(folder.path());
 
-        let ways: [fn(&Path) -> io::Result<File>; 3] = [open, create, create_new];
+        let ways: [fn(&Path) -> io::Result<File>; 2] = [open, create_new];
         for (index, way) in ways.into_iter().enumerate() {
             let path = folder.path().join(index.to_string());
             way(&path).unwrap().write_all(b"secret").unwrap();
@@ -101,7 +112,7 @@ mod tests {
     }
 
     #[test]
-    fn only_create_empties_an_existing_file() {
+    fn existing_file_keeps_its_contents() {
         let folder = tempfile::tempdir().unwrap();
         let path = folder.path().join("file");
         std::fs::write(&path, "old").unwrap();
@@ -110,8 +121,5 @@ mod tests {
         assert_eq!(error.kind(), io::ErrorKind::AlreadyExists);
         drop(open(&path).unwrap());
         assert_eq!(std::fs::read(&path).unwrap(), b"old");
-
-        drop(create(&path).unwrap());
-        assert_eq!(std::fs::read(&path).unwrap(), b"");
     }
 }

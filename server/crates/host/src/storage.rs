@@ -24,6 +24,13 @@ pub enum Error {
         "data_dir: another console is running on `{0}`; stop it, or start this one with another --data-dir"
     )]
     InUse(PathBuf),
+    #[error(
+        "data_dir: cannot use `{}`, because it belongs to another user; start the console as that user, or with another --data-dir. If you trust \
+         its contents, take it over as root: {}",
+        .0.display(),
+        private::take_over_command(.0)
+    )]
+    Foreign(PathBuf),
     #[error("data_dir: cannot keep secrets in `{path}`")]
     Exposed { path: PathBuf, source: io::Error },
     #[error(
@@ -56,9 +63,10 @@ impl FileError {
 /// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, or the folder is not writable. On Windows also if other users have access to it.
+/// If another process has the lock, or the folder is not writable. Those of [`check_owners`]. On Windows also if other users have access to it.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     create_private_folder(data_dir)?;
+    check_owners(data_dir)?;
     private::protect_folder(data_dir).map_err(|source| Error::Exposed {
         path: data_dir.to_owned(),
         source,
@@ -70,6 +78,26 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
         Ok(()) => Ok(file),
         Err(TryLockError::WouldBlock) => Err(Error::InUse(data_dir.to_owned())),
         Err(TryLockError::Error(source)) => Err(FileError::new("lock", &path, source).into()),
+    }
+}
+
+/// Makes sure that no other user has prepared the data folder. Its mode says nothing: Kubernetes' volumes belong to root, and may be
+/// writable by all. A missing folder passes.
+///
+/// # Errors
+/// If the folder, a link on the way to it, or an entry in it belongs to neither this user nor root.
+pub fn check_owners(data_dir: &Path) -> Result<(), Error> {
+    // With a slash at its end, the path of a link stands for the link's target.
+    let folder = data_dir.components().as_path();
+    let links = folder.ancestors().filter(|path| path.is_symlink());
+
+    let mut paths = links
+        .map(Path::to_owned)
+        .chain(folder.canonicalize())
+        .chain(list_folder(folder));
+    match paths.find(|path| private::is_foreign(path)) {
+        Some(path) => Err(Error::Foreign(path)),
+        None => Ok(()),
     }
 }
 
@@ -91,7 +119,10 @@ pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileErr
 
 fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let new = path.with_added_extension("new");
-    let mut output = private::create(&new)?;
+
+    // An existing file would keep its owner, its mode and its readers.
+    std::fs::remove_file(&new).ok();
+    let mut output = private::create_new(&new)?;
     output.write_all(contents)?;
     if sync {
         output.sync_all()?;
@@ -190,6 +221,20 @@ mod tests {
         assert_eq!(std::fs::read(&path).unwrap(), b"second");
         assert!(!private::is_exposed(&path).unwrap());
         assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
+
+    #[test]
+    fn atomic_write_does_not_reuse_a_prepared_file() {
+        let folder = tempfile::tempdir().unwrap();
+        let [path, prepared, second_name] =
+            ["a", "a.new", "b"].map(|name| folder.path().join(name));
+        std::fs::write(&prepared, "").unwrap();
+        private::expose(&prepared);
+        std::fs::hard_link(&prepared, &second_name).unwrap();
+
+        write_atomic(&path, b"secret").unwrap();
+        assert!(!private::is_exposed(&path).unwrap());
+        assert_eq!(std::fs::read(second_name).unwrap(), b"");
     }
 
     #[test]

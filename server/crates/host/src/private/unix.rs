@@ -9,14 +9,9 @@ use rustix::process::{Gid, getegid, geteuid, getgroups};
 
 use crate::shell_word;
 
-pub(super) fn options(_path: &Path) -> io::Result<OpenOptions> {
-    let mut options = OpenOptions::new();
-    options.write(true).create(true).mode(0o600);
-    Ok(options)
-}
-
 pub(super) fn create_new(path: &Path) -> io::Result<File> {
-    options(path)?.create_new(true).open(path)
+    let mut options = OpenOptions::new();
+    options.write(true).create_new(true).mode(0o600).open(path)
 }
 
 pub(super) fn create_folder(path: &Path) -> io::Result<()> {
@@ -57,6 +52,16 @@ pub(super) fn repair_command(path: &Path) -> String {
 pub(super) fn is_own(path: &Path) -> bool {
     path.metadata()
         .is_ok_and(|file| file.uid() == geteuid().as_raw())
+}
+
+pub(super) fn is_foreign(path: &Path) -> bool {
+    path.symlink_metadata()
+        .is_ok_and(|file| ![0, geteuid().as_raw()].contains(&file.uid()))
+}
+
+pub(super) fn take_over_command(path: &Path) -> String {
+    let user = geteuid().as_raw();
+    format!("chown -hR {user} {}", shell_word(&path.to_string_lossy()))
 }
 
 #[cfg(test)]

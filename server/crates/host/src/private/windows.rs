@@ -31,19 +31,7 @@ const OWNER_PLACEHOLDERS: [&str; 2] = ["S-1-3-0", "S-1-3-4"];
 /// Sandboxed applications need an entry of this kind in addition to that of their user, so it admits nobody by itself.
 const APP_CONTAINER_PREFIX: &str = "S-1-15-";
 
-/// Creates a missing file first, because the options of the standard library cannot give it an ACL.
-pub(super) fn options(path: &Path) -> io::Result<OpenOptions> {
-    if let Err(error) = create_empty(path)
-        && error.kind() != io::ErrorKind::AlreadyExists
-    {
-        return Err(error);
-    }
-
-    let mut options = OpenOptions::new();
-    options.write(true);
-    Ok(options)
-}
-
+/// Takes two steps, because the options of the standard library cannot give a file an ACL.
 pub(super) fn create_new(path: &Path) -> io::Result<File> {
     create_empty(path)?;
     OpenOptions::new().write(true).open(path)
@@ -120,6 +108,18 @@ pub(super) fn is_own(path: &Path) -> bool {
 
     let has_entry = || grantees(path).is_ok_and(|grantees| grantees.contains(&own));
     owner == own || (is_trusted(&owner, &own) && has_entry())
+}
+
+pub(super) fn is_foreign(path: &Path) -> bool {
+    matches!((own_user(), owner(path)), (Ok(own), Ok(Some(owner))) if !is_trusted(&owner, &own))
+}
+
+pub(super) fn take_over_command(path: &Path) -> String {
+    let user = own_user().map_or_else(|_| "USER".to_owned(), |sid| format!("*{sid}"));
+    format!(
+        "icacls {} /setowner {user} /t",
+        shell_word(&path.to_string_lossy())
+    )
 }
 
 /// Replaces the ACL, unless it is private already. A file in a private folder thus keeps the entries that it has inherited.
