@@ -350,3 +350,32 @@ async fn commands_of_root_work_on_the_folder_of_a_service() {
         );
     }
 }
+
+#[tokio::test]
+async fn export_follows_only_the_users_own_link() {
+    let fixture = Fixture::start().await;
+    zookeeper::put(&fixture.client().await, "/secret", b"canary").await;
+    fixture.console.wait_for_znode("/secret").await;
+
+    let folder = tempfile::tempdir().unwrap();
+    let [link, target] = ["link", "target"].map(|name| folder.path().join(name));
+    std::os::unix::fs::symlink(&target, &link).unwrap();
+    let url = fixture.console.url("");
+    let export = [
+        "export",
+        "/secret",
+        "--url",
+        &url,
+        "--output",
+        link.to_str().unwrap(),
+    ];
+
+    for is_own in [true, false] {
+        std::fs::write(&target, "").unwrap();
+        let (code, output) = run_command(&export).await;
+
+        assert_eq!(code == Some(0), is_own, "{output}");
+        assert_eq!(target.metadata().unwrap().len() > 0, is_own);
+        give_to_nobody(&link);
+    }
+}

@@ -215,6 +215,13 @@ async fn read_export(
 
 /// Only the user can read the file, and a failure leaves an earlier export intact.
 fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
+    // In a shared folder, another user's link or pipe would decide where the data goes.
+    if private::is_foreign(path) {
+        return Err(std::io::Error::other(
+            "it belongs to another user; choose another name",
+        ));
+    }
+
     // Renaming would replace a device or a pipe.
     if path.metadata().is_ok_and(|file| !file.is_file()) {
         return std::fs::write(path, bytes);
