@@ -109,7 +109,7 @@ impl Alerts {
             let stop = stop.clone();
             let delivery = Delivery {
                 receiver: receiver.clone(),
-                client: http_client::new()?,
+                client: http_client::for_url(receiver.url.expose())?,
                 addresses: addresses.clone(),
                 authorizer: authorizer.clone(),
                 metrics: metrics.clone(),
@@ -205,7 +205,9 @@ pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> 
         Format::Json | Format::Slack => message.body(receiver.format),
     };
 
-    let result = receiver.post(&http_client::new()?, &body).await;
+    let result = receiver
+        .post(&http_client::for_url(receiver.url.expose())?, &body)
+        .await;
     result.map_err(|error| error_chain(&error))
 }
 

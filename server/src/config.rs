@@ -15,7 +15,7 @@ pub(crate) mod policy;
 pub(crate) mod recipe;
 mod sources;
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::SocketAddr;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::time::Duration;
@@ -167,13 +167,6 @@ fn choose_data_dir(flags: &Flags, configured: Option<PathBuf>) -> Result<PathBuf
             "this user has no home folder; choose a folder with --data-dir or ZOOSCOPE_DATA_DIR";
         Error::value("data_dir", why)
     })
-}
-
-fn is_loopback(host: &str) -> bool {
-    host == "localhost"
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|ip| ip.to_canonical().is_loopback())
 }
 
 fn read_secret(key: &str, path: &Path) -> Result<Secret, Error> {

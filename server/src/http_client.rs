@@ -1,28 +1,49 @@
 //! The client for requests to the OpenID provider, to receivers of alerts, to Kubernetes, and from the command line to a console.
 
+use std::net::IpAddr;
 use std::time::Duration;
 
+use reqwest::{ClientBuilder, Url};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use zooscope_host::{certificates, error_chain};
 
-/// Trusts the certificates in `SSL_CERT_FILE`, or else those of the system.
-pub fn new() -> Result<reqwest::Client, String> {
-    match certificates::read_ssl_cert_file() {
-        Some(ca) => trusting_only(&ca),
-        None => build(reqwest::Client::builder()),
+/// Uses the proxy of `http_proxy`, `https_proxy` or `all_proxy`, unless `url` is on this machine. Trusts the certificates in
+/// `SSL_CERT_FILE`, or else those of the system.
+pub fn for_url(url: &str) -> Result<reqwest::Client, String> {
+    let mut builder = ClientBuilder::new();
+
+    // A proxy cannot reach our loopback, and would read the keys that are sent there without TLS.
+    if Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
+        builder = builder.no_proxy();
+    }
+    if let Some(ca) = certificates::read_ssl_cert_file() {
+        builder = trust_only(builder, &ca)?;
+    }
+    build(builder)
+}
+
+/// Ignores proxies and the certificates of the system, because the API server is within the cluster's own network.
+pub fn for_kubernetes(ca: &[CertificateDer<'_>]) -> Result<reqwest::Client, String> {
+    build(trust_only(ClientBuilder::new().no_proxy(), ca)?)
+}
+
+/// Whether a connection to this name or address stays on this machine. That includes `0.0.0.0`, which a console prints as its address.
+pub fn is_loopback(host: &str) -> bool {
+    match host.trim_matches(['[', ']']).parse::<IpAddr>() {
+        Ok(address) => address.to_canonical().is_loopback() || address.is_unspecified(),
+        Err(_) => host == "localhost",
     }
 }
 
-/// Ignores the certificates of the system.
-pub fn trusting_only(ca: &[CertificateDer<'_>]) -> Result<reqwest::Client, String> {
+fn trust_only(builder: ClientBuilder, ca: &[CertificateDer<'_>]) -> Result<ClientBuilder, String> {
     let ca = ca.iter().map(|der| reqwest::Certificate::from_der(der));
     let ca: Result<Vec<_>, _> = ca.collect();
     let ca = ca.map_err(|error| error_chain(&error))?;
 
-    build(reqwest::Client::builder().tls_certs_only(ca))
+    Ok(builder.tls_certs_only(ca))
 }
 
-fn build(builder: reqwest::ClientBuilder) -> Result<reqwest::Client, String> {
+fn build(builder: ClientBuilder) -> Result<reqwest::Client, String> {
     // reqwest uses the default crypto provider of the process. An error means that it is already installed.
     let _ = tokio_rustls::rustls::crypto::ring::default_provider().install_default();
     builder

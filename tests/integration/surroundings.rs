@@ -1,8 +1,10 @@
 //! The console and its commands do not trust what only happens to be nearby: files in the current folder, or a proxy.
 
+use harness::console::run_command_with_env;
 use harness::laptop::Laptop;
+use harness::malicious_site::MaliciousSite;
 use harness::requirements::python_packages;
-use harness::{write_private_file, zookeeper};
+use harness::{Fixture, write_private_file, zookeeper};
 
 #[tokio::test]
 async fn relative_paths_start_at_the_configuration() {
@@ -59,4 +61,35 @@ async fn demo_imports_no_module_from_the_current_folder() {
     clients.wait_for("/jobs/mail").await;
     clients.interrupt().await;
     assert!(!laptop.work().join("imported").exists());
+}
+
+#[tokio::test]
+async fn proxy_gets_only_requests_for_other_machines() {
+    let fixture = Fixture::start().await;
+    let proxy = MaliciousSite::start("").await;
+    let proxy_url = proxy.url("127.0.0.1");
+    let data_dir = fixture.console.data_dir();
+    let mut variables = vec![("ZOOSCOPE_DATA_DIR", data_dir.to_str().unwrap())];
+    variables.extend(["http_proxy", "HTTP_PROXY", "all_proxy"].map(|name| (name, &*proxy_url)));
+    variables.extend(["no_proxy", "NO_PROXY"].map(|name| (name, "")));
+
+    let run = async |arguments: &[&str], variable: (&str, &str)| {
+        let variables = [&variables[..], &[variable]].concat();
+        let (code, output) = run_command_with_env(arguments, &variables).await;
+        assert_eq!(code, Some(0), "{variable:?}: {output}");
+    };
+
+    let url = fixture.console.url("");
+    for url in ["", &url, &url.replace("127.0.0.1", "localhost")] {
+        run(&["ls", "/"], ("ZOOSCOPE_URL", url)).await;
+    }
+
+    let receiver = MaliciousSite::start("").await;
+    let alert_to = async |url: &str| run(&["test-alert"], ("ZOOSCOPE__ALERT__0__URL", url)).await;
+    alert_to(&receiver.url("127.0.0.1")).await;
+    assert_eq!(receiver.received_requests().len(), 1);
+    assert_eq!(proxy.received_requests(), [""; 0]);
+
+    alert_to("http://alerts.example/hook").await;
+    assert!(proxy.received_requests()[0].starts_with("POST http://alerts.example/hook"));
 }

@@ -152,8 +152,8 @@ impl Provider {
     pub fn new(config: Oidc) -> Result<Self, String> {
         Ok(Self {
             roles: RwLock::new(config.roles.clone()),
+            http: http_client::for_url(&config.issuer)?,
             config,
-            http: http_client::new()?,
             client_cache: tokio::sync::Mutex::default(),
             pending_logins: Mutex::default(),
             logout_tokens: Mutex::default(),

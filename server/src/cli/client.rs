@@ -1,7 +1,6 @@
 //! Sends requests to a running console, or to a read-only one inside this process.
 
 use std::marker::PhantomData;
-use std::net::IpAddr;
 use std::path::PathBuf;
 use std::time::{Duration, Instant};
 
@@ -17,9 +16,9 @@ use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tower::ServiceExt as _;
 use zooscope::access::access_key::SavedAccess;
-use zooscope::clock;
 use zooscope::config::{self, Config};
 use zooscope::http::server::Peer;
+use zooscope::{clock, http_client};
 use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
 use zooscope_host::temporary::TemporaryFolder;
@@ -208,7 +207,7 @@ impl Client {
         let url = url.or_else(|| token.is_none().then(find_console_url).flatten());
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let token = token.or_else(|| find_access_key(&url));
-        let http = zooscope::http_client::new().map_err(Failure::runtime)?;
+        let http = http_client::for_url(url.as_str()).map_err(Failure::runtime)?;
         let transport = Transport::Remote { http, token };
 
         Self::new(url, transport, flags.cluster.as_deref(), source_cluster).await
@@ -651,11 +650,7 @@ fn parse_url(text: &str, has_token: bool) -> Result<Url, Failure> {
         .filter(|url| matches!(url.scheme(), "http" | "https"));
     let url = url
         .ok_or_else(|| Failure::usage(format!("--url: write an address such as {DEFAULT_URL}")))?;
-    let host = url.host_str().unwrap_or_default().trim_matches(['[', ']']);
-    let is_loopback = host == "localhost"
-        || host
-            .parse::<IpAddr>()
-            .is_ok_and(|address| address.is_loopback());
+    let is_loopback = url.host_str().is_some_and(http_client::is_loopback);
     if has_token && url.scheme() == "http" && !is_loopback {
         return Err(Failure::usage(
             "--url: the token would be sent unencrypted; use an https:// address",

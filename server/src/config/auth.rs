@@ -11,10 +11,11 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::auth::{AuthMode, Role};
 
 use super::sources::without_value;
-use super::{Error, invalid, is_loopback, parse_duration, read_secret};
+use super::{Error, invalid, parse_duration, read_secret};
 use crate::access::password::Phc;
 use crate::access::settings::{Auth, Oidc, Proxy, Roles, Token, User};
 use crate::clock;
+use crate::http_client::is_loopback;
 
 const DEFAULT_IDLE: Duration = Duration::from_secs(15 * 60);
 const DEFAULT_ABSOLUTE: Duration = Duration::from_secs(8 * 3_600);

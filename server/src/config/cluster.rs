@@ -25,7 +25,8 @@ use zooscope_protocol::{Colour, Environment};
 
 use self::kubernetes::{KubernetesTable, parse_directories};
 use super::limits::check_range;
-use super::{Config, Error, invalid, is_loopback, read_secret};
+use super::{Config, Error, invalid, read_secret};
+use crate::http_client::is_loopback;
 use crate::locations::Directories;
 
 #[derive(Debug, Clone, PartialEq, Eq)]

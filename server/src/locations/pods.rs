@@ -140,7 +140,7 @@ impl ApiServer {
     pub(super) fn new(settings: Kubernetes) -> Result<Self, String> {
         let base = settings.api_server.as_str().trim_end_matches('/');
         Ok(Self {
-            client: http_client::trusting_only(&settings.ca)?,
+            client: http_client::for_kubernetes(&settings.ca)?,
             pods_url: format!("{base}/api/v1/pods"),
             token_file: settings.token_file,
         })
