@@ -1,10 +1,10 @@
-//! The console and its commands do not trust what only happens to be nearby: files in the current folder, or a proxy.
+//! The console and its commands do not trust what only happens to be nearby: files in the current folder, a proxy, or another site.
 
-use harness::console::run_command_with_env;
+use harness::console::{NO_ZOOKEEPER, run_command_with_env};
 use harness::laptop::Laptop;
 use harness::malicious_site::MaliciousSite;
 use harness::requirements::python_packages;
-use harness::{Fixture, write_private_file, zookeeper};
+use harness::{Console, Fixture, write_private_file, zookeeper};
 
 #[tokio::test]
 async fn relative_paths_start_at_the_configuration() {
@@ -92,4 +92,32 @@ async fn proxy_gets_only_requests_for_other_machines() {
 
     alert_to("http://alerts.example/hook").await;
     assert!(proxy.received_requests()[0].starts_with("POST http://alerts.example/hook"));
+}
+
+#[tokio::test]
+async fn other_sites_may_link_to_pages_but_not_read_the_api() {
+    let console = Console::start(NO_ZOOKEEPER).await;
+
+    for (site, is_foreign) in [
+        ("same-origin", false),
+        ("none", false),
+        ("same-site", true),
+        ("cross-site", true),
+    ] {
+        let is_refused = async |path: &str| {
+            let request = console
+                .root_request("GET", path)
+                .header("sec-fetch-site", site);
+            console.send(request).await.status == 403
+        };
+
+        for path in [
+            "/api/v1/clusters",
+            "/api/v1/clusters/test/export?path=/",
+            "/metrics",
+        ] {
+            assert_eq!(is_refused(path).await, is_foreign, "{site} {path}");
+        }
+        assert!(!is_refused("/c/test/locks").await, "{site}");
+    }
 }

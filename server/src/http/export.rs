@@ -7,14 +7,13 @@ use std::sync::Arc;
 
 use axum::BoxError;
 use axum::body::Body;
-use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, TryStreamExt as _, stream};
 use zooscope_cluster::zookeeper::Error;
 use zooscope_host::error_chain;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_model::{Coverage, Znode};
-use zooscope_protocol::action::refusal::{OriginRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::request::{ExportRequest, SelectionExport};
@@ -51,11 +50,8 @@ struct Export {
 /// If ZooKeeper does not answer, the response breaks off, so a file with its last line is complete.
 pub(super) async fn export(
     context: ClusterContext,
-    headers: HeaderMap,
     Query(query): Query<ExportRequest>,
 ) -> Result<Response, HttpError> {
-    check_same_site(&headers)?;
-
     let permit = acquire_permit(&context)?;
     let cluster = context.visible().at(query.at, query.zxid).await?;
     export_trees(&context, cluster, &[query.path], query.acl, permit).await
@@ -136,14 +132,6 @@ fn parents_within(ancestor: &ZnodePath, tops: &[ZnodePath]) -> BTreeSet<ZnodePat
 fn lacks_data(top: &Znode) -> bool {
     let is_persistent = top.stat().owner().is_none();
     is_persistent && !top.readable() || top.children().any(|(_, child)| lacks_data(child))
-}
-
-/// Other sites can make a browser request an export, which reads from ZooKeeper and writes to the audit log.
-pub(super) fn check_same_site(headers: &HeaderMap) -> Result<(), OriginRefusal> {
-    match headers.get("sec-fetch-site") {
-        Some(site) if site == "cross-site" => Err(OriginRefusal::ForeignExport),
-        _ => Ok(()),
-    }
 }
 
 /// Each export keeps an old revision in memory, and adds an entry to the audit log.

@@ -12,8 +12,8 @@ use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
 use zooscope_protocol::address::host_of;
 use zooscope_protocol::{AuthMode, Refusal, api};
 
-use super::HttpError;
 use super::server::Peer;
+use super::{API, HttpError};
 use crate::access::{Principal, single_header};
 use crate::app::App;
 
@@ -158,8 +158,11 @@ fn check_request(
 
     // Requests of the OpenID provider are authenticated by the signature of their token.
     let is_provider = request.uri().path() == BACK_CHANNEL_PATH;
-    if is_provider || matches!(*request.method(), Method::GET | Method::HEAD) {
+    if is_provider {
         return Ok(());
+    }
+    if matches!(*request.method(), Method::GET | Method::HEAD) {
+        return check_read(request);
     }
 
     let is_own_site = headers
@@ -174,6 +177,19 @@ fn check_request(
     }
 
     Ok(())
+}
+
+/// Another site cannot see an answer, but it could start work, such as an export. Links to pages are welcome from anywhere.
+fn check_read(request: &Request) -> Result<(), HttpError> {
+    let path = request.uri().path();
+    let is_page = !path.starts_with(API) && path != "/metrics";
+
+    // Browsers send `none` for an address that the user has typed.
+    let mut sites = request.headers().get_all("sec-fetch-site").iter();
+    if is_page || sites.all(|site| site == "same-origin" || site == "none") {
+        return Ok(());
+    }
+    Err(OriginRefusal::ForeignRead.into())
 }
 
 /// Accepts any port, because an SSH tunnel can have another local port.

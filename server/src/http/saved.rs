@@ -3,7 +3,6 @@
 use std::collections::HashMap;
 use std::io;
 
-use axum::http::HeaderMap;
 use axum::response::Response;
 use zooscope_changes::{SavedChange, ZnodeSnapshot};
 use zooscope_protocol::action::refusal::FileRefusal;
@@ -12,7 +11,7 @@ use zooscope_protocol::request::SavedZnodesRequest;
 use zooscope_protocol::{Role, ZnodePath};
 
 use super::HttpError;
-use super::export::{acquire_permit, check_same_site, download, start_file};
+use super::export::{acquire_permit, download, start_file};
 use super::extractors::Query;
 use crate::access::Visibility;
 use crate::app::ClusterContext;
@@ -27,10 +26,8 @@ struct SavedTree {
 
 pub(super) async fn saved(
     context: ClusterContext,
-    headers: HeaderMap,
     Query(query): Query<SavedZnodesRequest>,
 ) -> Result<Response, HttpError> {
-    check_same_site(&headers)?;
     if context.principal.role < Role::Admin {
         return Err(FileRefusal::DownloadNeedsAdmin.into());
     }

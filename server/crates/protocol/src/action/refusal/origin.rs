@@ -22,8 +22,8 @@ reasons! {
         #[refusal(ForeignRequest, "changes must come from the console's own site, with its Origin header")]
         ForeignChange,
 
-        #[refusal(ForeignRequest, "exports must be started from the console's own site")]
-        ForeignExport,
+        #[refusal(ForeignRequest, "other sites cannot call the console's API; open this address from the console, or paste it into the address bar")]
+        ForeignRead,
 
         #[refusal(ForeignRequest, "changes need the header `X-Zooscope: 1`")]
         CsrfHeaderMissing,

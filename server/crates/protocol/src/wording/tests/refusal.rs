@@ -218,7 +218,7 @@ fn origin_refusals() {
         Unencrypted,
         ForeignStream,
         ForeignChange,
-        ForeignExport,
+        ForeignRead,
         CsrfHeaderMissing,
         ProxyBypassed,
         ProxyHeaderLookalike,
