@@ -1,6 +1,7 @@
 //! The packages and the commands in `server/docs`. The checks are in the scripts beside this file.
 
 mod other_users;
+mod shells;
 mod unprivileged;
 
 use std::path::{Path, PathBuf};

@@ -6,6 +6,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::escape::quote_for_shell;
 use zooscope_protocol::request::NodeRequest;
 
 use crate::browser::{closest_target, open_dialog, set_focus};
@@ -349,8 +350,12 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
             at: None,
         };
         let url = api::absolute_url(&cluster, &request);
-        format!("curl -s {}", shell_quote(&url))
+        format!("curl -s {}", quote_for_shell(&url))
     });
+
+    // zkCli has quotes, but no escapes.
+    let needs_escapes = path.contains(['\'', '\\']);
+    let zk_cli = (!needs_escapes).then(|| format!("get -s {}", quote_for_shell(path)));
 
     let button = |name: &'static str, value: String| {
         view! { <span class="copy-of">{name} <CopyButton value what="command"/></span> }
@@ -358,18 +363,9 @@ pub(crate) fn command_line_copies(path: &str) -> impl IntoView + use<> {
 
     view! {
         <p class="copies soft">
-            {button("zkCli", format!("get -s {}", shell_quote(path)))}
+            {zk_cli.map(|command| button("zkCli", command))}
             {curl.map(|command| button("curl", command))}
         </p>
-    }
-}
-
-pub(crate) fn shell_quote(word: &str) -> String {
-    let plain = |c: char| c.is_ascii_alphanumeric() || "/-_.:=".contains(c);
-    if word.chars().all(plain) {
-        word.to_owned()
-    } else {
-        format!("'{}'", word.replace('\'', r"'\''"))
     }
 }
 

@@ -21,6 +21,7 @@ use zooscope::http::server::Peer;
 use zooscope::{clock, http_client};
 use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
+use zooscope_host::shell_word;
 use zooscope_host::temporary::TemporaryFolder;
 use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
@@ -71,7 +72,10 @@ impl ConnectionFlags {
     pub(super) fn repeated(&self) -> String {
         let flags = [("url", &self.url), ("cluster", &self.cluster)];
         let given = |(name, value): (&str, &Option<String>)| {
-            Some(format!(" --{name} {}", one_line(value.as_ref()?)))
+            Some(format!(
+                " --{name} {}",
+                shell_word(&one_line(value.as_ref()?))
+            ))
         };
         flags.into_iter().filter_map(given).collect()
     }

@@ -1,11 +1,12 @@
 //! The dialog that exports a znode with everything below it.
 
 use leptos::prelude::*;
+use zooscope_protocol::escape::quote_for_shell;
 use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
 use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
 
-use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, shell_quote, when};
+use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, when};
 use crate::format::format_size;
 use crate::router::Router;
 use crate::state::{CurrentUser, Stream, use_view};
@@ -83,7 +84,7 @@ fn export_size(list: &ChildList) -> String {
 /// `url` has no origin.
 fn backup_command(user: CurrentUser, url: &str) -> String {
     let origin = window().location().origin().unwrap_or_default();
-    let url = shell_quote(&format!("{origin}{url}"));
+    let url = quote_for_shell(&format!("{origin}{url}")).into_owned();
     let needs_token = user
         .session()
         .is_some_and(|session| session.mode != AuthMode::None);

@@ -20,6 +20,8 @@ pub mod temporary;
 
 use std::borrow::Cow;
 
+use zooscope_protocol::escape::quote_for_shell;
+
 /// The configuration of MIT Kerberos, unless `KRB5_CONFIG` names other files.
 pub const KRB5_CONFIG_FILE: &str = if cfg!(windows) {
     r"C:\ProgramData\MIT\Kerberos5\krb5.ini"
@@ -39,25 +41,19 @@ pub fn error_chain(error: &dyn std::error::Error) -> String {
         .join(": ")
 }
 
-/// Quotes a text for a command that operators paste into a shell: `sh`, or PowerShell on Windows.
+/// Quotes a text for a command that operators paste into a shell of this system. On Windows, that is PowerShell.
 pub fn shell_word(text: &str) -> Cow<'_, str> {
     if cfg!(windows) {
         powershell_word(text)
     } else {
-        sh_word(text)
+        quote_for_shell(text)
     }
-}
-
-fn sh_word(text: &str) -> Cow<'_, str> {
-    if is_plain(text, "/._-") {
-        return text.into();
-    }
-    format!("'{}'", text.replace('\'', r"'\''")).into()
 }
 
 /// It prefers double quotes, which `cmd` understands too. PowerShell also takes typographic quotes for quotes.
 fn powershell_word(text: &str) -> Cow<'_, str> {
-    if is_plain(text, r"/._-\:") {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || r"/._-\:".contains(c);
+    if text.chars().all(is_plain) {
         return text.into();
     }
 
@@ -76,20 +72,9 @@ fn powershell_word(text: &str) -> Cow<'_, str> {
     (word + "'").into()
 }
 
-fn is_plain(text: &str, signs: &str) -> bool {
-    text.chars()
-        .all(|c| c.is_ascii_alphanumeric() || signs.contains(c))
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    #[test]
-    fn shell_does_not_interpret_names() {
-        assert_eq!(sh_word("/app/a-1.x"), "/app/a-1.x");
-        assert_eq!(sh_word("/a b/$(id)'"), r"'/a b/$(id)'\'''");
-    }
 
     #[test]
     fn powershell_does_not_interpret_names() {

@@ -1,5 +1,7 @@
 //! Shows untrusted text: characters that are invisible or change how other text looks are escaped.
 
+use std::borrow::Cow;
+
 use percent_encoding::percent_decode_str;
 
 /// Whether a character is escaped: control characters, and those that change the direction of text, have no width or are drawn as
@@ -45,6 +47,24 @@ pub fn escape_invisible(text: &str) -> String {
     }
 
     escaped
+}
+
+/// One word of a command that operators paste into a POSIX shell or into fish.
+pub fn quote_for_shell(text: &str) -> Cow<'_, str> {
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "/._-:".contains(c);
+    if !text.is_empty() && text.chars().all(is_plain) {
+        return text.into();
+    }
+
+    let mut word = String::from("'");
+    for c in text.chars() {
+        match c {
+            // Within single quotes, fish takes a backslash for an escape, and other shells don't. Outside, they agree.
+            '\'' | '\\' => word.extend(['\'', '\\', c, '\'']),
+            _ => word.push(c),
+        }
+    }
+    (word + "'").into()
 }
 
 /// The text of a URL-encoded name, as Dubbo's registrations have. `None` if the name has no escapes, or is not UTF-8 without them.
