@@ -277,11 +277,15 @@ impl PostableAlert {
     }
 
     fn firing(
-        labels: Labels,
+        mut labels: Labels,
         message: &Message<'_>,
         blocker: Option<&str>,
         now: Timestamp,
     ) -> Self {
+        for value in labels.values_mut() {
+            *value = escape_invisible(value);
+        }
+
         Self {
             labels,
             annotations: annotations(message, blocker),
@@ -467,6 +471,17 @@ mod tests {
         alerts
             .map(|alert| (alert.labels["severity"].as_str(), alert.ends_at > NOW))
             .collect()
+    }
+
+    #[test]
+    fn labels_show_invisible_characters() {
+        let mut record = announced(Severity::Warn, true);
+        let lock = ZnodePath::parse("/pay\u{200b}ments").unwrap();
+        record.announced_findings[0].about = FindingScope::Lock(lock);
+
+        let alerts = alerts(&[&record]);
+        assert_eq!(alerts[0].labels["lock"], r"/pay\u{200b}ments");
+        assert!(!body(&alerts).contains('\u{200b}'));
     }
 
     #[test]
