@@ -99,6 +99,10 @@ impl ClusterManager {
         running.reserve_recordings(known.names());
 
         let wanted = known.wanted();
+        if known.accepted.bind(&wanted) {
+            self.store_accepted(known).ok();
+        }
+
         running.end_earlier_alerts(&wanted)?;
         running.switch_to(&wanted, None).await
     }
@@ -220,7 +224,7 @@ impl ClusterManager {
             .iter()
             .filter(|cluster| cluster.origin != ClusterOrigin::Saved);
         let configured = configured.map(|cluster| {
-            let accepted = known.accepted.of(&cluster.name);
+            let accepted = known.accepted.of(cluster);
             let mut settings = public_settings(cluster);
             settings
                 .leave_out
@@ -230,7 +234,7 @@ impl ClusterManager {
                 origin: cluster.origin,
                 settings,
                 unused: None,
-                accepted_patterns: accepted.to_vec(),
+                accepted_patterns: accepted,
             }
         });
         let unused: BTreeMap<_, _> = known.unused().into_iter().collect();
@@ -238,7 +242,7 @@ impl ClusterManager {
             origin: ClusterOrigin::Saved,
             settings: saved.settings.clone(),
             unused: unused.get(saved.name()).cloned(),
-            accepted_patterns: known.accepted.of(saved.name()).to_vec(),
+            accepted_patterns: known.accepted.of(&saved.config),
         });
 
         Ok(ClusterList {
@@ -407,7 +411,7 @@ impl ClusterManager {
     ) -> Result<(), Refusal> {
         let mut known = state.known.clone();
         let cluster = known.saved.remove(known.position_of_saved(name)?).audited();
-        let had_patterns = known.accepted.remove(name);
+        let had_patterns = known.accepted.remove_named(name);
 
         let log = &self.app.audit;
         let detail = AuditDetail::ClusterRemoved { cluster };
@@ -467,10 +471,8 @@ impl ClusterManager {
         name: &str,
     ) -> Result<(), Refusal> {
         let mut known = state.known.clone();
-        if !known.names().contains(name) {
-            return Err(no_such_cluster(name));
-        }
-        if !known.accepted.remove(name) {
+        let cluster = known.find(name).ok_or_else(|| no_such_cluster(name))?;
+        if !known.accepted.remove(&cluster) {
             return Ok(());
         }
 
@@ -575,7 +577,7 @@ pub async fn remove_saved(data_dir: &Path, name: &str) -> anyhow::Result<()> {
     };
 
     let mut patterns = accepted::AcceptedPatterns::load(data_dir);
-    let stored = if patterns.remove(name) {
+    let stored = if patterns.remove_named(name) {
         patterns.store(data_dir)
     } else {
         Ok(())

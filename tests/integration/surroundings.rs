@@ -5,6 +5,8 @@ use harness::laptop::Laptop;
 use harness::malicious_site::MaliciousSite;
 use harness::requirements::python_packages;
 use harness::{Console, Fixture, write_private_file, zookeeper};
+use serde_json::json;
+use zooscope_protocol::cluster_settings::ClusterList;
 
 #[tokio::test]
 async fn relative_paths_start_at_the_configuration() {
@@ -119,5 +121,35 @@ async fn other_sites_may_link_to_pages_but_not_read_the_api() {
             assert_eq!(is_refused(path).await, is_foreign, "{site} {path}");
         }
         assert!(!is_refused("/c/test/locks").await, "{site}");
+    }
+}
+
+#[tokio::test]
+async fn accepted_patterns_stay_with_their_ensemble() {
+    let mut console = Console::start(NO_ZOOKEEPER).await;
+    let first_version = json!({"version": 1, "content": {"test": ["/logs"]}});
+    write_private_file(
+        &console.data_dir(),
+        "accepted-patterns.json",
+        &first_version.to_string(),
+    );
+
+    for (address, applies) in [
+        ("127.0.0.1:1", true),
+        ("127.0.0.1:2", false),
+        ("127.0.0.1:1/shop", false),
+        ("127.0.0.1:3,127.0.0.1:1", true),
+    ] {
+        console
+            .restart_with(&[&format!("test={address}")], &[])
+            .await;
+
+        let list: ClusterList = console.get_json("/cluster-settings").await;
+        assert_eq!(
+            list.items[0].accepted_patterns == ["/logs"],
+            applies,
+            "{address}"
+        );
+        assert!(list.items[0].settings.leave_out.is_empty(), "{address}");
     }
 }

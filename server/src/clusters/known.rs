@@ -178,6 +178,13 @@ impl KnownClusters {
             .collect()
     }
 
+    /// The running cluster of this name, or else the saved one.
+    pub(super) fn find(&self, name: &str) -> Option<config::Cluster> {
+        let saved = self.saved.iter().map(|saved| saved.config.clone());
+        let mut clusters = self.wanted().into_iter().chain(saved);
+        clusters.find(|cluster| cluster.name == name)
+    }
+
     pub(super) fn warn_of_unused(&self) {
         for (cluster, reason) in self.unused() {
             tracing::warn!(cluster, %reason, "a saved cluster is not used");
