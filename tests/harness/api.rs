@@ -15,7 +15,7 @@ use zooscope_protocol::audit::AuditPage;
 use zooscope_protocol::job::{JobPlan, JobProgress};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::{
-    Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, Target,
+    Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, RefusalCode, Target,
 };
 
 use crate::{TIMEOUT, eventually};
@@ -34,6 +34,10 @@ pub struct Reply {
 }
 
 impl Reply {
+    fn is_unreadable(&self) -> bool {
+        self.status != 200 && self.error_response().code == RefusalCode::NoAuth
+    }
+
     pub fn json<T: DeserializeOwned>(&self) -> T {
         serde_json::from_str(&self.text).unwrap_or_else(|error| {
             panic!("{error} in the body of a {}: {}", self.status, self.text)
@@ -322,8 +326,11 @@ impl ApiClient {
         );
 
         eventually(&format!("{path} is mirrored"), TIMEOUT, async || {
-            self.get_optional::<Page<Child>>(&url).await.ok_or(())?;
-            self.node(path).await.ok_or(())
+            let listing = self.get(&url).await;
+            if listing.status != 200 && !listing.is_unreadable() {
+                return Err(listing.text);
+            }
+            self.node(path).await.ok_or_else(String::new)
         })
         .await
     }
@@ -354,6 +361,7 @@ impl ApiClient {
         .await;
     }
 
+    /// Empty if the console may not read the znode.
     pub async fn children(&self, path: &str) -> Vec<Child> {
         let mut rows = Vec::new();
         let mut after = String::new();
@@ -362,7 +370,13 @@ impl ApiClient {
                 "/clusters/{CLUSTER}/children?limit=10000&path={}{after}",
                 encode_query(path)
             );
-            let page: Page<Child> = self.get_json(&url).await;
+            let reply = self.get(&url).await;
+            if reply.is_unreadable() {
+                return rows;
+            }
+
+            assert_eq!(reply.status, 200, "{url}: {}", reply.text);
+            let page: Page<Child> = reply.json();
             rows.extend(page.items);
 
             match page.next {

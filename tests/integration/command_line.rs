@@ -7,8 +7,9 @@ use harness::queue_fixture::{child_names, create_items};
 use harness::service::Service;
 use harness::user::token_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
-use harness::{Fixture, ObjectState, TIMEOUT, eventually};
+use harness::{Fixture, ObjectState, TIMEOUT, eventually, private};
 use serde_json::{Value, json};
+use zookeeper_client::CreateMode;
 
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
@@ -266,4 +267,35 @@ async fn actions_obey_roles_confirmations_and_approvals() {
         client.get_data(&format!("/queue/{last}")).await.unwrap().0,
         first.preview.0
     );
+}
+
+#[tokio::test]
+async fn unreadable_directory_and_free_lock_are_explained() {
+    let fixture = Fixture::start().await;
+    let owner = private::client(&fixture.zookeeper.connect()).await;
+    for path in ["/app/empty", "/app/lock"] {
+        zookeeper::put(&owner, path, b"").await;
+    }
+    let private = private::options(CreateMode::Persistent);
+    for path in ["/app/private", "/app/private/child"] {
+        owner.create(path, b"", &private).await.unwrap();
+    }
+
+    let url = fixture.console.url("");
+    let variables = &[("ZOOSCOPE_URL", url.as_str())];
+    for command in [
+        "ls /app/private",
+        "ls /app/private --json",
+        "tree /app/private",
+    ] {
+        expect(command, variables, 1, "(no_auth)").await;
+    }
+    expect("tree /app", variables, 0, "no read access").await;
+    expect("ls /app/empty", variables, 0, "ZNODE").await;
+
+    let holder = format!("/app/lock/{}", kazoo_contender(0));
+    owner.create(&holder, b"ann", &EPHEMERAL).await.unwrap();
+    expect("who /app/lock", variables, 0, "holding").await;
+    owner.delete(&holder, None).await.unwrap();
+    expect("who /app/lock", variables, 0, "Free").await;
 }

@@ -503,10 +503,14 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         ..
     } = lock;
     let rows = holders.iter().chain(waiters).map(row);
-    let members = table(
-        ["STATE", "CLIENT", "SESSION", "ADDRESS", "FOR", "ZNODE"],
-        rows,
-    );
+    let members = if holders.is_empty() && waiters.is_empty() {
+        format!("{}\n", describe_empty(lock.kind))
+    } else {
+        table(
+            ["STATE", "CLIENT", "SESSION", "ADDRESS", "FOR", "ZNODE"],
+            rows,
+        )
+    };
 
     let usual =
         usual_hold(lock).map_or_else(String::new, |usual| format!(", usually held for {usual}"));
@@ -522,6 +526,16 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         cell(confidence)
     );
     format!("{}\n{members}", Stream::Output.wrap(&title))
+}
+
+fn describe_empty(kind: LockKind) -> &'static str {
+    match kind {
+        LockKind::Mutex | LockKind::ReadWrite | LockKind::Lease | LockKind::Semaphore => {
+            "Free: it has no holder."
+        }
+        LockKind::Election => "It has no leader and no candidates.",
+        LockKind::Barrier | LockKind::Group => "It has no members.",
+    }
 }
 
 /// How long a member has held or waited. A znode only tells when its client started to wait.

@@ -76,8 +76,11 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
 
         if is_expanded && branch.child.num_children > 0 {
             match read_branches(client, &branch.path, branch.level + 1, &indent).await {
-                // It was deleted after its parent was listed.
-                Err(failure) if failure.refusal == Some(RefusalCode::NoNode) => {}
+                // It was deleted after its parent was listed, or its line says that it is unreadable.
+                Err(Failure {
+                    refusal: Some(RefusalCode::NoNode | RefusalCode::NoAuth),
+                    ..
+                }) => {}
                 found => open.extend(found?),
             }
         }
