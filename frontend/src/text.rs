@@ -31,7 +31,7 @@ pub use self::users::*;
 pub use self::waits::*;
 
 // Connection.
-pub const CONNECTING_BODY: &str = "The console has no ZooKeeper session yet. This page updates when it is connected. If the address is wrong, correct --zookeeper or the configuration file.";
+pub const CONNECTING_BODY: &str = "The console has no ZooKeeper session yet. This page updates when it is connected. If the address is wrong, correct it where it was set: on the tab Clusters under Settings, with --zookeeper, or in the configuration file.";
 
 pub const OFFLINE_CAUSE: &str = "This page reconnects when the network is back.";
 pub const LOST_CAUSE: &str = "The console has stopped, or the network or a proxy blocks its WebSocket. This page keeps reconnecting.";

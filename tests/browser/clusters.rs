@@ -38,8 +38,12 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
     assert_eq!(browser.count(distractions).await, 0);
 
     browser.fill("cluster-address", NO_ZOOKEEPER).await;
-    browser.click("cluster-test").await;
+    browser.press_key(Key::Enter).await;
     browser.wait_for_texts(RESULT, &["Failed", "refused"]).await;
+    browser
+        .wait_for_text("[data-testid=cluster-save]", "Save anyway")
+        .await;
+    assert!(!console.data_dir().join("clusters.json").exists());
 
     browser.fill("cluster-address", &zookeeper.address).await;
     browser.wait_until_gone(VERDICT).await;
@@ -227,5 +231,21 @@ async fn hidden_cluster_says_why_and_can_be_removed() {
     browser.click("cluster-test").await;
     browser.wait_for_text(RESULT, "cannot be saved").await;
     check_appearance(&browser, "known-cluster").await;
+    browser.close().await;
+}
+
+#[tokio::test]
+async fn enter_saves_an_address_that_passes_the_test() {
+    let zookeeper = zookeeper::start(zookeeper::options()).await;
+    let console = Console::start_configured("").await;
+    console.wait_for_log("cannot connect to ZooKeeper", 1).await;
+
+    let browser = Browser::start().await;
+    browser.open(&console.url("/")).await;
+
+    browser.fill("cluster-address", &zookeeper.connect()).await;
+    browser.press_key(Key::Enter).await;
+    wait_until_live(&browser).await;
+    assert!(console.data_dir().join("clusters.json").exists());
     browser.close().await;
 }

@@ -1,7 +1,9 @@
 //! The form that tests, adds and changes a cluster.
 
 use leptos::prelude::*;
+use zooscope_protocol::Severity;
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
+use zooscope_protocol::connection_test::ConnectionTest;
 
 use super::Clusters;
 use super::draft::{Authentication, Draft, ENVIRONMENTS};
@@ -28,6 +30,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         Some(saved) => (format!("Edit {}", saved.name), "Save changes"),
         None => ("Add cluster".to_owned(), "Add cluster"),
     };
+    let saved_address = saved.as_ref().map(|saved| saved.address.clone());
     let draft = saved.map(Draft::of).unwrap_or_default();
     let submission = Submission::default();
 
@@ -39,26 +42,42 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         (request == connection.get()).then_some(result)
     });
 
+    let is_failed = move || result.read().as_ref().is_some_and(has_failed);
+
+    let save = saver(draft, submission, clusters);
     let testing = Submission::default();
-    let test = move || {
+    let saves_after_test = StoredValue::new(false);
+    let test = move |then_save: bool| {
         let request = untrack(|| draft.request());
+        saves_after_test.set_value(then_save);
         tested.set(None);
         testing.error.set(None);
         submission.error.set(None);
 
         testing.send(async move {
-            let result = api::test_connection(&request).await?;
-            tested.try_set(Some((connection_of(request), result)));
+            let answer = api::test_connection(&request).await?;
+            tested.try_set(Some((connection_of(request), answer)));
             testing.reset();
+
+            // The form may have been changed or closed meanwhile.
+            let current = result.try_get_untracked().flatten();
+            if current.is_some_and(|test| !has_failed(&test)) && saves_after_test.get_value() {
+                save();
+            }
             Ok(())
         });
     };
 
-    let save = saver(draft, submission, clusters);
     let submit = move |event: web_sys::SubmitEvent| {
         event.prevent_default();
         testing.error.set(None);
-        save();
+
+        let is_new_address = saved_address != Some(connection.get_untracked().settings.address);
+        if is_new_address && result.read_untracked().is_none() {
+            test(true);
+        } else {
+            save();
+        }
     };
 
     let cancel = (!draft.is_new()).then(|| {
@@ -76,7 +95,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
             data-testid="cluster-save"
             aria-disabled=move || submission.is_running.get().to_string()
         >
-            {verb}
+            {move || if is_failed() { "Save anyway" } else { verb }}
         </button>
     };
 
@@ -91,10 +110,14 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
                 {checkbox("Read-only", Some("Disables all actions in this cluster."), draft.read_only)}
             </div>
             {test_result(result, testing.is_running)}
-            {form_footer(errors, (cancel, button("cluster-test", "Test connection", test)), main)}
+            {form_footer(errors, (cancel, button("cluster-test", "Test connection", move || test(false))), main)}
         </form>
     }
     .into_any()
+}
+
+fn has_failed(test: &ConnectionTest) -> bool {
+    test.worst() == Some(Severity::Critical)
 }
 
 /// Without the fields that make no difference to a test.
@@ -105,7 +128,7 @@ fn connection_of(mut form: ClusterForm) -> ClusterForm {
     form
 }
 
-fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() {
+fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() + Copy {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let is_new = draft.is_new();
