@@ -22,13 +22,35 @@ HTTPServer(("10.1.2.3", 80), Receiver).serve_forever()
 END
 within 30 grep -q ready receiver.log
 
+# The first way of the sign-in page needs neither the package nor root. It ends with a console in the foreground.
+own_start='^zooscope --config'
+documented install/sign-in.md | sed "/$own_start/ { s/^/exec /; q }" >own-user.sh
+install -d -o nobody home
+as_nobody=(setpriv --reuid nobody --regid nogroup --clear-groups env -i "HOME=$PWD/home" "PATH=$PWD/zooscope/bin:/usr/bin")
+"${as_nobody[@]}" bash -eu own-user.sh <<<'correct horse battery' &
+own_console=$!
+url=https://ops.example.com:9180
+within 30 curl -fs --cacert home/.config/zooscope/tls.crt -H "Origin: $url" -H 'X-Zooscope: 1' \
+  --json '{"user": "ann", "password": "correct horse battery"}' $url/api/v1/login
+kill $own_console
+wait $own_console
+
+# The advice for a file of root leaves it readable for the console.
+config=home/.config/zooscope/zooscope.toml
+chown root:root $config
+chmod 644 $config
+refusal=$(! "${as_nobody[@]}" zooscope check-config --config $config 2>&1)
+sh -c "${refusal#*can be read by others; }"
+"${as_nobody[@]}" zooscope check-config --config $config
+
 # Each page builds on those before it. The runbooks come before the sign-in, because they use no token.
 {
   documented install/packages.md
   documented runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
   documented runbooks/zookeeper-unhealthy.md runbooks/console-unhealthy.md
   documented znodes.md subtrees.md configuration.md
-  documented install/sign-in.md scripts.md install/alerts.md install/backup.md install/upgrade.md
+  documented install/sign-in.md | sed "1,/$own_start/d"
+  documented scripts.md install/alerts.md install/backup.md install/upgrade.md
 } >commands.sh
 cat >>commands.sh <<'END'
 test -z "$(systemd-analyze verify zooscope.service 2>&1)"

@@ -60,7 +60,7 @@ pub fn is_exposed(path: &Path) -> io::Result<bool> {
     system::is_exposed(path)
 }
 
-/// The command with which an operator makes a file private, such as `chmod 600 FILE`.
+/// The command with which an operator makes a file private, such as `chmod 600 FILE`. This user can still read it afterwards.
 pub fn repair_command(path: &Path) -> String {
     system::repair_command(path)
 }

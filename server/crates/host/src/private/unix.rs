@@ -46,7 +46,16 @@ fn is_trusted_group(group: u32) -> bool {
 }
 
 pub(super) fn repair_command(path: &Path) -> String {
-    format!("chmod 600 {}", shell_word(&path.to_string_lossy()))
+    let file = shell_word(&path.to_string_lossy()).into_owned();
+
+    // With mode 600, only its owner could read it.
+    if !path.exists() || is_own(path) || geteuid().is_root() {
+        format!("chmod 600 {file}")
+    } else if cfg!(target_os = "linux") {
+        format!("chgrp {} {file} && chmod 640 {file}", getegid().as_raw())
+    } else {
+        format!("chown {} {file} && chmod 600 {file}", geteuid().as_raw())
+    }
 }
 
 pub(super) fn is_own(path: &Path) -> bool {
