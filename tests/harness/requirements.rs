@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-/// The newest ZooKeeper in `jars/zookeeper.xml`.
+/// One of the versions in `jars/zookeeper.xml`.
 pub const DEFAULT_VERSION: &str = "3.9.6";
 
 pub(crate) const INSTALL_HINT: &str =

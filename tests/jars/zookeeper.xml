@@ -5,6 +5,13 @@
   <artifactId>zookeeper</artifactId>
   <version>0</version>
 
+  <properties>
+    <jetty.group>org.eclipse.jetty</jetty.group>
+    <jetty.artifact>jetty-servlet</jetty.artifact>
+    <jetty.version>9.4.58.v20250814</jetty.version>
+    <jackson.version>2.15.2</jackson.version>
+  </properties>
+
   <dependencies>
     <!-- Replaces ZooKeeper's logger, because this one needs no configuration file. -->
     <dependency>
@@ -35,18 +42,47 @@
       <version>1.5.0</version>
     </dependency>
     <dependency>
-      <groupId>org.eclipse.jetty</groupId>
-      <artifactId>jetty-servlet</artifactId>
-      <version>9.4.58.v20250814</version>
+      <groupId>${jetty.group}</groupId>
+      <artifactId>${jetty.artifact}</artifactId>
+      <version>${jetty.version}</version>
     </dependency>
     <dependency>
       <groupId>com.fasterxml.jackson.core</groupId>
       <artifactId>jackson-databind</artifactId>
-      <version>2.15.2</version>
+      <version>${jackson.version}</version>
     </dependency>
   </dependencies>
 
   <profiles>
+    <profile>
+      <id>3.10.0</id>
+      <properties>
+        <jetty.group>org.eclipse.jetty.ee10</jetty.group>
+        <jetty.artifact>jetty-ee10-servlet</jetty.artifact>
+        <jetty.version>12.1.12</jetty.version>
+        <jackson.version>2.22.3</jackson.version>
+      </properties>
+      <dependencies>
+        <dependency>
+          <groupId>org.apache.zookeeper</groupId>
+          <artifactId>zookeeper</artifactId>
+          <version>3.10.0</version>
+        </dependency>
+
+        <!-- TLS needs Netty, which is optional since 3.10. -->
+        <dependency>
+          <groupId>io.netty</groupId>
+          <artifactId>netty-handler</artifactId>
+          <version>4.1.138.Final</version>
+        </dependency>
+        <dependency>
+          <groupId>io.netty</groupId>
+          <artifactId>netty-transport-native-epoll</artifactId>
+          <version>4.1.138.Final</version>
+          <classifier>linux-x86_64</classifier>
+        </dependency>
+      </dependencies>
+    </profile>
     <profile>
       <id>3.9.6</id>
       <dependencies>

@@ -2,6 +2,7 @@
 
 mod addresses;
 mod campaign;
+mod defaults;
 mod disconnected_consumer;
 mod fallback;
 mod health;

@@ -33,6 +33,16 @@ async fn assert_sees_all(console: &Console, by: SourceKind) {
     .await;
 }
 
+pub(crate) async fn assert_releases_lock(console: &Console, ensemble: &Ensemble) {
+    let app = zookeeper::client(&ensemble.connect()).await;
+    zookeeper::put(&app, LOCK, b"").await;
+    contend(&app, LOCK, &EPHEMERAL_SEQUENTIAL).await;
+
+    let holder = console.wait_for_holder(LOCK).await;
+    console.execute_action(&release_action(&holder)).await;
+    zookeeper::wait_for_children(&app, LOCK, 0).await;
+}
+
 async fn wait_for_error(console: &Console, text: &str) {
     eventually(&format!("the status says {text}"), TIMEOUT, async || {
         let error = console.cluster_info().await.info.error;
@@ -71,6 +81,30 @@ async fn servers_are_seen_over_tls_and_through_ssh() {
 
     check_tls(&ensemble).await;
     check_jump_host(&mut ensemble).await;
+}
+
+#[tokio::test]
+async fn zookeeper_3_10_is_seen_over_tls_and_https() {
+    let options = Options {
+        home: zookeeper::version("3.10.0").home,
+        admin_server: true,
+        ..options(&[UNIFIED_PORT])
+    };
+    let topology = Topology {
+        tls: true,
+        ..Topology::default()
+    };
+    let ensemble = Ensemble::start_with(options, topology).await;
+    check_tls(&ensemble).await;
+
+    let settings = format!(
+        "four_letter_words = false\nadmin = 'https://{{host}}:{}/commands'\n{}",
+        ensemble.servers[0].admin_port().unwrap(),
+        ensemble.tls_table("tls")
+    );
+    let console = start_console(&ensemble.secure_address(0), &settings).await;
+    assert_sees_all(&console, SourceKind::AdminServer).await;
+    assert_releases_lock(&console, &ensemble).await;
 }
 
 /// Each console has one address, and learns the others.
@@ -115,12 +149,7 @@ async fn check_jump_host(ensemble: &mut Ensemble) {
     let by_https = start_console(&ensemble.servers[0].connect(), &settings).await;
     assert_sees_all(&by_https, SourceKind::AdminServer).await;
 
-    let app = zookeeper::client(&ensemble.connect()).await;
-    zookeeper::put(&app, LOCK, b"").await;
-    contend(&app, LOCK, &EPHEMERAL_SEQUENTIAL).await;
-    let holder = by_name.wait_for_holder(LOCK).await;
-    by_name.execute_action(&release_action(&holder)).await;
-    zookeeper::wait_for_children(&app, LOCK, 0).await;
+    assert_releases_lock(&by_name, ensemble).await;
 
     // Without the proxy, nothing is known about any server.
     jump_host.kill_proxy();

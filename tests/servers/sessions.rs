@@ -117,7 +117,7 @@ async fn create_holder(peer: &Peer, client: &str, path: &str, timeout: Duration)
     reply["session"].as_str().unwrap().to_owned()
 }
 
-async fn assert_client_matches_socket(
+pub(crate) async fn assert_client_matches_socket(
     console: &Console,
     zookeeper: &PrivateZooKeeper,
     kind: SourceKind,

@@ -21,6 +21,11 @@ async fn zookeeper_3_8_works() {
 }
 
 #[tokio::test]
+async fn zookeeper_3_10_works() {
+    assert_main_features_work("3.10.0").await;
+}
+
+#[tokio::test]
 async fn zookeeper_of_debian_works() {
     assert_main_features_work("debian").await;
 }
@@ -28,6 +33,11 @@ async fn zookeeper_of_debian_works() {
 #[tokio::test]
 async fn zookeeper_3_6_reports_sessions() {
     assert_sources_match_socket(zookeeper::version("3.6.4")).await;
+}
+
+#[tokio::test]
+async fn zookeeper_3_10_reports_sessions() {
+    assert_sources_match_socket(zookeeper::version("3.10.0")).await;
 }
 
 #[tokio::test]
