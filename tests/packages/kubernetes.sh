@@ -315,7 +315,7 @@ test "$(grep -c 'may not list pods' console.log)" = 1
 
 # The kubelet replaces the token.
 kubectl create token "$(pod '{{.serviceAccountName}}')" >$account/token
-within 20 prints '"pod":{"name":"billing-first","namespace":"shop","node":"node-1"}' api "$lock"
+within 20 prints '"pod":{"name":"billing-first","namespace":"shop","node":"node-1"' api "$lock"
 prints '"command":"kubectl delete pod billing-first -n shop"' api "$lock"
 within 5 prints 'billing-first holds /billing' api problems
 # The incident takes the name with its next sample.
@@ -323,6 +323,12 @@ within 5 prints billing-first api incidents
 within 20 prints '"identity":"zk1"' api 'locks/at?path=/mail'
 lacks agent api 'locks/at?path=/mail'
 first_hold=$(date -u +%FT%T.%3NZ)
+
+# The session outlives its pod, and a successor has the same name.
+kubectl delete -n shop pod billing-first
+start_pod billing-first 10.42.3.17
+within 30 lacks kubectl api "$lock"
+prints '"has_ended":true' api "$lock"
 
 # Another pod gets the address.
 printf 'leave\nleave\n' >&3

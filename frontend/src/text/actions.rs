@@ -5,7 +5,7 @@ use zooscope_protocol::action::{Due, ExecutionResult, ReturnPosition, WarningCod
 use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobState};
 use zooscope_protocol::operation::Operation;
-use zooscope_protocol::remedy::{AdviceCode, Remedy, RemedyKind};
+use zooscope_protocol::remedy::{AdviceCode, ClientPod, PodEvidence, Remedy, RemedyKind};
 
 use crate::format::{format_duration_seconds, format_number};
 use crate::text::{many, plain, split_first_sentence};
@@ -248,8 +248,11 @@ pub fn remedy_order(can_ask: bool) -> [RemedyKind; 3] {
 
 /// The effect of a remedy in one line, or why it is not available.
 pub fn remedy_line(remedy: &Remedy) -> String {
+    if let Some(warning) = pod_warning(remedy) {
+        return warning;
+    }
+
     match (remedy.why.code(), remedy.timeout_ms) {
-        _ if remedy.may_be_proxy => MAY_BE_PROXY.to_owned(),
         (AdviceCode::StopClient, Some(timeout)) => format!(
             "Frees the lock within {}.",
             format_duration_seconds(u64::from(timeout).next_multiple_of(1_000))
@@ -261,11 +264,33 @@ pub fn remedy_line(remedy: &Remedy) -> String {
     }
 }
 
+fn pod_warning(remedy: &Remedy) -> Option<String> {
+    let ClientPod {
+        pod,
+        address,
+        evidence,
+    } = remedy.pod.as_ref()?;
+
+    match evidence {
+        _ if pod.has_ended => Some(POD_ENDED.to_owned()),
+        PodEvidence::WrittenAddress => Some(POD_UNCONFIRMED.to_owned()),
+        PodEvidence::ContradictedAddress => Some(format!(
+            "It may not run in {pod}: its znode has that pod's address {address}, but it connects from {}.",
+            remedy.client.as_ref()?
+        )),
+        PodEvidence::Connection => Some(MAY_BE_PROXY.to_owned()),
+        PodEvidence::ConfirmedAddress | PodEvidence::ConnectionWithOtherName => None,
+    }
+}
+
 /// All of the advice, for the tooltip of its line.
 pub fn remedy_advice(remedy: &Remedy) -> String {
     plain(&as_sentence(&remedy.why.to_string()))
 }
 
+const POD_ENDED: &str = "Its pod has ended. Don't delete a new pod with the same name.";
+const POD_UNCONFIRMED: &str =
+    "Only its znode points to this pod. Check that the client runs there.";
 const MAY_BE_PROXY: &str =
     "Its connection comes from this pod, which may be a proxy. Check that the client runs there.";
 pub const FREED_WITH_SESSION: &str = "Frees the lock when its session ends.";

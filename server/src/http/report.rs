@@ -10,7 +10,6 @@ use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::history::{Incident, LockTimeline, RecordedContender};
-use zooscope_protocol::location::Location;
 use zooscope_protocol::problem::{Blocker, ProblemClient, ProblemRow, ProblemState};
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Event, Finding, Timestamp, ZnodePath};
@@ -250,7 +249,7 @@ impl Report {
         let describe = |client: &ProblemClient| {
             let name = escape(client.name.as_deref().unwrap_or("Unnamed client"));
             let host = escape(client.address.as_deref().unwrap_or("an unknown host"));
-            let place = client.location.as_deref().map(describe_location);
+            let place = describe_location(client);
             let host = host + &place.unwrap_or_default();
             let session = client.session.map(|id| format!(", session `{id}`"));
             let role = self.role(client).map(|role| format!(": {role}"));
@@ -368,17 +367,26 @@ impl Report {
 }
 
 /// To follow the address of a client. Its names need no escaping inside backticks.
-fn describe_location(location: &Location) -> String {
+fn describe_location(client: &ProblemClient) -> Option<String> {
+    let location = client.location.as_deref()?;
     let Some(pod) = &location.pod else {
-        let host = location
+        return location
             .host
             .as_ref()
             .map(|host| format!(", host `{host}`"));
-        return host.unwrap_or_default();
     };
+    if location
+        .foreign_address(client.address.as_deref())
+        .is_some()
+    {
+        let address = location.address;
+        return Some(format!(
+            " (but its znode has the address {address} of pod `{pod}`)"
+        ));
+    }
 
     let node = pod.node.as_ref().map(|node| format!(" on node `{node}`"));
-    format!(", pod `{pod}`{}", node.unwrap_or_default())
+    Some(format!(", pod `{pod}`{}", node.unwrap_or_default()))
 }
 
 /// A heading and a list. `None` without lines.
@@ -514,6 +522,22 @@ mod tests {
         assert_eq!(code_block("a\n```\n<b>"), "````\na\n```\n<b>\n````");
         assert_eq!(as_text(&"aü".as_bytes()[..2], true), Some("a"));
         assert_eq!(as_text(b"\xff\x01", true), None);
+    }
+
+    #[test]
+    fn foreign_connection_is_not_attributed_to_the_pod() {
+        let pod = serde_json::json!({ "name": "a", "namespace": "shop" });
+        let client = serde_json::json!({
+            "znode": "/l/a",
+            "is_waiter": false,
+            "address": "10.9.9.9:40000",
+            "location": { "address": "10.42.3.17", "source": "znode", "znode": "/l/a", "pod": pod },
+        });
+
+        assert_eq!(
+            describe_location(&serde_json::from_value(client).unwrap()).unwrap(),
+            " (but its znode has the address 10.42.3.17 of pod `shop/a`)"
+        );
     }
 
     #[test]

@@ -1,5 +1,6 @@
 //! Asks the API server of Kubernetes for the pods at an address, and decides which of them had it at a given time.
 
+use std::collections::BTreeSet;
 use std::net::IpAddr;
 use std::ops::RangeInclusive;
 use std::path::PathBuf;
@@ -65,7 +66,8 @@ pub(super) struct PodList {
 /// Who had an address.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Owner {
-    Pod(Pod),
+    /// With the time of its creation, because a StatefulSet gives the same name to its successor.
+    Pod(Pod, Timestamp),
     /// It is no address of a pod, or it is that of a node.
     NoPod,
     /// A pod has it, but may have got it later. DNS would name that pod, too.
@@ -106,6 +108,13 @@ struct Spec {
 #[serde(default, rename_all = "camelCase")]
 struct Status {
     phase: String,
+    #[serde(rename = "hostIP")]
+    host_ip: String,
+    /// Since Kubernetes 1.29.
+    #[serde(rename = "hostIPs")]
+    host_ips: Vec<Address>,
+    #[serde(rename = "podIPs")]
+    pod_ips: Vec<Address>,
     start_time: Option<Time>,
     init_container_statuses: Vec<Container>,
     container_statuses: Vec<Container>,
@@ -129,6 +138,12 @@ struct ContainerState {
 struct Run {
     started_at: Option<Time>,
     finished_at: Option<Time>,
+}
+
+#[derive(Debug, Default, Deserialize)]
+#[serde(default)]
+struct Address {
+    ip: String,
 }
 
 /// In RFC 3339.
@@ -216,11 +231,19 @@ impl PodList {
 
         let is_shared =
             candidates.next().is_some() || on_node.iter().any(|pod| pod.may_have_run(&moment));
-        match pod.names() {
+        match pod.to_pod() {
             _ if is_shared => Owner::Several,
-            Some(names) if pod.has_run(&moment) => Owner::Pod(names),
+            Some(found) if pod.has_run(&moment) => Owner::Pod(found, pod.created()),
             _ => Owner::Unknown,
         }
+    }
+
+    pub(super) fn is_running(&self, pod: &Pod, created: Timestamp) -> bool {
+        self.items.iter().any(|item| {
+            let has_name =
+                item.metadata.name == pod.name && item.metadata.namespace == pod.namespace;
+            has_name && item.created() == created && !item.has_finished()
+        })
     }
 }
 
@@ -228,16 +251,20 @@ impl Owner {
     /// Combines two answers about the same moment. A pod that has ended since the first one still had the address.
     pub(super) fn and(self, later: Self) -> Self {
         match (self, later) {
-            (Self::Pod(first), Self::Pod(second)) if first != second => Self::Several,
+            (Self::Pod(first, _), Self::Pod(second, _))
+                if first.name != second.name || first.namespace != second.namespace =>
+            {
+                Self::Several
+            }
             (Self::Several, _) | (_, Self::Several) => Self::Several,
-            (Self::Pod(pod), _) => Self::Pod(pod),
+            (first @ Self::Pod(..), _) => first,
             (_, later) => later,
         }
     }
 }
 
 impl PodObject {
-    fn names(&self) -> Option<Pod> {
+    fn to_pod(&self) -> Option<Pod> {
         let Metadata {
             name, namespace, ..
         } = &self.metadata;
@@ -246,7 +273,22 @@ impl PodObject {
             name: name.clone(),
             namespace: namespace.clone(),
             node: self.spec.node_name.clone().filter(|node| is_dns_name(node)),
+            source_addresses: self.source_addresses(),
+            has_ended: false,
         })
+    }
+
+    fn source_addresses(&self) -> Vec<IpAddr> {
+        let status = &self.status;
+        let listed = status.pod_ips.iter().chain(&status.host_ips);
+        let texts = listed.map(|address| &address.ip).chain([&status.host_ip]);
+
+        let addresses: BTreeSet<IpAddr> = texts.filter_map(|text| text.parse().ok()).collect();
+        Vec::from_iter(addresses)
+    }
+
+    fn created(&self) -> Timestamp {
+        Timestamp(self.metadata.creation_timestamp.0)
     }
 
     fn may_have_run(&self, moment: &RangeInclusive<i64>) -> bool {
@@ -346,12 +388,15 @@ pub(super) mod tests {
         with(pod, "status", "containerStatuses", containers)
     }
 
-    fn named(name: &str) -> Owner {
-        Owner::Pod(Pod {
+    fn named(name: &str, since: i64) -> Owner {
+        let pod = Pod {
             name: name.to_owned(),
             namespace: "shop".to_owned(),
             node: Some("node-1".to_owned()),
-        })
+            source_addresses: Vec::new(),
+            has_ended: false,
+        };
+        Owner::Pod(pod, Timestamp(since * 1_000))
     }
 
     #[test]
@@ -366,16 +411,19 @@ pub(super) mod tests {
 
         for (pods, owner) in [
             (vec![], Owner::NoPod),
-            (vec![running("a", 99)], named("a")),
+            (vec![running("a", 99)], named("a", 99)),
             (vec![running("a", 100)], Owner::Unknown),
             (vec![running("a", 110)], Owner::Unknown),
-            (vec![running("a", 10), running("b", 110)], named("a")),
+            (vec![running("a", 10), running("b", 110)], named("a", 10)),
             (vec![running("a", 10), running("b", 50)], Owner::Several),
             (vec![on_node], Owner::NoPod),
             (vec![finished("old", 50)], Owner::NoPod),
-            (vec![finished("old", 50), running("a", 60)], named("a")),
-            (vec![evicted, running("a", 60)], named("a")),
-            (vec![finished("old", 105), running("a", 110)], named("old")),
+            (vec![finished("old", 50), running("a", 60)], named("a", 60)),
+            (vec![evicted, running("a", 60)], named("a", 60)),
+            (
+                vec![finished("old", 105), running("a", 110)],
+                named("old", 10),
+            ),
             (vec![finished("old", 105), running("a", 60)], Owner::Several),
             (vec![pending], Owner::Unknown),
             (vec![slow_node], Owner::Unknown),

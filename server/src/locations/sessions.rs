@@ -23,6 +23,9 @@ const MAX_MIRROR_LAG: Duration = Duration::from_secs(4);
 /// How often the holders that block others move to the front of the queues, and how many of them.
 const REORDER_INTERVAL: Duration = Duration::from_secs(2);
 const MAX_PREFERRED: usize = 100;
+/// How often known pods are looked up again, and how many: of holders that block others, and again of the other sessions.
+const RECHECK_INTERVAL: Duration = Duration::from_secs(10);
+const MAX_RECHECKS: usize = 10;
 
 #[derive(Debug)]
 pub(super) struct Sessions {
@@ -36,6 +39,7 @@ pub(super) struct Sessions {
     pods: Option<Schedule>,
     hosts: Option<Schedule>,
     next_reorder: Option<Instant>,
+    next_recheck: Option<Instant>,
     /// Whether host names wait for the API server, which knows if an address has changed hands.
     expects_pods: bool,
 }
@@ -55,8 +59,10 @@ struct Sighting {
     seen: Instant,
     /// When the mirror last lacked the znode, if the console saw it appear.
     absent: Option<Instant>,
-    /// A look-up that starts after this is the last one.
+    /// A look-up that starts after this is the last one that can change the owner.
     settles: Instant,
+    /// The start of the last look-up that the API server has answered.
+    checked: Option<Instant>,
     owner: Option<Owner>,
     host: Option<String>,
 }
@@ -71,6 +77,7 @@ impl Sessions {
             pods: finds_pods.then(Schedule::default),
             hosts: finds_hosts.then(Schedule::default),
             next_reorder: None,
+            next_recheck: None,
             expects_pods: finds_pods,
         }
     }
@@ -118,8 +125,35 @@ impl Sessions {
             self.forget(session);
         }
 
+        self.recheck_pods(&revision, now);
         self.prefer_blockers(&revision, now);
         self.previous = Some((revision, now));
+    }
+
+    /// A session outlives a killed pod until its timeout, and by then another pod may have the same name.
+    fn recheck_pods(&mut self, revision: &Revision, now: Instant) {
+        let Some(schedule) = &mut self.pods else {
+            return;
+        };
+        if self.next_recheck.is_some_and(|next| now < next) {
+            return;
+        }
+        self.next_recheck = Some(now + RECHECK_INTERVAL);
+
+        let candidates = self.all.iter().filter_map(|(id, session)| {
+            let main = session.main()?;
+            let is_due = session.idle_since.is_none() && matches!(main.owner, Some(Owner::Pod(..)));
+            is_due.then_some((main.checked, *id, main.client.address))
+        });
+        let blocking = BTreeSet::from_iter(revision.blocking_sessions(MAX_PREFERRED));
+        let (blockers, others): (BTreeSet<_>, _) =
+            candidates.partition(|(_, id, _)| blocking.contains(id));
+
+        for oldest_first in [blockers, others] {
+            for (_, id, address) in oldest_first.into_iter().take(MAX_RECHECKS) {
+                schedule.add(address, id);
+            }
+        }
     }
 
     /// After the start, thousands of addresses wait for the API server, and a holder may begin to block at any time.
@@ -227,11 +261,7 @@ impl Sessions {
         self.update(&mut lookup, |sighting| {
             let Some(list) = list else { return true };
 
-            let owner = list.owner_at(sighting.creation(list, started));
-            sighting.owner = Some(match sighting.owner.take() {
-                Some(earlier) => earlier.and(owner),
-                None => owner,
-            });
+            sighting.receive_pods(list, started);
             started < sighting.settles
         });
         if let Some(schedule) = &mut self.pods {
@@ -244,7 +274,8 @@ impl Sessions {
         self.update(&mut lookup, |sighting| {
             sighting.host = sighting.host.take().or(host.map(str::to_owned));
 
-            let has_name = sighting.host.is_some() || matches!(sighting.owner, Some(Owner::Pod(_)));
+            let has_name =
+                sighting.host.is_some() || matches!(sighting.owner, Some(Owner::Pod(..)));
             !has_name && started < sighting.settles
         });
         if let Some(schedule) = &mut self.hosts {
@@ -304,9 +335,14 @@ impl TrackedSession {
             .find(|sighting| sighting.client.address == address)
     }
 
-    /// `None` while it waits for the API server. The address in a znode comes first, because a connection may pass a proxy.
+    /// The address in a znode comes first, because a connection may pass a proxy.
+    fn main(&self) -> Option<&Sighting> {
+        self.written.as_ref().or(self.connection.as_ref())
+    }
+
+    /// `None` while it waits for the API server.
     fn location(&self, expects_pods: bool) -> Option<Location> {
-        let main = self.written.as_ref().or(self.connection.as_ref())?;
+        let main = self.main()?;
 
         // Any client can write the address of another pod.
         let is_contradicted = self.connection.as_ref().is_some_and(|connection| {
@@ -316,8 +352,8 @@ impl TrackedSession {
 
         let (pod, host) = match &main.owner {
             None if expects_pods => return None,
-            Some(Owner::Pod(pod)) if !is_contradicted => (Some(pod.clone()), None),
-            Some(Owner::Pod(_) | Owner::Unknown | Owner::Several) => (None, None),
+            Some(Owner::Pod(pod, _)) if !is_contradicted => (Some(pod.clone()), None),
+            Some(Owner::Pod(..) | Owner::Unknown | Owner::Several) => (None, None),
             Some(Owner::NoPod) | None => (None, main.host.clone()),
         };
 
@@ -342,8 +378,25 @@ impl Sighting {
             seen: now,
             absent,
             settles: if is_new { now + SETTLING_TIME } else { now },
+            checked: None,
             owner: None,
             host: None,
+        }
+    }
+
+    fn receive_pods(&mut self, list: &PodList, asked: Instant) {
+        let is_settled = self.checked >= Some(self.settles);
+        self.checked = Some(asked);
+
+        let found = list.owner_at(self.creation(list, asked));
+        self.owner = Some(match self.owner.take() {
+            Some(earlier) if is_settled => earlier,
+            Some(earlier) => earlier.and(found),
+            None => found,
+        });
+
+        if let Some(Owner::Pod(pod, created)) = &mut self.owner {
+            pod.has_ended = !list.is_running(pod, *created);
         }
     }
 
@@ -368,9 +421,9 @@ impl Sighting {
 
 #[cfg(test)]
 mod tests {
-    use serde_json::Value;
+    use serde_json::{Value, json};
     use zooscope_model::{Record, SessionReport, Tree, views};
-    use zooscope_protocol::remedy::{Remedy, RemedyKind};
+    use zooscope_protocol::remedy::{PodEvidence, Remedy, RemedyKind};
     use zooscope_protocol::{ClientInfo, ClusterInfo, Stat, ZnodePath};
 
     use super::super::pods::tests::{list, running};
@@ -487,6 +540,10 @@ mod tests {
             self.revision.with_locations(changes, self.time())
         }
 
+        fn evidence(&self) -> PodEvidence {
+            self.stop_remedy().pod.unwrap().evidence
+        }
+
         fn stop_remedy(&self) -> Remedy {
             let (holders, _) = views::remedies(&self.located(), &ZnodePath::parse("/l").unwrap());
             let mut remedies = holders.into_iter().flat_map(|holder| holder.remedies);
@@ -505,6 +562,70 @@ mod tests {
             assert_eq!(scene.answer(Some(&[running("b", 105)])).unwrap(), "a");
         }
         assert!(scene.sessions.next_pod_lookup(scene.now()).is_none());
+    }
+
+    #[test]
+    fn ended_pod_keeps_its_name_but_loses_the_command() {
+        let mut failed = running("a", 10);
+        failed["status"]["phase"] = json!("Failed");
+
+        for (pods, has_command) in [
+            (vec![running("a", 10)], true),
+            (vec![running("a", 105)], false),
+            (vec![failed], false),
+            (vec![], false),
+        ] {
+            let mut scene = Scene::new(50, false);
+            scene.answer(Some(&[running("a", 10)]));
+            scene.connect_from("10.42.3.17:40000");
+            assert_eq!(scene.answer(Some(&pods)).unwrap(), "a");
+
+            let remedy = scene.stop_remedy();
+            assert_eq!(remedy.command.is_some(), has_command, "{pods:?}");
+            assert_eq!(remedy.why.to_string().contains("kubectl"), has_command);
+        }
+    }
+
+    #[test]
+    fn plain_command_needs_a_connection_from_pod_or_node() {
+        let mut pod = running("a", 10);
+        pod["status"]["hostIP"] = json!("10.1.0.1");
+        pod["status"]["hostIPs"] = json!([{ "ip": "fd01::1" }]);
+        pod["status"]["podIPs"] = json!([{ "ip": "fd42::17" }]);
+
+        for (connection, evidence, has_command) in [
+            ("10.42.3.17:1", PodEvidence::ConfirmedAddress, true),
+            ("[fd42::17]:1", PodEvidence::ConfirmedAddress, true),
+            ("10.1.0.1:1", PodEvidence::ConfirmedAddress, true),
+            ("[fd01::1]:1", PodEvidence::ConfirmedAddress, true),
+            ("127.0.0.6:1", PodEvidence::WrittenAddress, true),
+            ("10.1.0.2:1", PodEvidence::ContradictedAddress, false),
+        ] {
+            let mut scene = Scene::new(50, false);
+            scene.answer(Some(std::slice::from_ref(&pod)));
+            assert_eq!(scene.evidence(), PodEvidence::WrittenAddress);
+
+            scene.connect_from(connection);
+            assert_eq!(scene.evidence(), evidence, "{connection}");
+            assert_eq!(scene.stop_remedy().command.is_some(), has_command);
+        }
+    }
+
+    #[test]
+    fn blocker_with_a_foreign_connection_has_a_caveat() {
+        let mut scene = Scene::new(50, false);
+        scene.answer(Some(&[running("a", 10)]));
+        scene.connect_from(CONNECTION);
+
+        let mut tree = scene.revision.tree.clone();
+        contend(&mut tree, "/l", 2, 60, "");
+        scene.publish(tree.clone());
+        scene.second += 3_600;
+        scene.publish(tree);
+
+        let sentence = views::causes(&scene.located())[0].blockers[0].sentence();
+        let caveat = "connected from 10.42.9.9, so it may not be pod shop/a";
+        assert!(sentence.contains(caveat), "{sentence}");
     }
 
     #[test]
@@ -584,7 +705,8 @@ mod tests {
             assert_eq!(remedy.command.is_some(), has_command, "{name}");
             assert_eq!(advice.contains("kubectl"), has_command, "{name}");
             assert_eq!(advice.contains("may be a proxy"), has_warning, "{name}");
-            assert_eq!(remedy.may_be_proxy, has_command && has_warning, "{name}");
+            let may_be_proxy = scene.evidence() == PodEvidence::Connection;
+            assert_eq!(may_be_proxy, has_command && has_warning, "{name}");
         }
     }
 
@@ -593,13 +715,13 @@ mod tests {
         let mut scene = Scene::with_name("", 50, false);
         scene.connect_from(CONNECTION);
         scene.answer(Some(&[running("a", 10)]));
-        assert!(scene.stop_remedy().may_be_proxy);
+        assert_eq!(scene.evidence(), PodEvidence::Connection);
 
         let mut tree = scene.revision.tree.clone();
         contend(&mut tree, "/m", 1, 105, "10.42.9.9");
         scene.publish(tree);
         assert_eq!(scene.answer(None).unwrap(), "a");
-        assert!(!scene.stop_remedy().may_be_proxy);
+        assert_eq!(scene.evidence(), PodEvidence::ConfirmedAddress);
     }
 
     #[test]

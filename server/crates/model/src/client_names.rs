@@ -8,13 +8,12 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::address::host_of;
+use zooscope_protocol::address::{host_of, routable_address};
 use zooscope_protocol::fact::{Client, NameSources};
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
 
 use crate::holders::HolderRule;
-use crate::locations::routable_address;
 use crate::members::address_in;
 use crate::recipes::{DetectedLock, is_presence_name};
 use crate::state::{ClusterState, RecordedName};

@@ -1,11 +1,11 @@
 //! The addresses by which sessions can be located, and the locations that were found for them. The look-ups happen outside the model.
 
-use std::net::{IpAddr, SocketAddr};
+use std::net::IpAddr;
 use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::address::host_of;
+use zooscope_protocol::address::{routable_address, routable_host};
 use zooscope_protocol::location::{AddressSource, Location};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
@@ -41,8 +41,7 @@ impl ClusterState {
                 owned.find_map(|(_, path)| Some((self.written_address(path)?, path)))?
             }
             AddressSource::Connection => {
-                let host = host_of(self.session_report.client_address(session)?);
-                let address = routable_address(host.trim_matches(['[', ']']))?;
+                let address = routable_host(self.session_report.client_address(session)?)?;
 
                 // The later the znode, the clearer it is that its pod had started.
                 (address, owned.last()?.1)
@@ -104,22 +103,4 @@ impl ClusterState {
         });
         changes.collect()
     }
-}
-
-/// Reads `IP` or `IP:PORT`. `None` also for an address that means another machine everywhere, such as `127.0.1.1`.
-pub(crate) fn routable_address(text: &str) -> Option<IpAddr> {
-    let with_port = || text.parse::<SocketAddr>().ok().map(|socket| socket.ip());
-    let address = text
-        .parse::<IpAddr>()
-        .ok()
-        .or_else(with_port)?
-        .to_canonical();
-
-    let is_link_local = match address {
-        IpAddr::V4(address) => address.is_link_local(),
-        IpAddr::V6(address) => address.is_unicast_link_local(),
-    };
-
-    let is_local = is_link_local || address.is_loopback() || address.is_unspecified();
-    (!is_local).then_some(address)
 }

@@ -47,6 +47,8 @@ pub struct ClusterState {
     pub leave_out: LeaveOut,
     /// Those whose sessions may still exist, the oldest first. Empty in a recorded revision.
     pub released_holders: Arc<Vec<ReleasedHolder>>,
+    /// Whether it shows a moment of the recording instead of the present.
+    pub(crate) is_recorded: bool,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
     /// The names of contenders in a recorded revision, which may lack their sources. Empty in a live one.

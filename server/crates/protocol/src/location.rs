@@ -6,6 +6,7 @@ use std::net::IpAddr;
 use serde::{Deserialize, Serialize};
 
 use crate::ZnodePath;
+use crate::address::routable_host;
 use crate::redact::Reader;
 
 /// The name behind the address of a session. It has no name if later evidence has contradicted the first.
@@ -40,6 +41,12 @@ pub struct Pod {
     pub name: String,
     pub namespace: String,
     pub node: Option<String>,
+    /// Its own addresses and those of its node, from which its connections can come.
+    #[serde(default)]
+    pub source_addresses: Vec<IpAddr>,
+    /// Whether the console has seen that it was deleted or has finished. Another pod may have its name now.
+    #[serde(default)]
+    pub has_ended: bool,
 }
 
 impl Location {
@@ -47,6 +54,14 @@ impl Location {
     pub fn name(&self) -> Option<&str> {
         let pod = self.pod.as_ref().map(|pod| pod.name.as_str());
         pod.or(self.host.as_deref())
+    }
+
+    /// The address of the client's connection (`HOST:PORT`), if it belongs to neither the pod nor its node. The client may then run
+    /// elsewhere, because other Kubernetes clusters use the same addresses for their pods.
+    pub fn foreign_address(&self, connection: Option<&str>) -> Option<IpAddr> {
+        let pod = self.pod.as_ref()?;
+        let address = routable_host(connection?)?;
+        (address != self.address && !pod.source_addresses.contains(&address)).then_some(address)
     }
 
     pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {

@@ -1,5 +1,7 @@
 //! Remedies for stuck locks and their holders.
 
+use std::net::IpAddr;
+
 use serde::{Deserialize, Serialize};
 
 use crate::action::{Blockage, Warning};
@@ -34,8 +36,8 @@ pub struct Remedy {
     pub client: Option<String>,
     /// For [`RemedyKind::Stop`]: the shell command that stops the client's pod, if that is known.
     pub command: Option<String>,
-    /// Whether the pod in `command` is known only from the client's connection, and so may be a proxy.
-    pub may_be_proxy: bool,
+    /// For [`RemedyKind::Stop`]: the pod in which the client may run. Check its `evidence` before you run `command`.
+    pub pod: Option<ClientPod>,
     /// For [`RemedyKind::Stop`]: the server to which the client is connected, as `HOST:PORT`.
     pub server: Option<String>,
     /// For [`RemedyKind::Stop`]: when the session expires, if its client has no connection.
@@ -68,6 +70,8 @@ pub enum RemedyKind {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ClientPod {
     pub pod: Pod,
+    /// The address by which the pod was found.
+    pub address: IpAddr,
     pub evidence: PodEvidence,
 }
 
@@ -76,8 +80,12 @@ pub struct ClientPod {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PodEvidence {
-    /// The client has written the pod's address into its znode.
+    /// The client has written the pod's address into its znode, and connects from the pod or its node.
+    ConfirmedAddress,
+    /// It has written the pod's address. Its connection is not reported, or comes from a local address such as loopback.
     WrittenAddress,
+    /// It has written the pod's address, but connects from neither the pod nor its node.
+    ContradictedAddress,
     /// Its connection comes from the pod, which may be a proxy.
     Connection,
     /// Its connection comes from the pod, but it has another name, which may be that of its real host.
@@ -87,9 +95,15 @@ pub enum PodEvidence {
 already_restricted!(ClientPod);
 
 impl ClientPod {
-    /// `None` if the client's name speaks against the pod. Deleting a proxy would disconnect all its clients, and stop none.
+    /// `None` if there is a sign that it would delete the wrong pod: a proxy, an unrelated pod, or a successor with the same name.
     pub fn stop_command(&self) -> Option<String> {
-        (self.evidence != PodEvidence::ConnectionWithOtherName).then(|| self.pod.delete_command())
+        let is_plausible = match self.evidence {
+            PodEvidence::ConfirmedAddress
+            | PodEvidence::WrittenAddress
+            | PodEvidence::Connection => true,
+            PodEvidence::ContradictedAddress | PodEvidence::ConnectionWithOtherName => false,
+        };
+        (is_plausible && !self.pod.has_ended).then(|| self.pod.delete_command())
     }
 }
 
@@ -143,7 +157,7 @@ impl Remedy {
             target,
             client: None,
             command: None,
-            may_be_proxy: false,
+            pod: None,
             server: None,
             expires: None,
             timeout_ms: None,

@@ -281,6 +281,7 @@ impl Revision {
                 ..recorded_observations(&tree, &catalog, &znodes)
             },
             session_report: Arc::new(session_report),
+            is_recorded: true,
             queue_samples: queues
                 .into_iter()
                 .map(|queue| (queue.path.clone(), Arc::new(queue)))

@@ -1,6 +1,7 @@
 //! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
 
 use zooscope_protocol::action::refusal::LockRefusal;
+use zooscope_protocol::address::routable_host;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::location::AddressSource;
 use zooscope_protocol::remedy::{
@@ -101,7 +102,9 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let other_ephemerals = ephemerals.saturating_sub(1);
     let may_own_more = revision.info.has_left_out_subtrees;
 
-    let pod = client_pod(holder).filter(|_| !is_disconnected);
+    // The name of a pod from the past may belong to its successor by now.
+    let can_stop_pod = !is_disconnected && !revision.is_recorded;
+    let pod = client_pod(holder, client.as_deref()).filter(|_| can_stop_pod);
     let why = if is_disconnected {
         Advice::AwaitExpiry {
             session,
@@ -124,7 +127,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     Remedy {
         client,
         command: pod.as_ref().and_then(ClientPod::stop_command),
-        may_be_proxy: pod.is_some_and(|pod| pod.evidence == PodEvidence::Connection),
+        pod,
         server,
         expires,
         timeout_ms,
@@ -133,7 +136,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     }
 }
 
-fn client_pod(holder: &Member) -> Option<ClientPod> {
+fn client_pod(holder: &Member, connection: Option<&str>) -> Option<ClientPod> {
     let location = holder.location.as_deref()?;
     let pod = location.pod.clone()?;
 
@@ -142,12 +145,21 @@ fn client_pod(holder: &Member) -> Option<ClientPod> {
     let is_named_after_pod =
         contains_word(name, &pod.name) || contains_word(name, &location.address.to_string());
 
+    let has_connection = connection.and_then(routable_host).is_some();
+    let is_contradicted = location.foreign_address(connection).is_some();
+
     let evidence = match location.source {
+        AddressSource::Znode if is_contradicted => PodEvidence::ContradictedAddress,
+        AddressSource::Znode if has_connection => PodEvidence::ConfirmedAddress,
         AddressSource::Znode => PodEvidence::WrittenAddress,
         AddressSource::Connection if is_named_after_pod => PodEvidence::Connection,
         AddressSource::Connection => PodEvidence::ConnectionWithOtherName,
     };
-    Some(ClientPod { pod, evidence })
+    Some(ClientPod {
+        pod,
+        address: location.address,
+        evidence,
+    })
 }
 
 /// `7@web-1` contains `web-1`, and `web-12` does not.

@@ -231,6 +231,8 @@ fn with_pod(zk: &TestTree, lock: &str) -> Revision {
             name: "billing-0".to_owned(),
             namespace: "shop".to_owned(),
             node: None,
+            source_addresses: Vec::new(),
+            has_ended: false,
         }),
     };
 
@@ -264,6 +266,22 @@ fn pod_replaces_only_its_own_address() {
         assert_eq!(holder_name(&revision).as_deref(), Some(name));
         assert_eq!(stop_command(&revision).as_deref(), command, "{written}");
     }
+}
+
+#[test]
+fn past_hold_names_its_pod_without_a_command() {
+    let mut zk = TestTree::default();
+    zk.create(&format!("/l/_c_{}-lock-0000000000", guid(1)), 1, b"");
+    let live = with_pod(&zk, "/l");
+
+    let moment = RecordedMoment {
+        znodes: recorded_znodes(&live),
+        locations: live.new_locations(None).into_iter().collect(),
+        ..RecordedMoment::default()
+    };
+    let past = Revision::recorded(live.info.clone(), live.at, moment);
+    assert_eq!(holder_name(&past).as_deref(), Some("billing-0"));
+    assert_eq!(stop_command(&past), None);
 }
 
 #[test]

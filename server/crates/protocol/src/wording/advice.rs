@@ -57,13 +57,29 @@ fn stop_client(session: SessionId, address: Option<&Verbatim>, timeout_ms: Optio
     )
 }
 
-fn stop_pod(ClientPod { pod, evidence }: &ClientPod) -> String {
+fn stop_pod(client_pod: &ClientPod) -> String {
+    let ClientPod {
+        pod,
+        address,
+        evidence,
+    } = client_pod;
     let command = pod.delete_command();
 
     match evidence {
-        PodEvidence::WrittenAddress => {
+        _ if pod.has_ended => format!(
+            " The pod {pod} had the address {address}, but has ended. Don't delete a new pod with the same name."
+        ),
+        PodEvidence::ConfirmedAddress => {
             format!(" Its address belongs to a pod: `{command}` stops all processes in it.")
         }
+        PodEvidence::WrittenAddress => format!(
+            " Its znode has the address {address} of a pod, but no connection confirms that. Check that the client runs there: \
+             `{command}` stops all processes in it."
+        ),
+        PodEvidence::ContradictedAddress => format!(
+            " Its znode has the address {address} of the pod {pod}, but it connects from neither that pod nor its node. It may run \
+             in another Kubernetes cluster, or behind NAT."
+        ),
         PodEvidence::Connection => format!(
             " Its connection comes from a pod, which may be a proxy. Check that the client runs there: `{command}` stops all \
              processes in it."

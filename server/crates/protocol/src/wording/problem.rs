@@ -109,6 +109,11 @@ fn client_and_host(client: &ProblemClient) -> String {
     if let Some(location) = location
         && let Some(pod) = &location.pod
     {
+        if let Some(address) = location.foreign_address(client.address.as_deref()) {
+            let name = client.label();
+            return format!("{name} (connected from {address}, so it may not be pod {pod})");
+        }
+
         return match client.label() {
             name if name == pod.name => format!("{name} in namespace {}", pod.namespace),
             name if location.source == AddressSource::Connection => {

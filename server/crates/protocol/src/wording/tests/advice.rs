@@ -17,15 +17,22 @@ fn remedies() {
         other_ephemerals,
         may_own_more: false,
     };
-    let stop_pod = |evidence| Advice::StopClient {
+    let stop_pod = |evidence, has_ended| Advice::StopClient {
         session: session(),
-        address: Some(Verbatim::new("10.42.3.17:51234")),
+        address: Some(Verbatim::new(match evidence {
+            PodEvidence::WrittenAddress => "127.0.0.1:51234",
+            PodEvidence::ContradictedAddress => "10.9.9.9:51234",
+            _ => "10.42.3.17:51234",
+        })),
         pod: Some(ClientPod {
             pod: Pod {
                 name: "billing-0".to_owned(),
                 namespace: "shop".to_owned(),
                 node: None,
+                source_addresses: Vec::new(),
+                has_ended,
             },
+            address: [10, 42, 3, 17].into(),
             evidence,
         }),
         timeout_ms: Some(4_000),
@@ -51,9 +58,12 @@ fn remedies() {
         },
         stop(Some(Verbatim::new("10.2.0.7:51234")), Some(4_000), 0),
         stop(None, None, 1),
-        stop_pod(PodEvidence::WrittenAddress),
-        stop_pod(PodEvidence::Connection),
-        stop_pod(PodEvidence::ConnectionWithOtherName),
+        stop_pod(PodEvidence::ConfirmedAddress, false),
+        stop_pod(PodEvidence::ConfirmedAddress, true),
+        stop_pod(PodEvidence::WrittenAddress, false),
+        stop_pod(PodEvidence::ContradictedAddress, false),
+        stop_pod(PodEvidence::Connection, false),
+        stop_pod(PodEvidence::ConnectionWithOtherName, false),
         wait(true, 2),
         wait(false, 0),
         Advice::AwaitExpiry {
