@@ -49,5 +49,6 @@ mod unusual_znodes;
 mod upgrades;
 mod values;
 mod visibility;
+mod workflows;
 mod zookeeper_auth;
 mod zookeeper_errors;
