@@ -655,6 +655,11 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
         tracing::warn!(%error, "cannot create the socket for `zooscope invite` in the data folder");
     }
 
+    if !app.config.auth.print_links {
+        print("to print a sign-in link, run: zooscope invite\n").ok();
+        return;
+    }
+
     let mut keys = app.authenticator.keys.printed();
     keys.mark_changed();
     tokio::spawn(async move {

@@ -149,6 +149,8 @@ signs_in_viewer() {
   link=$(grep -o "$1/?key=.*" invitation)
   curl -fsS --cookie-jar cookies "$link"
   prints '"role":"viewer"' curl -fsS --cookie cookies "$1/api/v1/session"
+  within 5 grep -q 'zooscope invite' console.log
+  test "$(grep -c 'key=' console.log)" = 0
 }
 
 openssl req -x509 -newkey rsa:2048 -nodes -subj /CN=ops.example.com -addext subjectAltName=DNS:ops.example.com,DNS:localhost \

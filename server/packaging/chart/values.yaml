@@ -22,6 +22,8 @@ config:
   auth:
     # One-time links sign in viewers, who cannot change anything. Actions need "static", "oidc" or "proxy".
     mode: key
+    # With true, every reader of the pod's log can sign in.
+    print_links: false
 
 # The names of existing Secrets. Each key of a Secret becomes the file /secrets/NAME/KEY.
 secrets: []

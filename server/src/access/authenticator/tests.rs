@@ -32,6 +32,7 @@ fn settings(mode: AuthMode) -> Auth {
         mode,
         loopback_role: Role::Admin,
         trust_local_users: false,
+        print_links: true,
         users: if mode == AuthMode::Static {
             users
         } else {
