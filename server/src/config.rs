@@ -4,6 +4,8 @@
 
 mod alert;
 pub(crate) mod auth;
+#[cfg(test)]
+mod chart_schema;
 pub mod cluster;
 pub mod dead_letter;
 mod files;

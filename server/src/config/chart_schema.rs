@@ -1,0 +1,63 @@
+//! Compares the keys in the Helm chart's schema with those that serde accepts. The example file does not repeat shared keys.
+
+use std::collections::BTreeSet;
+
+use serde_json::{Value, json};
+
+use super::File;
+
+const SCHEMA: &str = include_str!("../../packaging/chart/values.schema.json");
+/// The step of a path into a list.
+const ITEM: &str = "[]";
+
+/// Serde lists the keys of a table when it refuses an unknown one. Empty unless the path leads to a struct.
+fn accepted_keys(path: &[&str]) -> BTreeSet<String> {
+    let wrap = |inner, step: &&str| match *step {
+        ITEM => json!([inner]),
+        key => json!({ key: inner }),
+    };
+    let probe = path.iter().rev().fold(json!({ "?": 0 }), wrap);
+    let error = serde_json::from_value::<File>(probe)
+        .unwrap_err()
+        .to_string();
+
+    let expected = error.strip_prefix("unknown field `?`").unwrap_or_default();
+    expected
+        .split('`')
+        .skip(1)
+        .step_by(2)
+        .map(str::to_owned)
+        .collect()
+}
+
+fn assert_same_keys(root: &Value, schema: &Value, path: &[&str]) {
+    let schema = match schema["$ref"].as_str() {
+        Some(reference) => root.pointer(reference.trim_start_matches('#')).unwrap(),
+        None => schema,
+    };
+
+    let accepted = accepted_keys(path);
+    if accepted.is_empty() {
+        if path.last() != Some(&ITEM) {
+            assert_same_keys(root, &schema["items"], &[path, &[ITEM]].concat());
+        }
+        return;
+    }
+
+    let place = format!("config.{} in values.schema.json", path.join("."));
+    assert_eq!(schema["additionalProperties"], false, "{place}");
+    let properties = schema["properties"].as_object().expect(&place);
+    assert_eq!(accepted, properties.keys().cloned().collect(), "{place}");
+
+    for (key, property) in properties {
+        assert_same_keys(root, property, &[path, &[key.as_str()]].concat());
+    }
+}
+
+#[test]
+fn chart_accepts_exactly_the_keys_of_the_configuration() {
+    assert!(accepted_keys(&["cluster", ITEM, "tls"]).contains("ca"));
+
+    let root: Value = serde_json::from_str(SCHEMA).unwrap();
+    assert_same_keys(&root, &root["properties"]["config"], &[]);
+}
