@@ -280,7 +280,8 @@ impl Config {
             shows_application_secrets: file.show_application_secrets,
             ..policy::parse_policy(file.policy, file.mask, auth.mode)?
         };
-        policy::check_clusters(&policy, &clusters)?;
+        let keeps_saved = file.edit_clusters == Some(true) && flags.zookeeper.is_empty();
+        policy::check_clusters(&policy, &clusters, keeps_saved)?;
         Ok(Self {
             policy,
             listen,

@@ -16,6 +16,7 @@ mod masked_plans;
 mod moves;
 mod plans;
 mod policy;
+mod protection;
 mod selections;
 mod transfers;
 mod undo;

@@ -9,15 +9,13 @@ use parking_lot::{Mutex, RwLock};
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Mirror;
 use zooscope_protocol::action::refusal::{AccessRefusal, ClusterRefusal, RequestRefusal};
-use zooscope_protocol::action::{Warning, WarningCode};
-use zooscope_protocol::fact::Statement;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::path_pattern::glob_matches;
 use zooscope_protocol::{Capabilities, Plan, Refusal, Role, Step, ZnodePath};
 
 use super::application_secrets::ApplicationSecrets;
 use super::freeze::FreezeSwitch;
-use super::permission::{Permission, written_paths};
+use super::permission::Permission;
 use super::policy::{Policy, RateLimit, Requirements, check_role};
 use super::visibility::Visibility;
 use super::{AuditDamage, Principal};
@@ -357,14 +355,7 @@ impl Authorizer {
             return Err(AccessRefusal::UnreadableNeedsAdmin { path }.into());
         }
 
-        let permissions = plan.work.action.permissions();
-        self.check_protection(
-            principal,
-            &permissions,
-            written_paths(plan),
-            cluster,
-            &plan.warnings,
-        )
+        Ok(())
     }
 
     /// Refuses a plan that would let the user read data that is masked for them.
@@ -385,43 +376,6 @@ impl Authorizer {
             }
             _ => Ok(()),
         })
-    }
-
-    /// Refuses to change znodes of other applications, unless a rule of the policy allows the action by name.
-    pub fn check_protection<'a>(
-        &self,
-        principal: &Principal,
-        permissions: &BTreeSet<Permission>,
-        mut paths: impl Iterator<Item = &'a ZnodePath>,
-        cluster: &str,
-        warnings: &[Statement<Warning>],
-    ) -> Result<(), Refusal> {
-        let Some(warning) = warnings
-            .iter()
-            .find(|warning| warning.code() == WarningCode::Protection)
-        else {
-            return Ok(());
-        };
-
-        let policy = self.configured_policy();
-        let role = principal.role;
-        let denied = paths.find_map(|path| {
-            let mut permissions = permissions.iter();
-            let denied = permissions
-                .find(|needed| !self.allows_by_name(&policy, role, **needed, cluster, path))?;
-            Some((denied, path))
-        });
-
-        let Some((permission, path)) = denied else {
-            return Ok(());
-        };
-
-        Err(AccessRefusal::NotAllowedByName {
-            warning: Box::new(warning.clone()),
-            path: path.into(),
-            permission: *permission,
-        }
-        .into())
     }
 
     /// Whether a rule of `policy` lifts the protection of a znode.

@@ -191,7 +191,7 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Whether the most specific rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is
+    /// Whether a rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is
     /// set if the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
     pub fn allows_by_name(
         &self,
@@ -202,13 +202,13 @@ impl Policy {
         application_top: Option<&ZnodePath>,
     ) -> bool {
         let outside = application_top.and_then(ZnodePath::parent);
-        let rule = self.most_specific(cluster, path, |rule| rule.allow.is_some());
-        let rule = rule.filter(|rule| outside.is_none_or(|outside| !rule.path.covers(&outside)));
-
+        let is_broad = |rule: &Rule| outside.as_ref().is_some_and(|path| rule.path.covers(path));
         // `view` is in `allow` only through `*`.
-        rule.is_some_and(|rule| {
-            rule.allows(role, permission) && !rule.allows(role, Permission::View)
-        })
+        let names =
+            |rule: &Rule| rule.allows(role, permission) && !rule.allows(role, Permission::View);
+
+        let mut rules = self.rules.iter();
+        rules.any(|rule| names(rule) && rule.matches(cluster, path) && !is_broad(rule))
     }
 
     /// Of equally specific rules, the first wins.

@@ -9,6 +9,7 @@ pub(super) mod job;
 pub(super) mod passwords;
 pub(super) mod permissions;
 mod preview;
+mod protection;
 pub(super) mod region;
 pub(super) mod revision;
 mod tree;

@@ -80,8 +80,13 @@ pub(super) fn parse_policy(
     })
 }
 
-/// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing.
-pub(super) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<(), Error> {
+/// Refuses a rule or mask that applies to none of these clusters, because it would protect nothing. With `keeps_saved`, a rule that
+/// has only `allow` may be for a cluster that was saved in the browser.
+pub(super) fn check_clusters(
+    policy: &Policy,
+    clusters: &[Cluster],
+    keeps_saved: bool,
+) -> Result<(), Error> {
     let names: Vec<&str> = clusters
         .iter()
         .map(|cluster| cluster.name.as_str())
@@ -89,6 +94,7 @@ pub(super) fn check_clusters(policy: &Policy, clusters: &[Cluster]) -> Result<()
     let rules = policy
         .rules
         .iter()
+        .filter(|rule| !(keeps_saved && rule.deny.is_empty() && rule.require.is_none()))
         .map(|rule| ("policy", &rule.cluster, &rule.path));
 
     let masks = policy

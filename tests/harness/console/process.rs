@@ -65,7 +65,9 @@ pub(super) async fn spawn(
         .open(directory.join("console.log"));
     command.args(arguments).args(["--listen", listen]);
     command.current_dir(directory);
-    command.env("ZOOSCOPE_CONFIG", "zooscope.toml");
+    if directory.join("zooscope.toml").exists() {
+        command.env("ZOOSCOPE_CONFIG", "zooscope.toml");
+    }
     let opens_files = arguments.first().is_some_and(|name| name == "open");
     if opens_files {
         // A killed console cannot remove its temporary folder.

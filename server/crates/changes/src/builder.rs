@@ -4,8 +4,8 @@ use std::collections::{HashMap, HashSet};
 use std::sync::OnceLock;
 
 use zooscope_model::{
-    NewChildren, Place, Revision, check_change, check_mirrored, check_reserved, enclosing_lock,
-    new_children,
+    NewChildren, Place, Revision, application_warning, check_change, check_mirrored,
+    check_reserved, enclosing_lock, new_children,
 };
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
@@ -64,8 +64,13 @@ impl<'a, P: Probe> TreeBuilder<'a, P> {
         Ok(warnings)
     }
 
+    /// The protection of a path that belongs to an application.
+    pub(crate) fn application_warning(&self, path: &ZnodePath) -> Option<Warning> {
+        application_warning(self.side.revision, path).filter(|warning| self.applies(warning, path))
+    }
+
     /// `false` if the warning protects an application whose znodes were only imported, and never used.
-    pub(crate) fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
+    fn applies(&self, warning: &Warning, path: &ZnodePath) -> bool {
         let Warning::Protection {
             protection:
                 Protection::OtherApplication { .. }

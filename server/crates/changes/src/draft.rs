@@ -8,6 +8,7 @@ use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::change::Change;
 use crate::job::TreeJob;
+use crate::side::ProtectedZnodes;
 use crate::to_u32;
 
 /// A job before its permissions are checked.
@@ -21,6 +22,8 @@ pub struct TreeDraft {
     pub(crate) left_out_subtrees: Vec<ZnodePath>,
     /// For each znode that is left out because it would be in a lock, that lock. The result is complete without them.
     pub(crate) lock_members: Vec<(ZnodePath, Refusal)>,
+    /// The server checks them together, so that one refusal names all missing rules.
+    pub protected: Vec<ProtectedZnodes>,
     pub warnings: Vec<Warning>,
     pub effects: Vec<Effect>,
 }
@@ -52,6 +55,7 @@ impl TreeDraft {
             excluded: Vec::new(),
             left_out_subtrees: Vec::new(),
             lock_members: Vec::new(),
+            protected: Vec::new(),
             warnings: Vec::new(),
             effects: Vec::new(),
         }

@@ -28,7 +28,7 @@ pub use probe::{AclAnswer, Answer, DataAnswer, DirectoryRights, Probe};
 pub use promise::{promise_steps, saved_content};
 pub use saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
 pub use selection::{Selection, plan_selection, require_unused};
-pub use side::{Access, Side};
+pub use side::{Access, ProtectedZnodes, Side};
 pub use subtree::{needs_job, plan_acl_change, plan_deletion};
 pub use transfer::{
     ComparedTrees, FileContent, ImportedFile, LockMembers, Masks, TransferDraft, TransferInput,

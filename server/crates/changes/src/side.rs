@@ -4,6 +4,7 @@ use std::fmt::Debug;
 
 use zooscope_model::{CheckedTree, Revision};
 use zooscope_protocol::action::Warning;
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 /// A cluster that a plan reads or changes.
@@ -24,17 +25,43 @@ pub trait Access: Debug + Sync {
     /// Refuses a subtree with hidden znodes. The caller must be allowed to change its top.
     fn check_all_visible(&self, top: &ZnodePath) -> Result<(), Refusal>;
 
-    /// Refuses to change znodes that one of the warnings calls protected, unless a rule allows the permission by its name.
-    fn check_protected(
-        &self,
-        permission: Permission,
-        paths: &mut dyn Iterator<Item = &ZnodePath>,
-        warnings: &[Warning],
-    ) -> Result<(), Refusal>;
+    /// Fails unless rules lift the protection. The refusal names the missing ones.
+    fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal>;
+}
 
-    /// Like [`Self::check_protected`], for all znodes of a subtree.
-    fn check_tree(&self, permission: Permission, tree: &CheckedTree<'_>) -> Result<(), Refusal> {
-        let mut paths = tree.znodes.iter().map(|(path, _)| path);
-        self.check_protected(permission, &mut paths, &tree.warnings)
+/// Znodes that may be changed only if a rule allows the permission by its name.
+#[derive(Debug)]
+pub struct ProtectedZnodes {
+    pub cluster: String,
+    pub permission: Permission,
+    pub paths: Vec<ZnodePath>,
+    pub protection: Protection,
+}
+
+impl ProtectedZnodes {
+    /// `None` unless one of the warnings is a protection.
+    pub fn find<'a>(
+        cluster: &str,
+        permission: Permission,
+        paths: impl IntoIterator<Item = &'a ZnodePath>,
+        warnings: impl IntoIterator<Item = &'a Warning>,
+    ) -> Option<Self> {
+        let protection = warnings.into_iter().find_map(|warning| match warning {
+            Warning::Protection { protection } => Some(protection.clone()),
+            _ => None,
+        })?;
+
+        Some(Self {
+            cluster: cluster.to_owned(),
+            permission,
+            paths: paths.into_iter().cloned().collect(),
+            protection,
+        })
+    }
+
+    /// Like [`Self::find`], for all znodes of a subtree.
+    pub fn in_tree(cluster: &str, permission: Permission, tree: &CheckedTree<'_>) -> Option<Self> {
+        let paths = tree.znodes.iter().map(|(path, _)| path);
+        Self::find(cluster, permission, paths, &tree.warnings)
     }
 }

@@ -7,8 +7,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use zooscope_model::{
-    HardQuota, Revision, Tree, Znode, application_warning, check_reserved, deletable_tree,
-    item_claim, movable_tree, recipe_directory,
+    HardQuota, Revision, Tree, Znode, check_reserved, deletable_tree, item_claim, movable_tree,
+    recipe_directory,
 };
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -34,7 +34,7 @@ use crate::job::Part;
 use crate::moves::interleave;
 use crate::probe::{Answer, Probe};
 use crate::promise::{Promise, check_znodes, growth, is_within_limit, quota_changes};
-use crate::side::Side;
+use crate::side::{ProtectedZnodes, Side};
 use crate::to_u32;
 
 #[derive(Debug)]
@@ -442,8 +442,19 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         };
 
         for top in surplus.into_iter().filter(is_top) {
-            match deletions(&self.target.side, top, deletable_tree, delete) {
+            let side = &self.target.side;
+            let checked = deletions(side, top, deletable_tree, delete).and_then(|subtree| {
+                // A surplus application is left out. Inside an application, the job as a whole needs a rule.
+                let parent = top.parent().unwrap_or_default();
+                if self.target.application_warning(&parent).is_none() {
+                    side.access.check_protected(subtree.protected.as_slice())?;
+                }
+                Ok(subtree)
+            });
+
+            match checked {
                 Ok(subtree) => {
+                    self.draft.protected.extend(subtree.protected);
                     self.surplus.extend(subtree.changes);
                     self.draft.warn(subtree.warnings);
 
@@ -573,6 +584,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             kept: to_u32(subtree.kept),
         });
         self.draft.warn(subtree.warnings);
+        self.draft.protected.extend(subtree.protected);
 
         if subtree.keeps_top && deletes_inside_lock(source.revision, &subtree.changes) {
             let change = IrreversibleChange::DeleteInsideLock;
@@ -631,7 +643,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         changes.append(&mut self.surplus);
         changes.extend(self.acl_changes.drain(..).rev());
 
-        self.check_protection(&changes)?;
+        self.note_protected(&changes)?;
         if changes.is_empty() && moved.is_empty() {
             return Err(self.nothing_to_do());
         }
@@ -653,8 +665,8 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         })
     }
 
-    /// Checks each new znode and each replacement where it belongs to an application. Deletions were checked by subtree.
-    fn check_protection(&self, changes: &[Change]) -> Result<(), Refusal> {
+    /// Notes each new znode and each replacement that belongs to an application. Deletions were noted by subtree.
+    fn note_protected(&mut self, changes: &[Change]) -> Result<(), Refusal> {
         for change in changes {
             let path = &change.path;
             let warnings = match change.kind {
@@ -669,10 +681,9 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
                 ChangeKind::Delete { .. } => continue,
             };
 
-            if !warnings.is_empty() {
-                let access = self.target.side.access;
-                access.check_protected(change.permission(), &mut [path].into_iter(), &warnings)?;
-            }
+            let cluster = self.target.side.cluster;
+            let protected = ProtectedZnodes::find(cluster, change.permission(), [path], &warnings);
+            self.draft.protected.extend(protected);
         }
 
         Ok(())
@@ -683,10 +694,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         let directory = self.target.directories.get(directory)?;
 
         // An application that shares its root owns some names in it, but not the directory.
-        let by_name = || {
-            let warning = application_warning(self.target.side.revision, path);
-            warning.filter(|warning| self.target.applies(warning, path))
-        };
+        let by_name = || self.target.application_warning(path);
         directory.protection.clone().or_else(by_name)
     }
 

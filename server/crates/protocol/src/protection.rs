@@ -1,5 +1,6 @@
 //! Why actions on a znode, a lock or a queue are restricted.
 
+use crate::Permission;
 use crate::fact::{FactPath, RecipeText, Verbatim, fact};
 
 fact!(
@@ -42,6 +43,24 @@ fact!(
             recipe: Verbatim,
             note: Option<Verbatim>,
         },
+    }
+);
+
+fact!(
+    /// The rules that would lift a protection in one cluster: one for each path, and each with all of the permissions.
+    pub struct MissingRules {
+        pub cluster: Verbatim,
+        pub permissions: Vec<Permission>,
+        pub paths: Vec<RulePath>,
+    }
+);
+
+fact!(
+    /// The pattern of a rule: `top`, then `/*` for each of the `levels`, then `/**` if it is `recursive`.
+    pub struct RulePath {
+        pub top: FactPath,
+        pub levels: u32,
+        pub recursive: bool,
     }
 );
 

@@ -2,11 +2,14 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_changes::ProtectedZnodes;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::fact::Statement;
 use zooscope_protocol::job::{SelectedItems, SelectedTree, Selection};
 use zooscope_protocol::{Action, Plan, Refusal, ZnodePath};
 
+use super::protection::check_protection;
 use crate::access::policy::Requirements;
 use crate::access::{Permission, permission};
 use crate::actions::caller::Caller;
@@ -54,6 +57,19 @@ pub(in crate::actions) fn check_plan(
     let authorizer = &caller.app.authorizer;
     let requirements = authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
     authorizer.check_safeguards(&caller.principal, plan, caller.name())?;
+
+    let mut protected = Vec::new();
+    for needed in permissions {
+        let warnings = plan.warnings.iter().filter_map(Statement::fact);
+        let paths = permission::written_paths(plan);
+        protected.extend(ProtectedZnodes::find(
+            caller.name(),
+            needed,
+            paths,
+            warnings,
+        ));
+    }
+    check_protection(caller, &protected, &[])?;
     Ok(requirements)
 }
 

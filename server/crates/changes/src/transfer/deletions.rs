@@ -10,13 +10,14 @@ use zooscope_protocol::{Permission, Refusal, Target, ZnodePath};
 use crate::acl::{DELETE, is_complete};
 use crate::change::Change;
 use crate::probe::{Answer, Probe};
-use crate::side::Side;
+use crate::side::{ProtectedZnodes, Side};
 
 /// The deletion of a part of a subtree.
 pub(super) struct Deletions {
     /// Children come before their parents.
     pub(super) changes: Vec<Change>,
     pub(super) warnings: Vec<Warning>,
+    pub(super) protected: Option<ProtectedZnodes>,
     /// The number of persistent znodes that stay.
     pub(super) kept: usize,
     pub(super) keeps_top: bool,
@@ -35,7 +36,7 @@ pub(super) fn deletions<P>(
         return Err(TreeRefusal::SourceUnreadable { path: top.into() }.into());
     };
     let tree = check(side.revision, &target(top.clone(), znode), TreeLimit::JOB)?;
-    side.access.check_tree(Permission::Delete, &tree)?;
+    let protected = ProtectedZnodes::in_tree(side.cluster, Permission::Delete, &tree);
 
     let mut changes = Vec::new();
     let mut with_children = HashSet::new();
@@ -60,6 +61,7 @@ pub(super) fn deletions<P>(
         keeps_top: changes.last().is_none_or(|change| change.path != *top),
         changes,
         warnings,
+        protected,
         kept,
     })
 }

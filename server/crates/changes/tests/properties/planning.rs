@@ -5,17 +5,17 @@ use std::ops::ControlFlow;
 use futures::executor::block_on;
 use zooscope_changes::{
     Access, Acl, Answer, ComparedTrees, FileContent, ImportedFile, LiveTree, Masks,
-    SavedTransaction, Side, TransferInput, TransferKind, TransferSource, TreeDraft, UndoInput,
-    UndoneTransfer, is_complete, plan_acl_change, plan_deletion, plan_transfer, plan_undo,
-    undo_scopes,
+    ProtectedZnodes, SavedTransaction, Side, TransferInput, TransferKind, TransferSource,
+    TreeDraft, UndoInput, UndoneTransfer, is_complete, plan_acl_change, plan_deletion,
+    plan_transfer, plan_undo, undo_scopes,
 };
 use zooscope_model::{
     EqualZnodes, Revision, Subtree, Tree, TreeLimit, Znode, compare_trees, deletable_tree, target,
 };
-use zooscope_protocol::action::{AclSource, Warning};
+use zooscope_protocol::action::AclSource;
 use zooscope_protocol::compare::{ComparisonCounts, DifferenceKind, ZnodeDifference};
 use zooscope_protocol::job::JobAction;
-use zooscope_protocol::{ClusterInfo, Permission, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
 
 use crate::ensemble::{Bytes, Ensemble};
 use crate::probe::MemoryProbe;
@@ -236,12 +236,7 @@ impl Access for Unrestricted {
         Ok(())
     }
 
-    fn check_protected(
-        &self,
-        _: Permission,
-        _: &mut dyn Iterator<Item = &ZnodePath>,
-        _: &[Warning],
-    ) -> Result<(), Refusal> {
+    fn check_protected(&self, _: &[ProtectedZnodes]) -> Result<(), Refusal> {
         Ok(())
     }
 }

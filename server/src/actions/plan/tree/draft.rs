@@ -12,6 +12,7 @@ use crate::access::Need;
 use crate::actions::caller::Caller;
 use crate::actions::plan::effects::marker_directory_effect;
 use crate::actions::plan::job::{JobWork, MAX_SELECTED_LISTED, PlannedJob};
+use crate::actions::plan::protection::check_protection;
 use crate::actions::plan::region::Region;
 
 /// Fails if the policy forbids one of the changes, or one of `other_needs`.
@@ -25,6 +26,7 @@ pub(super) fn finish_job(
     let mut needs = needs_of(&draft.job);
     needs.extend(other_needs);
     let requirements = authorizer.check_all(principal, &needs)?;
+    check_protection(caller, &draft.protected, &needs)?;
 
     for part in &draft.job.parts {
         let visibility = authorizer.visibility(principal, &part.cluster);

@@ -2,7 +2,9 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_changes::{Access as _, Selection, TreeDraft, plan_selection, require_unused, to_u32};
+use zooscope_changes::{
+    Access as _, ProtectedZnodes, Selection, TreeDraft, plan_selection, require_unused, to_u32,
+};
 use zooscope_cluster::Reread;
 use zooscope_model::{
     CheckedTree, TreeLimit, check_mirrored, deletable_tree, left_over_locks, target,
@@ -71,11 +73,19 @@ async fn draft_deletions(
 ) -> Result<TreeDraft, Refusal> {
     let mut trees = Vec::new();
     let mut excluded = Vec::new();
+    let mut protected = Vec::new();
     let mut count = 0;
 
     // Hidden znodes are not even mentioned.
     for top in tops.iter().filter(|top| cluster.can_see(top)) {
-        match checked_tree(caller, cluster, top) {
+        let checked = checked_tree(caller, cluster, top).and_then(|tree| {
+            let znodes = ProtectedZnodes::in_tree(caller.name(), Permission::Delete, &tree);
+            let allowed = cluster.check_protected(znodes.as_slice());
+            protected.extend(znodes);
+            allowed.map(|()| tree)
+        });
+
+        match checked {
             Ok(tree) => {
                 count += tree.znodes.len();
                 trees.push(tree);
@@ -93,6 +103,9 @@ async fn draft_deletions(
     }
 
     if trees.is_empty() {
+        // This refusal names the rules for all subtrees.
+        cluster.check_protected(&protected)?;
+
         let refusal = excluded.into_iter().next().map(|znode| znode.refusal);
         return Err(refusal.unwrap_or_else(|| OperationRefusal::EmptySelection.into()));
     }
@@ -123,7 +136,6 @@ fn checked_tree<'a>(
     let tree = deletable_tree(revision, &target(top.clone(), znode), TreeLimit::JOB)?;
     let paths = tree.znodes.iter().map(|(path, _)| path.clone());
     check_deletions(caller, &paths.collect())?;
-    cluster.check_tree(Permission::Delete, &tree)?;
     Ok(tree)
 }
 

@@ -1,18 +1,16 @@
 //! Gives the planners of `zooscope-changes` a cluster: one revision, a probe, and the caller's rules.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_changes::{Access, LiveTree, Side};
+use zooscope_changes::{Access, LiveTree, ProtectedZnodes, Side};
 use zooscope_model::{Revision, Tree};
-use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::AccessRefusal;
-use zooscope_protocol::fact::Statement;
-use zooscope_protocol::{Permission, Refusal, ZnodePath};
+use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::probe::ZooKeeperProbe;
 use crate::access::Visibility;
 use crate::actions::caller::Caller;
+use crate::actions::plan::protection::check_protection;
 
 /// A cluster as one plan sees it.
 #[derive(Debug)]
@@ -72,18 +70,7 @@ impl Access for PlannedCluster {
         Err(AccessRefusal::PathsHidden { role }.into())
     }
 
-    fn check_protected(
-        &self,
-        permission: Permission,
-        paths: &mut dyn Iterator<Item = &ZnodePath>,
-        warnings: &[Warning],
-    ) -> Result<(), Refusal> {
-        self.caller.app.authorizer.check_protection(
-            &self.caller.principal,
-            &BTreeSet::from([permission]),
-            paths,
-            self.name(),
-            &Statement::all(warnings.to_vec()),
-        )
+    fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal> {
+        check_protection(&self.caller, protected, &[])
     }
 }

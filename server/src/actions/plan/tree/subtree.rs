@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_changes::{Access as _, plan_acl_change, plan_deletion};
+use zooscope_changes::{Access as _, ProtectedZnodes, plan_acl_change, plan_deletion};
 use zooscope_model::{Revision, TreeLimit, acl_tree, deletable_tree};
 use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
@@ -34,7 +34,8 @@ pub(in crate::actions) async fn plan_subtree(
     let draft = if let Some(Action::SetAcl(set_acl)) = action.for_item(target.clone()) {
         check_acl_version(caller, &top, set_acl.acl_version).await?;
         let mut tree = acl_tree(revision, &set_acl)?;
-        cluster.check_tree(Permission::SetAcl, &tree)?;
+        let protected = ProtectedZnodes::in_tree(caller.name(), Permission::SetAcl, &tree);
+        cluster.check_protected(protected.as_slice())?;
 
         let mut side = cluster.open_side().await?;
         let lockout = lockout_warning(&mut side.probe, &caller.cluster.config, &top, &set_acl.acl);
@@ -45,7 +46,8 @@ pub(in crate::actions) async fn plan_subtree(
         plan_acl_change(side, action, top, tree, set_acl.acl.into()).await?
     } else {
         let tree = deletable_tree(revision, target, TreeLimit::JOB)?;
-        cluster.check_tree(Permission::Delete, &tree)?;
+        let protected = ProtectedZnodes::in_tree(caller.name(), Permission::Delete, &tree);
+        cluster.check_protected(protected.as_slice())?;
 
         plan_deletion(cluster.open_side().await?, top, tree).await?
     };

@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use zooscope_changes::{
-    Access as _, ChangeKind, Data, Payloads, SavedChange, SavedTransaction, Steps, TreeDraft,
+    ChangeKind, Data, Payloads, ProtectedZnodes, SavedChange, SavedTransaction, Steps, TreeDraft,
     UndoInput, UndoneTransfer, ZnodeSnapshot, to_u32, undo_scopes,
 };
 use zooscope_cluster::Reread;
@@ -114,11 +114,13 @@ pub(in crate::actions) async fn plan_job_undo(
     finish_undo_job(caller, undo)
 }
 
-fn finish_undo_job(caller: &Caller, undo: UndoDraft) -> Result<PlannedJob, Refusal> {
-    for part in &undo.draft.job.parts {
-        let cluster = PlannedCluster::current(&caller.in_cluster(&part.cluster)?);
-        let mut paths = part.changes.iter().map(|change| &change.path);
-        cluster.check_protected(Permission::Restore, &mut paths, &undo.draft.warnings)?;
+fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, Refusal> {
+    let draft = &mut undo.draft;
+    for part in &draft.job.parts {
+        let paths = part.changes.iter().map(|change| &change.path);
+        let protected =
+            ProtectedZnodes::find(&part.cluster, Permission::Restore, paths, &draft.warnings);
+        draft.protected.extend(protected);
     }
 
     let view = |(cluster, scope)| Need {

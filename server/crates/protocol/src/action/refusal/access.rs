@@ -1,8 +1,9 @@
 //! Why the role of the user, the policy or a freeze does not allow a request.
 
 use super::GET_ACCESS;
-use crate::action::Warning;
-use crate::fact::{FactPath, Statement, Verbatim};
+use crate::fact::{FactPath, Verbatim};
+use crate::protection::{MissingRules, Protection};
+use crate::wording::rules::advice;
 use crate::{Permission, Role, Timestamp};
 
 reasons! {
@@ -25,12 +26,8 @@ reasons! {
         RulesDiffer,
 
         /// The plan changes znodes of another application, which only a rule that names the permission allows.
-        #[refusal(
-            NotAllowed,
-            "{warning} To allow this anyway, add a `[[policy]]` for `{path}` that explicitly allows `{permission}`. A rule that also \
-             covers paths outside the application does not count"
-        )]
-        NotAllowedByName { warning: Box<Statement<Warning>>, path: FactPath, permission: Permission },
+        #[refusal(NotAllowed, "{} {}", protection.sentence(), advice(&rules, *role, *has_config_file))]
+        NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool },
 
         #[refusal(
             NotAllowed,

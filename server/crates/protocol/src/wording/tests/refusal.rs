@@ -1,9 +1,8 @@
 use strum::IntoEnumIterator;
 
 use super::{assert_sentences, path, session};
-use crate::action::Warning;
 use crate::fact::{Fact, Verbatim};
-use crate::protection::Protection;
+use crate::protection::{MissingRules, Protection, RulePath};
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 
 /// Also checks that JSON returns each reason to its own group, which fails if two groups use the same name.
@@ -297,16 +296,20 @@ fn access_refusals() {
         },
         RulesDiffer,
         NotAllowedByName {
-            warning: Box::new(
-                Warning::Protection {
-                    protection: Protection::LikelyQueue {
-                        queue: path("jobs"),
-                    },
-                }
-                .into(),
-            ),
-            path: path("jobs"),
-            permission: Permission::Delete,
+            protection: Protection::LikelyQueue {
+                queue: path("jobs"),
+            },
+            rules: vec![MissingRules {
+                cluster: Verbatim::new("prod"),
+                permissions: vec![Permission::Delete],
+                paths: vec![RulePath {
+                    top: path("jobs"),
+                    levels: 0,
+                    recursive: true,
+                }],
+            }],
+            role: Role::Admin,
+            has_config_file: true,
         },
         DeadLetterExposed {
             directory: path("dead"),

@@ -1,0 +1,137 @@
+//! Refuses to change protected znodes unless the policy allows the action by name, and finds the rules that would allow it.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
+
+use zooscope_changes::{ProtectedZnodes, common_ancestor, to_u32};
+use zooscope_model::{Revision, recipe_directory};
+use zooscope_protocol::action::refusal::{AccessRefusal, ZnodeRefusal};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::protection::{DirectoryKind, MissingRules, RulePath};
+use zooscope_protocol::{Permission, Refusal, ZnodePath};
+
+use crate::access::Need;
+use crate::actions::caller::Caller;
+
+/// The znodes of one cluster that are protected.
+#[derive(Default)]
+struct RefusedZnodes<'a> {
+    all: BTreeSet<&'a ZnodePath>,
+    /// Those that lack a rule.
+    paths: BTreeSet<&'a ZnodePath>,
+    permissions: BTreeSet<Permission>,
+}
+
+/// Znodes that can share a rule.
+#[derive(PartialEq, Eq, PartialOrd, Ord)]
+struct RuleGroup {
+    top: ZnodePath,
+    /// The depth of the roots of their applications. A rule that reaches higher is too broad.
+    root_depth: Option<usize>,
+}
+
+/// A rule forbids the actions that it does not name, so the suggested rules also name the other `needs` of the operation there.
+pub(super) fn check_protection(
+    caller: &Caller,
+    protected: &[ProtectedZnodes],
+    needs: &[Need],
+) -> Result<(), Refusal> {
+    let authorizer = &caller.app.authorizer;
+    let policy = authorizer.configured_policy();
+    let role = caller.principal.role;
+
+    let mut protection = None;
+    let mut by_cluster = BTreeMap::<&str, RefusedZnodes<'_>>::new();
+    for znodes in protected {
+        let refused = by_cluster.entry(&znodes.cluster).or_default();
+        refused.all.extend(&znodes.paths);
+
+        for path in &znodes.paths {
+            if !authorizer.allows_by_name(&policy, role, znodes.permission, &znodes.cluster, path) {
+                protection.get_or_insert(&znodes.protection);
+                refused.permissions.insert(znodes.permission);
+                refused.paths.insert(path);
+            }
+        }
+    }
+    let Some(protection) = protection.cloned() else {
+        return Ok(());
+    };
+
+    // The demo takes no configuration.
+    let flags = &caller.app.config.flags;
+    if flags.demo {
+        return Err(ZnodeRefusal::ProtectedRecipe { protection }.into());
+    }
+
+    by_cluster.retain(|_, refused| !refused.paths.is_empty());
+    let mut rules = Vec::new();
+    for (cluster, refused) in by_cluster {
+        rules.push(missing_rules(&caller.in_cluster(cluster)?, refused, needs));
+    }
+    Err(AccessRefusal::NotAllowedByName {
+        protection,
+        rules,
+        role,
+        has_config_file: flags.config.is_some(),
+    }
+    .into())
+}
+
+fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]) -> MissingRules {
+    let revision = caller.mirror.current();
+    let mut groups = BTreeMap::<RuleGroup, Vec<ZnodePath>>::new();
+    for &path in &refused.paths {
+        let group = group_of(&revision, path, &refused.all);
+        groups.entry(group).or_default().push(path.clone());
+    }
+
+    let mut paths = Vec::new();
+    for (group, mut members) in groups {
+        // A job plans each item of a queue separately, but one rule must do for all of them.
+        if let [item] = members.as_slice() {
+            members.extend(queue_directory(&revision, item));
+        }
+        let top = common_ancestor(&members).unwrap_or(group.top);
+
+        for need in needs.iter().filter(|need| need.cluster == caller.name()) {
+            if need.paths.iter().any(|path| path.is_within(&top)) {
+                let writes = need.permissions.iter().filter(|needed| needed.writes());
+                refused.permissions.extend(writes);
+            }
+        }
+        paths.push(RulePath {
+            levels: to_u32(group.root_depth.unwrap_or(0).saturating_sub(top.depth())),
+            recursive: members.len() > 1,
+            top: top.into(),
+        });
+    }
+
+    MissingRules {
+        cluster: Verbatim::new(caller.name()),
+        permissions: Vec::from_iter(refused.permissions),
+        paths,
+    }
+}
+
+/// Applications share a rule only inside a subtree that is changed as a whole, so that their neighbours stay protected.
+fn group_of(revision: &Revision, path: &ZnodePath, changed: &BTreeSet<&ZnodePath>) -> RuleGroup {
+    let root = revision.application_top(path);
+    let root_depth = root.as_ref().map(ZnodePath::depth);
+
+    let start = root.or_else(|| queue_directory(revision, path));
+    let start = start.unwrap_or_else(|| path.clone());
+    let ancestors = successors(start.parent(), ZnodePath::parent);
+    let top = ancestors.take_while(|path| changed.contains(path)).last();
+
+    RuleGroup {
+        top: top.unwrap_or(start),
+        root_depth,
+    }
+}
+
+fn queue_directory(revision: &Revision, item: &ZnodePath) -> Option<ZnodePath> {
+    let parent = item.parent()?;
+    let (kind, _) = recipe_directory(revision, &parent)?;
+    (kind == DirectoryKind::Queue).then_some(parent)
+}
