@@ -5,7 +5,7 @@ use harness::zookeeper::{self, options, put};
 use harness::{ApiClient, Console, Fixture, TIMEOUT, write_private_file};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::{Action, RefusalCode};
+use zooscope_protocol::{Action, RefusalCode, Target};
 
 async fn put_elastic_jobs(client: &Client, jobs: &[&str]) {
     for job in jobs {
@@ -130,4 +130,24 @@ async fn advice_works_without_a_configuration_file() {
 
     console.perform(&request).await;
     refusal(&console, &deletion(&console, "/live").await).await;
+}
+
+#[tokio::test]
+async fn refusal_for_a_hive_lock_names_unlock_table() {
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let client = fixture.client().await;
+    put(&client, "/hive/db/free", b"").await;
+    put(&client, "/hive/db/t/LOCK-EXCLUSIVE-0000000000", b"").await;
+
+    let lock = Target::from(&console.wait_for_holder("/hive/db/t").await);
+    for request in [
+        json!(Action::Release(lock.clone())),
+        json!(Action::Delete(lock)),
+        deletion(console, "/hive").await,
+    ] {
+        let problem = console.try_review(&request).await.unwrap_err();
+        assert!(problem.detail.contains("UNLOCK TABLE"), "{problem:?}");
+    }
+    console.review_deletion("/hive/db/free").await;
 }

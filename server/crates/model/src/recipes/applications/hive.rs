@@ -20,7 +20,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     shares_root: true,
     extent: Extent::Tree,
     fix: Guidance::Untried {
-        known: "It belongs to Hive's locks.",
+        known: "It belongs to Hive's locks. Hive's own command to remove a lock is `UNLOCK TABLE`.",
         untried: "changing it",
         check: "the locks with SHOW LOCKS",
     },
@@ -37,7 +37,8 @@ const HIVE_LOCK: Recipe = Recipe {
     structure: Structure::Lock(LockKind::ReadWrite, HolderRule::All(MemberKind::HiveLock)),
     layout: "`LOCK-<SHARED, EXCLUSIVE or SEMI_SHARED>-<seq>` below a database, a table or a partition: each one holds.",
     protection: Some(Guidance::Untried {
-        known: "It is a Hive lock on a table or a partition. Its data names the query and the client.",
+        known: "It is a Hive lock on a table or a partition. Its data names the query and the client. Hive's own command to remove \
+                a lock is `UNLOCK TABLE`.",
         untried: "removing one from a running HiveServer",
         check: "the lock with SHOW LOCKS",
     }),
