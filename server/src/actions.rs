@@ -89,7 +89,7 @@ pub async fn plan_operation(
     };
 
     let plan = planned.map_err(|refusal| redacted_refusal(caller, refusal))?;
-    let body = redacted_plan(caller, &plan);
+    let body = redacted_plan(caller, &plan, &caller.principal.subject);
     if !options.dry_run {
         reviews.add(plan)?;
     }

@@ -100,6 +100,16 @@ async fn advised_rules_allow_the_action_and_no_other() {
         console.run(&review).await;
     }
 
+    // An application has started around a copy.
+    put(&client, "/late", b"").await;
+    let copy = transfer("copy", "/live/kept/config", "/late/copy", json!({}));
+    let undo = console.perform(&copy).await;
+    put_elastic_jobs(&client, &["/late"]).await;
+    console
+        .add_rules(&advised_config(&refusal(console, &undo).await))
+        .await;
+    console.perform(&undo).await;
+
     refusal(console, &deletion(console, "/live/kept").await).await;
 }
 

@@ -5,7 +5,7 @@ use harness::exact_tree::{
     digest_entry, exact_tree,
 };
 use harness::job::job_deletion;
-use harness::operation::{transfer, znode_lines};
+use harness::operation::{import, transfer, znode_lines};
 use harness::zookeeper::{options, put, wait_for_children};
 use harness::{ApiClient, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
@@ -310,4 +310,55 @@ async fn moves_and_copies_name_what_they_cannot_keep() {
     assert_eq!(client.check_stat("/d").await, Ok(None));
     console.perform(&undo).await;
     assert_eq!(client.get_data(&deepest).await.unwrap().0, b"deep");
+}
+
+#[tokio::test]
+async fn undo_that_deletes_obeys_the_rules_for_delete() {
+    let config = "[limits]\nactions_per_minute = 100\n\
+                  [[policy]]\npath = '/denied/*/child'\ndeny = { admin = ['delete'] }\n\
+                  [[policy]]\npath = '/two/*/child'\nactions = ['delete']\nrequire = { approvals = 1 }\n";
+    let fixture = Fixture::start_with_rules(config).await;
+    let client = fixture.client().await;
+    let [bob, eve] = fixture.console.sign_in_each(["bob", "eve"]).await;
+
+    for top in ["/denied", "/two", "/free"] {
+        let at = |name: &str| format!("{top}/{name}");
+        put(&client, top, b"").await;
+        put(&client, "/from/child", b"").await;
+        let upload = bob.upload(bob.export("test", "/from").await).await;
+
+        for request in [
+            json!({"type": "create", "path": at("new/child"), "data": ""}),
+            import(&upload, &at("import"), json!({})),
+            transfer("copy", "/from", &at("copy"), json!({})),
+            transfer("move", "/from", &at("move"), json!({})),
+        ] {
+            let review = bob.review(&request).await;
+            let is_promised = review.has_effect(EffectCode::CanBeRestored);
+            assert_eq!(is_promised, top != "/denied", "{request}");
+
+            let undo = bob.try_review(&bob.run(&review).await).await;
+            if !is_promised {
+                assert_eq!(undo.unwrap_err().code, RefusalCode::Forbidden, "{request}");
+                continue;
+            }
+
+            let undo = undo.unwrap();
+            let body = undo.confirmation();
+            if top == "/two" {
+                let pending = bob.request_approval(&undo.digest, &body).await;
+                eve.decide(&pending.operation, "approve").await.unwrap();
+            }
+            bob.run_with(&undo, &body).await;
+        }
+        wait_for_children(&client, top, if top == "/denied" { 4 } else { 0 }).await;
+    }
+
+    // The undo of an edit deletes nothing.
+    let target = bob.wait_for_target("/denied/new/child").await;
+    let data = Bytes(b"edited".to_vec());
+    let undo = bob
+        .perform(&Action::SetData(SetData { target, data }))
+        .await;
+    bob.perform(&undo).await;
 }

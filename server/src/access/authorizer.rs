@@ -53,6 +53,23 @@ pub struct Need {
     pub paths: BTreeSet<ZnodePath>,
 }
 
+impl Need {
+    /// The permission to delete these znodes, which their parents must grant too. `None` if there are none.
+    pub fn to_delete<'a>(
+        cluster: &str,
+        znodes: impl IntoIterator<Item = &'a ZnodePath>,
+    ) -> Option<Self> {
+        let with_parent = |path: &ZnodePath| path.parent().into_iter().chain([path.clone()]);
+        let paths: BTreeSet<_> = znodes.into_iter().flat_map(with_parent).collect();
+
+        (!paths.is_empty()).then(|| Self {
+            cluster: cluster.to_owned(),
+            permissions: [Permission::Delete].into(),
+            paths,
+        })
+    }
+}
+
 /// The user's input to satisfy the [`Requirements`] of an action.
 #[derive(Debug, Clone, Copy)]
 pub struct Justification<'a> {
@@ -488,7 +505,7 @@ impl Authorizer {
                 .find(|permit| permit.is_for(&need.cluster))
             {
                 Some(permit) => {
-                    permit.paths.append(&mut need.paths.clone());
+                    permit.paths.extend(need.paths.iter().cloned());
                     permit.permissions.extend(&need.permissions);
                 }
                 None => permits.push(Permit {

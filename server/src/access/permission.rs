@@ -33,6 +33,13 @@ pub fn affected_paths(plan: &Plan) -> BTreeSet<ZnodePath> {
     paths
 }
 
+/// The znodes that an undo deletes. The rules for `delete` apply to them in addition to those for `restore`.
+pub fn deleted_by_undo(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
+    let is_undo = matches!(plan.work.action, Action::Restore(_));
+    let deleted = plan.work.steps.iter().filter_map(Step::deletes);
+    deleted.filter(move |_| is_undo)
+}
+
 /// The znodes that a plan creates, changes or deletes.
 pub fn written_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
     plan.work.steps.iter().filter_map(|step| match step {

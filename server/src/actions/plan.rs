@@ -33,7 +33,7 @@ use self::defaults::{resolve_defaults, resolve_job_defaults};
 use self::effects::marker_directory_effect;
 use self::items::plan_item_job;
 use self::job::PlannedJob;
-use self::permissions::{check_plan, check_selection, require_permission};
+use self::permissions::{check_plan, check_selection, needs_of, require_permission};
 use self::preview::preview;
 use self::revision::{catch_up, check_acl_version, live_revision, refresh_watchers};
 use self::tree::promise::add_promise;
@@ -43,7 +43,7 @@ use self::tree::transfer::plan_transfer;
 use self::tree::undo::{PlannedUndo, plan_job_undo, plan_undo};
 use self::unreadable::{plan_unreadable, unreadable_target};
 use super::caller::Caller;
-use crate::access::{Need, permission};
+use crate::access::Need;
 
 /// The plan that a user reviews and confirms. It is not redacted.
 #[derive(Debug, Clone)]
@@ -56,11 +56,7 @@ impl ReviewedPlan {
     /// The permissions that the execution needs. A job names its own clusters, and an action runs in `cluster`.
     pub(super) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
         match self {
-            Self::Action(plan, _) => Cow::Owned(vec![Need {
-                cluster: cluster.to_owned(),
-                permissions: plan.work.action.permissions(),
-                paths: permission::affected_paths(plan),
-            }]),
+            Self::Action(plan, _) => Cow::Owned(needs_of(plan, cluster)),
             Self::Job(job) => Cow::Borrowed(&job.needs),
         }
     }

@@ -1,7 +1,7 @@
 //! The form that executes a plan, or requests its approval.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{Confirmation, EffectCode, Work};
+use zooscope_protocol::action::{Confirmation, Work};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{OperationPlanBody, OperationState};
 use zooscope_protocol::remedy::RemedyKind;
@@ -10,10 +10,8 @@ use zooscope_protocol::{Action, ActionKind};
 use super::Dialog;
 use super::input::InputState;
 use crate::components::{
-    Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, level_mark,
-    when,
+    Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, when,
 };
-use crate::format::Level;
 use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{ActionReview, ClusterState, Review, Stage};
@@ -317,7 +315,7 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     .into_any()
 }
 
-/// Announces an approval and a step-up, and an undo that the policy denies.
+/// Announces an approval and a step-up.
 fn notes(dialog: Dialog) -> AnyView {
     let will_request = move || {
         dialog.needs_approval() && dialog.approval_state().is_none() && !dialog.is_working()
@@ -341,20 +339,5 @@ fn notes(dialog: Dialog) -> AnyView {
         view! { <p class="quiet" data-testid="plan-needs-proof">"You will be asked to confirm your identity."</p> }
     };
 
-    let is_final = move || {
-        let plan = dialog.shown_plan.read();
-        plan.as_ref().is_some_and(|body| {
-            let mut effects = body.plan.effects.iter();
-            // A new znode can simply be deleted.
-            dialog.review.read_value().kind() != ActionKind::Create
-                && !body.requirements.undo
-                && effects.any(|effect| effect.code() == EffectCode::CanBeRestored)
-        })
-    };
-
-    let no_undo = || {
-        view! { <p class="form-error strong" data-testid="plan-no-undo">{level_mark(Level::Warn)} "The policy does not allow you to undo this."</p> }
-    };
-
-    view! { {when(is_final, no_undo)} {when(will_request, approval)} {when(needs_step_up, step_up)} }.into_any()
+    view! { {when(will_request, approval)} {when(needs_step_up, step_up)} }.into_any()
 }

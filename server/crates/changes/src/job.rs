@@ -4,7 +4,7 @@ use sha2::{Digest as _, Sha256};
 use zooscope_model::RequestLimit;
 use zooscope_protocol::action::Transaction;
 use zooscope_protocol::job::{PlannedChange, PlannedChanges, WriteKind};
-use zooscope_protocol::{Action, Plan, ZnodePath};
+use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::change::{Change, ChangeKind, Data, Saving, Steps, batches, hash_part};
 use crate::to_u32;
@@ -152,5 +152,13 @@ impl Part {
             std::mem::take(&mut steps.identities),
         );
         Plan::unreviewed(digest, self.scope.clone(), work)
+    }
+
+    /// The znodes whose change needs this permission. Raised counters are not among them.
+    pub fn item_paths_with(&self, permission: Permission) -> impl Iterator<Item = &ZnodePath> {
+        let changes = self.changes.iter();
+        changes
+            .filter(move |change| change.is_item() && change.permission() == permission)
+            .map(|change| &change.path)
     }
 }

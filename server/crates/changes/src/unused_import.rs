@@ -5,7 +5,7 @@
 
 use std::collections::HashSet;
 
-use zooscope_model::{Revision, Znode, check_reserved};
+use zooscope_model::{Revision, Znode, application_warning, check_reserved};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 use crate::marker_directory;
@@ -35,4 +35,17 @@ pub(crate) fn without_imports(revision: &Revision, top: &ZnodePath) -> Option<Re
     }
 
     Some(revision.next(tree, revision.info.clone(), revision.at))
+}
+
+/// Whether the application that owns a path was only imported. That may have taken several jobs, so the scope of one cannot tell.
+pub(crate) fn is_in_unused_import(revision: &Revision, path: &ZnodePath) -> bool {
+    let Some(top) = revision.application_top(path) else {
+        return false;
+    };
+
+    // An application at `/` has several tops.
+    let root = top.parent().filter(ZnodePath::is_root);
+    let scopes = [top].into_iter().chain(root);
+    let mut earlier = scopes.filter_map(|scope| without_imports(revision, &scope));
+    earlier.any(|earlier| application_warning(&earlier, path).is_none())
 }

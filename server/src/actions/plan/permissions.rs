@@ -11,7 +11,7 @@ use zooscope_protocol::{Action, Plan, Refusal, ZnodePath};
 
 use super::protection::check_protection;
 use crate::access::policy::Requirements;
-use crate::access::{Permission, permission};
+use crate::access::{Need, Permission, permission};
 use crate::actions::caller::Caller;
 
 /// Like [`check_action`], and records a denial.
@@ -47,29 +47,36 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
     }
 }
 
+pub(super) fn needs_of(plan: &Plan, cluster: &str) -> Vec<Need> {
+    let mut needs = vec![Need {
+        cluster: cluster.to_owned(),
+        permissions: plan.work.action.permissions(),
+        paths: permission::affected_paths(plan),
+    }];
+    needs.extend(Need::to_delete(cluster, permission::deleted_by_undo(plan)));
+    needs
+}
+
 /// Checks the permission for all affected paths, and returns the requirements of the policy.
 pub(in crate::actions) fn check_plan(
     caller: &Caller,
     plan: &Plan,
 ) -> Result<Requirements, Refusal> {
-    let permissions = plan.work.action.permissions();
-    let paths = permission::affected_paths(plan);
+    let cluster = caller.name();
+    let needs = needs_of(plan, cluster);
     let authorizer = &caller.app.authorizer;
-    let requirements = authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
-    authorizer.check_safeguards(&caller.principal, plan, caller.name())?;
+    let requirements = authorizer.check_all(&caller.principal, &needs)?;
+    authorizer.check_safeguards(&caller.principal, plan, cluster)?;
 
     let mut protected = Vec::new();
-    for needed in permissions {
-        let warnings = plan.warnings.iter().filter_map(Statement::fact);
-        let paths = permission::written_paths(plan);
-        protected.extend(ProtectedZnodes::find(
-            caller.name(),
-            needed,
-            paths,
-            warnings,
-        ));
+    for need in &needs {
+        for &needed in &need.permissions {
+            let warnings = plan.warnings.iter().filter_map(Statement::fact);
+            let paths = permission::written_paths(plan).filter(|path| need.paths.contains(*path));
+            protected.extend(ProtectedZnodes::find(cluster, needed, paths, warnings));
+        }
     }
-    check_protection(caller, &protected, &[])?;
+    check_protection(caller, &protected, &needs)?;
     Ok(requirements)
 }
 

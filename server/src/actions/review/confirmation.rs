@@ -4,8 +4,9 @@ use zooscope_protocol::action::{Effect, EffectCode, Warning, WarningCode};
 use zooscope_protocol::compare::ComparisonCounts;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::operation::Requirements;
-use zooscope_protocol::{Action, ActionKind, Permission};
+use zooscope_protocol::{Action, ActionKind, Permission, Step, ZnodePath};
 
+use crate::access::Need;
 use crate::access::policy::Policy;
 use crate::actions::caller::Caller;
 use crate::actions::plan::ReviewedPlan;
@@ -112,7 +113,10 @@ fn can_undo(caller: &Caller, plan: &ReviewedPlan) -> bool {
 /// Whether the policy grants the user this permission wherever the plan writes.
 fn is_allowed_instead(caller: &Caller, plan: &ReviewedPlan, permission: Permission) -> bool {
     let policy = caller.app.authorizer.configured_policy();
-    let decide = || allows_at_writes(caller, &policy, plan, permission);
+    let decide = || {
+        allows_at_writes(caller, &policy, plan, permission)
+            && (permission != Permission::Restore || may_delete_created(caller, &policy, plan))
+    };
 
     match plan {
         ReviewedPlan::Action(..) => decide(),
@@ -162,6 +166,40 @@ fn allows_at_writes(
         paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
             && (!is_protected || need.paths.iter().any(is_named))
     })
+}
+
+/// The undo deletes the znodes that the plan creates.
+fn may_delete_created(caller: &Caller, policy: &Policy, plan: &ReviewedPlan) -> bool {
+    let authorizer = &caller.app.authorizer;
+    let role = caller.principal.role;
+    let is_protected = Outline::of(plan).warns(WarningCode::Protection);
+
+    let may_delete = |cluster: &str, path: &ZnodePath| {
+        let mut paths = Need::to_delete(cluster, [path])
+            .into_iter()
+            .flat_map(|need| need.paths);
+        let is_named =
+            || authorizer.allows_by_name(policy, role, Permission::Delete, cluster, path);
+
+        paths.all(|path| {
+            policy
+                .check(role, Permission::Delete, cluster, &path)
+                .is_ok()
+        }) && (!is_protected || is_named())
+    };
+
+    match plan {
+        ReviewedPlan::Action(plan, _) => plan.work.steps.iter().all(|step| match step {
+            Step::Create { prefix: path, .. } | Step::CreateDirectory { path, .. } => {
+                may_delete(caller.name(), path)
+            }
+            _ => true,
+        }),
+        ReviewedPlan::Job(job) => job.tree().iter().flat_map(|tree| &tree.parts).all(|part| {
+            let mut created = part.item_paths_with(Permission::Create);
+            created.all(|path| may_delete(&part.cluster, path))
+        }),
+    }
 }
 
 fn copies_to_empty_path(plan: &ReviewedPlan) -> bool {

@@ -1,8 +1,10 @@
 //! Operations as a user may see them, for HTTP and for the stream.
 
 use zooscope_changes::TreeJob;
-use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::action::{
+    Effect, ExecutionResult, IrreversibleChange, OperationPlan, SavedContent, Warning,
+};
 use zooscope_protocol::job::JobProgress;
 use zooscope_protocol::operation::{
     self as api, ExecutionBody, OperationBody, OperationPlanBody, OperationState,
@@ -182,7 +184,7 @@ pub(super) fn operation_body(
     let access = access(operation, &caller.principal, &visibility);
 
     let body = match (&operation.plan, access) {
-        (Some(plan), Some(Access::Full)) => Some(redacted_plan(caller, plan)),
+        (Some(plan), Some(Access::Full)) => Some(redacted_plan(caller, plan, &operation.owner)),
         _ => None,
     };
     let (plan, requirements) = body.map(|body| (body.plan, body.requirements)).unzip();
@@ -208,25 +210,46 @@ pub(in crate::actions) fn redacted_refusal(caller: &Caller, mut refusal: Refusal
     refusal
 }
 
-pub(in crate::actions) fn redacted_plan(caller: &Caller, plan: &ReviewedPlan) -> OperationPlanBody {
+pub(in crate::actions) fn redacted_plan(
+    caller: &Caller,
+    plan: &ReviewedPlan,
+    owner: &str,
+) -> OperationPlanBody {
     let requirements = requirements(caller, plan);
 
-    match plan {
+    let mut plan: OperationPlan = match plan {
         ReviewedPlan::Action(plan, _) => {
             let mut plan = Plan::clone(plan);
             redact_plan(caller, &mut plan);
-
-            OperationPlanBody {
-                plan: plan.into(),
-                requirements,
-            }
+            plan.into()
         }
-        ReviewedPlan::Job(job) => OperationPlanBody {
-            plan: job
-                .redacted_plan(&job.visibility(&caller.app, &caller.principal))
-                .into(),
-            requirements,
-        },
+        ReviewedPlan::Job(job) => job
+            .redacted_plan(&job.visibility(&caller.app, &caller.principal))
+            .into(),
+    };
+    // The role of an approver says nothing about the undo of the owner.
+    if !requirements.undo && owner == caller.principal.subject {
+        withdraw_promise(&mut plan);
+    }
+
+    OperationPlanBody { plan, requirements }
+}
+
+/// The stored plan keeps the promise, because another role may be allowed to undo it.
+fn withdraw_promise(plan: &mut OperationPlan) {
+    let mut needs_warning = false;
+    plan.effects.retain(|effect| match effect.fact() {
+        Some(Effect::CanBeRestored { saved }) => {
+            // A creation destroys nothing.
+            needs_warning = *saved != SavedContent::Creation;
+            false
+        }
+        _ => true,
+    });
+
+    if needs_warning {
+        let change = IrreversibleChange::ForbiddenByPolicy;
+        plan.warnings.insert(0, Warning::NoUndo { change }.into());
     }
 }
 

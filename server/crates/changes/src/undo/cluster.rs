@@ -17,6 +17,7 @@ use crate::job::Part;
 use crate::probe::{Answer, DataAnswer, Probe};
 use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
 use crate::side::Side;
+use crate::unused_import::is_in_unused_import;
 
 /// Its methods for one znode return no decision if the znode is already as it was before the action.
 pub(super) struct ClusterUndo<'a, P> {
@@ -308,6 +309,19 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
 
         draft.effects.extend(counters.effect());
         draft.warn(counters.warning(self.builder.side.revision));
+
+        // These directories lose children, and stay.
+        let mut parents = Vec::from_iter(self.removed_children.keys());
+        parents.sort();
+        let revision = self.builder.side.revision;
+        parents.dedup_by(|a, b| {
+            let top = revision.application_top(a);
+            top.is_some() && top == revision.application_top(b)
+        });
+        draft.warn(parents.into_iter().find_map(|parent| {
+            let warning = self.builder.application_warning(parent);
+            warning.filter(|_| !is_in_unused_import(revision, parent))
+        }));
 
         let mut directories: Vec<_> = self.builder.directories.into_iter().collect();
         directories.sort_by(|a, b| a.0.cmp(&b.0));

@@ -244,6 +244,8 @@ fact!(
         PermissionUnknown {
             path: FactPath,
         },
+        /// The reader lacks `restore`, or `delete` for the znodes that the plan creates.
+        ForbiddenByPolicy,
     }
 );
 

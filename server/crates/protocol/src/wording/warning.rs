@@ -255,6 +255,9 @@ fn no_undo(change: &IrreversibleChange) -> String {
         IrreversibleChange::Unreadable => {
             "the console cannot read the znode, so it keeps no copy".into()
         }
+        IrreversibleChange::ForbiddenByPolicy => {
+            return "The policy does not allow you to undo this.".into();
+        }
         IrreversibleChange::AboveLimit {
             max_znodes,
             max_mib,

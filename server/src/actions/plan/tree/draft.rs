@@ -97,7 +97,7 @@ fn marker_effect(caller: &Caller, job: &TreeJob) -> Option<Effect> {
         })
 }
 
-/// The permissions for the changes. An undo needs one permission for all of them.
+/// The permissions for the changes. An undo needs `restore` for all of them.
 fn needs_of(job: &TreeJob) -> Vec<Need> {
     let mut paths = BTreeMap::<(&str, Permission), Vec<ZnodePath>>::new();
     for part in &job.parts {

@@ -115,20 +115,29 @@ pub(in crate::actions) async fn plan_job_undo(
 }
 
 fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, Refusal> {
-    let draft = &mut undo.draft;
-    for part in &draft.job.parts {
-        let paths = part.changes.iter().map(|change| &change.path);
-        let protected =
-            ProtectedZnodes::find(&part.cluster, Permission::Restore, paths, &draft.warnings);
-        draft.protected.extend(protected);
-    }
-
     let view = |(cluster, scope)| Need {
         cluster,
         permissions: BTreeSet::from([Permission::View]),
         paths: BTreeSet::from([scope]),
     };
-    let needs = undo.scopes.into_iter().map(view).collect();
+    let mut needs: Vec<_> = undo.scopes.into_iter().map(view).collect();
+
+    let draft = &mut undo.draft;
+    for part in &draft.job.parts {
+        let written = Vec::from_iter(part.changes.iter().map(|change| &change.path));
+        let deleted = Vec::from_iter(part.item_paths_with(Permission::Delete));
+        needs.extend(Need::to_delete(&part.cluster, deleted.iter().copied()));
+
+        for (permission, paths) in [
+            (Permission::Restore, written),
+            (Permission::Delete, deleted),
+        ] {
+            let protected =
+                ProtectedZnodes::find(&part.cluster, permission, paths, &draft.warnings);
+            draft.protected.extend(protected);
+        }
+    }
+
     finish_job(caller, undo.draft, needs, undo.regions)
 }
 
