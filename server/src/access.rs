@@ -18,6 +18,7 @@ pub mod freeze;
 pub mod oidc;
 pub mod one_time_keys;
 pub mod password;
+pub mod password_guesses;
 pub mod permission;
 pub mod policy;
 mod proxy;

@@ -29,7 +29,7 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use zooscope_cluster::Mirror;
-use zooscope_protocol::action::refusal::{OperationRefusal, RequestRefusal};
+use zooscope_protocol::action::refusal::{AccessRefusal, OperationRefusal, RequestRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::operation::{
     self as api, ExecutionBody, OperationBody, OperationPlanBody, PlanOptions, PlanRequest,
@@ -76,8 +76,12 @@ pub async fn plan_operation(
     request: PlanRequest,
     options: PlanOptions,
 ) -> Result<OperationPlanBody, Refusal> {
+    let kind = match &request {
+        PlanRequest::Action(action) => action.kind(),
+        PlanRequest::Job(job) => job.action.kind(),
+    };
     let mut caller = reviews.caller.clone();
-    caller.is_dry_run = options.dry_run && is_typed_in_form(&request);
+    caller.is_dry_run = options.dry_run && is_typed_in_form(kind);
     let caller = &caller;
 
     // An undo must not take a finished action for one that was not done.
@@ -87,6 +91,23 @@ pub async fn plan_operation(
         PlanRequest::Action(action) => plan_action(caller, &action).await,
         PlanRequest::Job(request) => plan_job(caller, request).await,
     };
+
+    // Guessing is audited even in a dry run.
+    if let Err(refusal) = &planned
+        && *refusal == AccessRefusal::TooManyPasswordGuesses.into()
+    {
+        let audit = &caller.app.audit;
+        let cluster = Some(caller.name());
+        audit
+            .record_denial(
+                &caller.principal,
+                kind.into(),
+                cluster,
+                None,
+                refusal.clone(),
+            )
+            .await;
+    }
 
     let plan = planned.map_err(|refusal| redacted_refusal(caller, refusal))?;
     let body = redacted_plan(caller, &plan, &caller.principal.subject);
@@ -195,11 +216,7 @@ impl Actions {
 }
 
 /// Whether the frontend plans such a request while the user types. All other denials are audited, also in a dry run.
-fn is_typed_in_form(request: &PlanRequest) -> bool {
-    let kind = match request {
-        PlanRequest::Action(action) => action.kind(),
-        PlanRequest::Job(job) => job.action.kind(),
-    };
+fn is_typed_in_form(kind: ActionKind) -> bool {
     matches!(kind, ActionKind::Create | ActionKind::SetAcl)
 }
 

@@ -14,6 +14,7 @@ mod job_reviews;
 mod left_out;
 mod masked_plans;
 mod moves;
+mod password_guesses;
 mod plans;
 mod policy;
 mod protection;

@@ -347,7 +347,7 @@ impl Peer {
     }
 }
 
-pub(crate) fn with_options(mut command: Value, options: Value) -> Value {
+pub fn with_options(mut command: Value, options: Value) -> Value {
     if let (Some(command), Value::Object(options)) = (command.as_object_mut(), options) {
         command.extend(options);
     }

@@ -15,6 +15,7 @@ use zooscope_protocol::{Capabilities, Plan, Refusal, Role, Step, ZnodePath};
 
 use super::application_secrets::ApplicationSecrets;
 use super::freeze::FreezeSwitch;
+use super::password_guesses::PasswordGuesses;
 use super::permission::Permission;
 use super::policy::{Policy, RateLimit, Requirements, check_role};
 use super::visibility::Visibility;
@@ -34,6 +35,7 @@ pub struct Authorizer {
     /// Applies to each user in addition to the limits of the policy.
     action_rate: RateLimit,
     pub freeze: FreezeSwitch,
+    pub password_guesses: PasswordGuesses,
     rate_limiter: RateLimiter,
 }
 
@@ -168,6 +170,7 @@ impl Authorizer {
             cluster_rules: RwLock::default(),
             action_rate,
             freeze,
+            password_guesses: PasswordGuesses::default(),
             rate_limiter: RateLimiter::default(),
         }
     }

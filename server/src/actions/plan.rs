@@ -33,6 +33,7 @@ use self::defaults::{resolve_defaults, resolve_job_defaults};
 use self::effects::marker_directory_effect;
 use self::items::plan_item_job;
 use self::job::PlannedJob;
+use self::passwords::count_guesses_in;
 use self::permissions::{check_plan, check_selection, needs_of, require_permission};
 use self::preview::preview;
 use self::revision::{catch_up, check_acl_version, live_revision, refresh_watchers};
@@ -90,6 +91,7 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
 
     // The configuration may have added the directory for dead letters, which needs the permission too.
     require_permission(caller, &action).await?;
+    count_guesses_in(caller, &action)?;
 
     let job = match &action {
         Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
@@ -221,6 +223,7 @@ async fn plan_by_selection(
 
     // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
     check_selection(caller, &sample.permissions(), &request.select)?;
+    count_guesses_in(caller, &sample)?;
 
     let reread = match &request.select {
         Selection::Queue(filter) => Reread::subtree(&filter.queue),

@@ -5,7 +5,7 @@ use std::fmt::Debug;
 use zooscope_model::{CheckedTree, Revision};
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::protection::Protection;
-use zooscope_protocol::{Permission, Refusal, ZnodePath};
+use zooscope_protocol::{AclEntry, Permission, Refusal, ZnodePath};
 
 /// A cluster that a plan reads or changes.
 #[derive(Debug)]
@@ -24,6 +24,9 @@ pub trait Access: Debug + Sync {
 
     /// Refuses a subtree with hidden znodes. The caller must be allowed to change its top.
     fn check_all_visible(&self, top: &ZnodePath) -> Result<(), Refusal>;
+
+    /// Counts the guesses of the console's password in an ACL that the caller brings. Fails above the limit.
+    fn count_guesses(&self, acl: &[AclEntry]) -> Result<(), Refusal>;
 
     /// Fails unless rules lift the protection. The refusal names the missing ones.
     fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal>;

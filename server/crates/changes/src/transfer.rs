@@ -411,13 +411,18 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             return Ok(None);
         };
 
-        Ok(match &mut self.source {
+        let acl = match &mut self.source {
             TransferSource::File(file) => file.content.acl(znode),
             TransferSource::Cluster(source) => match source.probe.acl(&source_path).await? {
                 Answer::Found(acl, stat) if stat.czxid == znode.stat().czxid => Some(acl),
                 _ => None,
             },
-        })
+        };
+
+        if let Some(acl) = &acl {
+            self.target.side.access.count_guesses(acl)?;
+        }
+        Ok(acl)
     }
 
     fn plan_surplus(&mut self) -> Result<(), Refusal> {

@@ -1,10 +1,13 @@
-//! Hashes the passwords in new ACLs.
+//! Hashes the passwords in new ACLs, and counts those that could be the console's own.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
 use sha1::{Digest as _, Sha1};
+use zooscope_cluster::zookeeper::Credentials;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::{AclEntry, Refusal};
+use zooscope_protocol::{AclEntry, Action, Refusal};
+
+use crate::actions::caller::Caller;
 
 /// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
 pub fn digest_id(user: &str, password: &str) -> String {
@@ -15,6 +18,36 @@ pub fn digest_id(user: &str, password: &str) -> String {
 /// Replaces passwords by their hashes, so that they are in no plan and no log.
 pub(super) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusal> {
     acl.into_iter().map(hash_password).collect()
+}
+
+/// Counts each entry for one of the console's own users, whether its password is right or not. Call it before the ACL is examined.
+pub(super) fn count_guesses(caller: &Caller, acl: &[AclEntry]) -> Result<(), Refusal> {
+    let config = &caller.cluster.config;
+    let is_own = |name: &str| {
+        [&config.mirror_access, &config.action_access].iter().any(|access| {
+            matches!(&access.credentials, Some(Credentials::Digest { user, .. }) if user == name)
+        })
+    };
+
+    let guesses = &caller.app.authorizer.password_guesses;
+    for entry in acl.iter().filter(|entry| entry.scheme == "digest") {
+        if entry.id.split(':').next().is_some_and(is_own) {
+            guesses.count(&caller.principal.subject, &entry.id)?;
+        }
+    }
+    Ok(())
+}
+
+/// Like [`count_guesses`], for the ACLs of an action whose passwords are hashed.
+pub(super) fn count_guesses_in(caller: &Caller, action: &Action) -> Result<(), Refusal> {
+    match action {
+        Action::SetAcl(set_acl) => count_guesses(caller, &set_acl.acl),
+        Action::Batch(batch) => {
+            let mut actions = batch.actions.iter();
+            actions.try_for_each(|action| count_guesses_in(caller, action))
+        }
+        _ => Ok(()),
+    }
 }
 
 fn hash_password(entry: AclEntry) -> Result<AclEntry, Refusal> {

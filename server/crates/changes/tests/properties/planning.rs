@@ -15,7 +15,7 @@ use zooscope_model::{
 use zooscope_protocol::action::AclSource;
 use zooscope_protocol::compare::{ComparisonCounts, DifferenceKind, ZnodeDifference};
 use zooscope_protocol::job::JobAction;
-use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{AclEntry, ClusterInfo, Refusal, Timestamp, ZnodePath};
 
 use crate::ensemble::{Bytes, Ensemble};
 use crate::probe::MemoryProbe;
@@ -233,6 +233,10 @@ impl Access for Unrestricted {
     }
 
     fn check_all_visible(&self, _: &ZnodePath) -> Result<(), Refusal> {
+        Ok(())
+    }
+
+    fn count_guesses(&self, _: &[AclEntry]) -> Result<(), Refusal> {
         Ok(())
     }
 

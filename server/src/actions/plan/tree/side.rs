@@ -5,11 +5,12 @@ use std::sync::Arc;
 use zooscope_changes::{Access, LiveTree, ProtectedZnodes, Side};
 use zooscope_model::{Revision, Tree};
 use zooscope_protocol::action::refusal::AccessRefusal;
-use zooscope_protocol::{Refusal, ZnodePath};
+use zooscope_protocol::{AclEntry, Refusal, ZnodePath};
 
 use super::probe::ZooKeeperProbe;
 use crate::access::Visibility;
 use crate::actions::caller::Caller;
+use crate::actions::plan::passwords::count_guesses;
 use crate::actions::plan::protection::check_protection;
 
 /// A cluster as one plan sees it.
@@ -68,6 +69,10 @@ impl Access for PlannedCluster {
 
         let role = self.caller.principal.role;
         Err(AccessRefusal::PathsHidden { role }.into())
+    }
+
+    fn count_guesses(&self, acl: &[AclEntry]) -> Result<(), Refusal> {
+        count_guesses(&self.caller, acl)
     }
 
     fn check_protected(&self, protected: &[ProtectedZnodes]) -> Result<(), Refusal> {

@@ -74,6 +74,9 @@ reasons! {
         #[refusal(NeedsApproval, "another person must approve this action")]
         ApprovalRequired,
 
+        #[refusal(TooMany, "you have tried too many passwords for the console's own ZooKeeper user; try again in ten minutes")]
+        TooManyPasswordGuesses,
+
         #[refusal(TooMany, "the limit of {max_actions} actions in {period_seconds} s has been reached; try again in {wait_seconds} s")]
         RateExceeded { max_actions: u32, period_seconds: u64, wait_seconds: u64 },
     }

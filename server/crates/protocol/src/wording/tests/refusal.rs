@@ -338,6 +338,7 @@ fn access_refusals() {
             max_age_seconds: 300,
         },
         ApprovalRequired,
+        TooManyPasswordGuesses,
         RateExceeded {
             max_actions: 3,
             period_seconds: 600,
