@@ -7,7 +7,7 @@ use zookeeper_client::{Acls, Client, CreateMode};
 use zooscope_protocol::action::Restore;
 use zooscope_protocol::{Action, Outcome, RefusalCode};
 
-const RULES: &str = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete'] }\n\
+const RULES: &str = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete', 'restore'] }\n\
                      [[mask]]\npath = '/app/masked'\nunless = 'admin'\n";
 
 async fn create_private(owner: &Client, path: &str) {
