@@ -161,3 +161,28 @@ async fn refusal_for_a_hive_lock_names_unlock_table() {
     }
     console.review_deletion("/hive/db/free").await;
 }
+
+#[tokio::test]
+async fn overridden_rule_lifts_no_protection() {
+    let rules = "[[policy]]\npath = '/**'\nallow = { admin = ['delete'] }\n\
+                 [[policy]]\npath = '/shop/**'\nallow = { admin = ['*'] }\n";
+    let fixture = Fixture::start_with(options(), rules).await;
+    let client = fixture.client().await;
+    put(&client, "/shop/jobs", b"").await;
+    let mut item = String::new();
+    for _ in 0..3 {
+        item = zookeeper::create_sequential(
+            &client,
+            &zookeeper::PERSISTENT_SEQUENTIAL,
+            "/shop/jobs/item-",
+            b"a",
+        )
+        .await;
+    }
+
+    let console = &fixture.console;
+    let request = json!(Action::Delete(console.wait_for_target(&item).await));
+    let advised = advised_config(&refusal(console, &request).await);
+    console.add_rules(&advised).await;
+    console.try_review(&request).await.unwrap();
+}

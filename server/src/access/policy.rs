@@ -193,6 +193,7 @@ impl Policy {
 
     /// Whether a rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is
     /// set if the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
+    /// Elsewhere, that holds for a rule that a more specific one overrides.
     pub fn allows_by_name(
         &self,
         role: Role,
@@ -202,7 +203,11 @@ impl Policy {
         application_top: Option<&ZnodePath>,
     ) -> bool {
         let outside = application_top.and_then(ZnodePath::parent);
-        let is_broad = |rule: &Rule| outside.as_ref().is_some_and(|path| rule.path.covers(path));
+        let deciding = self.most_specific(cluster, path, |rule| rule.allow.is_some());
+        let is_broad = |rule: &Rule| match &outside {
+            Some(outside) => rule.path.covers(outside),
+            None => deciding.is_some_and(|deciding| rule.specificity() < deciding.specificity()),
+        };
         // `view` is in `allow` only through `*`.
         let names =
             |rule: &Rule| rule.allows(role, permission) && !rule.allows(role, Permission::View);
