@@ -186,3 +186,15 @@ async fn overridden_rule_lifts_no_protection() {
     console.add_rules(&advised).await;
     console.try_review(&request).await.unwrap();
 }
+
+#[tokio::test]
+async fn rule_for_a_misspelt_cluster_is_refused() {
+    for (name, expected) in [("prod", 0), ("prdo", 2)] {
+        let config = format!(
+            "edit_clusters = true\ncluster = [{{ name = 'prod', zookeeper = 'h:1' }}]\n\
+             [[policy]]\ncluster = '{name}'\npath = '/a'\nallow = {{ admin = ['release'] }}"
+        );
+        let (code, output) = harness::console::run_with_config("check-config", &config).await;
+        assert!(code == Some(expected) && output.contains(name), "{output}");
+    }
+}

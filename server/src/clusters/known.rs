@@ -6,6 +6,7 @@ use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::cluster_settings::{ClusterForm, ClusterOrigin};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::path_pattern::glob_matches;
 
 use super::accepted::AcceptedPatterns;
 use super::saved::{self, LoadError, SavedCluster};
@@ -61,7 +62,19 @@ impl KnownClusters {
                 .filter(|saved| !saved.is_hidden && saved.overlaps.is_none());
             watched.try_for_each(|saved| known.check_kept(saved))?;
         }
-        Ok(known)
+
+        // The configuration alone cannot check a rule that may be for a saved cluster.
+        let names = known.names();
+        let is_known = |pattern: &str| names.iter().any(|name| glob_matches(pattern, name));
+        match config
+            .policy
+            .rules
+            .iter()
+            .find(|rule| !is_known(&rule.cluster))
+        {
+            Some(rule) => Err(LoadError::UnknownCluster(rule.cluster.clone())),
+            None => Ok(known),
+        }
     }
 
     /// A `[[cluster]]` with the name and the address of a saved one continues its watch.

@@ -61,6 +61,10 @@ pub enum LoadError {
     )]
     DroppedByRules(String),
     #[error(
+        "policy.cluster: `{0}` matches no configured or saved cluster; correct it, or remove the rule"
+    )]
+    UnknownCluster(String),
+    #[error(
         "cluster: `{configured}` would end the watch of the saved cluster `{saved}`; remove that one first, in the browser or with `zooscope remove-cluster {saved}`"
     )]
     DroppedByCluster { saved: String, configured: String },
