@@ -131,6 +131,15 @@ async fn advice_works_without_a_configuration_file() {
     let advice = refusal(&console, &request).await;
     assert!(advice.contains("`--config FILE`"), "{advice}");
 
+    // An empty file needs the same lines.
+    console.write_config("");
+    console.restart().await;
+    console.wait_until_live(TIMEOUT).await;
+    assert_eq!(
+        advised_config(&refusal(&console, &request).await),
+        advised_config(&advice)
+    );
+
     let folder = tempfile::tempdir().unwrap();
     let file = write_private_file(folder.path(), "rules.toml", &advised_config(&advice));
     console

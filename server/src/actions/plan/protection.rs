@@ -6,6 +6,7 @@ use std::iter::successors;
 use zooscope_changes::{ProtectedZnodes, common_ancestor, to_u32};
 use zooscope_model::{Revision, recipe_directory};
 use zooscope_protocol::action::refusal::{AccessRefusal, ZnodeRefusal};
+use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::protection::{DirectoryKind, MissingRules, RulePath};
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
@@ -69,11 +70,18 @@ pub(super) fn check_protection(
     for (cluster, refused) in by_cluster {
         rules.push(missing_rules(&caller.in_cluster(cluster)?, refused, needs));
     }
+
+    let has_saved_cluster = caller
+        .app
+        .clusters()
+        .iter()
+        .any(|cluster| cluster.config.origin == ClusterOrigin::Saved);
     Err(AccessRefusal::NotAllowedByName {
         protection,
         rules,
         role,
         has_config_file: flags.config.is_some(),
+        needs_edit_clusters: has_saved_cluster && caller.app.config.edit_clusters.is_none(),
     }
     .into())
 }

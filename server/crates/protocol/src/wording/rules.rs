@@ -3,9 +3,16 @@
 use crate::Role;
 use crate::protection::{MissingRules, RulePath};
 
-pub(crate) fn advice(rules: &[MissingRules], role: Role, has_config_file: bool) -> String {
+pub(crate) fn advice(
+    rules: &[MissingRules],
+    role: Role,
+    has_config_file: bool,
+    needs_edit_clusters: bool,
+) -> String {
     let tables: Vec<_> = rules.iter().map(|rules| tables(rules, role)).collect();
-    let next_step = if has_config_file {
+    let next_step = if has_config_file && needs_edit_clusters {
+        "To keep the clusters that were saved in the browser, begin the file with `edit_clusters = true`. Then restart the console"
+    } else if has_config_file {
         "Then reload or restart the console"
     } else {
         // Without that key, a policy would disconnect the clusters that were saved in the browser.

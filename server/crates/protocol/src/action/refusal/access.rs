@@ -16,7 +16,7 @@ reasons! {
         #[refusal(Forbidden, "the rule for `{rule}` denies the {role} role permission to {}", activity(*permission))]
         RuleDenies { rule: Verbatim, permission: Permission, role: Role },
 
-        #[refusal(Forbidden, "the rule for `{rule}` does not allow the {role} role to {}", activity(*permission))]
+        #[refusal(Forbidden, "the rule for `{rule}` does not allow the {role} role to {}; its `allow` would need `{permission}`", activity(*permission))]
         RuleDoesNotAllow { rule: Verbatim, permission: Permission, role: Role },
 
         #[refusal(Forbidden, "this affects paths that the {role} role cannot see")]
@@ -26,8 +26,8 @@ reasons! {
         RulesDiffer,
 
         /// The plan changes znodes of another application, which only a rule that names the permission allows.
-        #[refusal(NotAllowed, "{} {}", protection.sentence(), advice(&rules, *role, *has_config_file))]
-        NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool },
+        #[refusal(NotAllowed, "{} {}", protection.sentence(), advice(&rules, *role, *has_config_file, *needs_edit_clusters))]
+        NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool, needs_edit_clusters: bool },
 
         #[refusal(
             NotAllowed,

@@ -310,6 +310,7 @@ fn access_refusals() {
             }],
             role: Role::Admin,
             has_config_file: true,
+            needs_edit_clusters: false,
         },
         DeadLetterExposed {
             directory: path("dead"),
