@@ -29,7 +29,7 @@ pub enum CreateMode {
     Persistent,
     /// Persistent, with a number at the end of its name.
     Sequential,
-    /// ZooKeeper deletes it some time after its last child was deleted.
+    /// ZooKeeper deletes it some time after its last child was deleted. From 3.10 on, it also deletes one that gets no child within five minutes.
     Container,
     /// ZooKeeper deletes it if it has no children and its data has not changed for this many milliseconds. Servers allow this only with
     /// `extendedTypesEnabled`.

@@ -268,7 +268,7 @@ fn lifetime(mode: CreateMode) -> String {
         CreateMode::Persistent => "It exists until it is deleted.".into(),
         CreateMode::Sequential => "ZooKeeper appends a number to its name.".into(),
         CreateMode::Container => {
-            "ZooKeeper deletes it some time after its last child was deleted.".into()
+            "ZooKeeper deletes it some time after its last child was deleted. From 3.10 on, it also deletes one that gets no child within five minutes.".into()
         }
         CreateMode::Ttl(millis) => format!(
             "ZooKeeper deletes it if it has no children and its data has not changed for {}.",
