@@ -16,6 +16,7 @@ mod pass;
 mod poller;
 mod reader;
 mod rollback;
+mod session;
 mod store;
 mod throttle;
 mod transactions;

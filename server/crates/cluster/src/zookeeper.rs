@@ -25,7 +25,5 @@ pub use traffic::TrafficCounter;
 pub use write::Write;
 
 pub(crate) use dialer::{DialError, Dialer, Endpoint, Stream, tls_error};
-pub(crate) use session::{
-    ChildWatch, ConnectionState, Progress, Read, ReadResult, Watch, WatchEvent,
-};
+pub(crate) use session::{ConnectionState, Progress, Read, ReadResult, WatchEvent};
 pub(crate) use srvr::{ServerKind, ServerSoftware, SrvrAnswer, short_version};

@@ -1,9 +1,9 @@
 //! Waits until the mirror shows the writes that ZooKeeper has confirmed to any client, so that a script can act on what it wrote.
 
 use std::collections::{BTreeSet, HashSet};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use zooscope_model::{Place, Znode};
 use zooscope_protocol::{ClusterStatus, ZnodePath};
 
@@ -72,7 +72,7 @@ impl Mirror {
 
         let waiting = async {
             // The server sends the events of earlier writes before this answer.
-            retry_throttled(|| sync_server(&reader.session)).await?;
+            retry_throttled(|| sync_server(&*reader.session)).await?;
 
             reader.wait_for_events().await?;
             reader.wait_until(is_applied(&reader)).await

@@ -7,9 +7,11 @@ use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use futures::StreamExt as _;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
@@ -29,6 +31,7 @@ use super::health::{Health, probe_health, sync_server};
 use super::oversize::{StopCause, StoppedMirror};
 use super::reader::{Reader, ScanError, retry_throttled, scan};
 use super::rollback::has_older_znode;
+use super::session::{Connector, Events, Session};
 use super::throttle::ReadLimits;
 use super::tree_memory::{EarlierTree, LiveMemory, NoRoom, ScanMemory};
 use super::updater::{Interruption, Updater};
@@ -36,9 +39,7 @@ use super::{Mirror, SessionState, Writer};
 use crate::demand::Demand;
 use crate::memory::{MemoryBudget, MemoryShare};
 use crate::options::Options;
-use crate::zookeeper::{
-    ConnectionState, Error, Reaction, ServerKind, SessionHandle, Watch, WatchEvent,
-};
+use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind, WatchEvent};
 
 const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::from_secs(2);
 /// Each refused login leaves a session behind that expires. Many of them would look like a mass expiry, to every console.
@@ -64,28 +65,18 @@ pub(crate) async fn follow(
     check: Option<Arc<dyn TreeCheck>>,
     cancel: CancellationToken,
 ) {
+    let connector = options.clone();
     let mut follower = Follower {
-        options,
-        writer,
-        memory: Arc::new(memory.share()),
-        stopped: None,
-        is_retrying: false,
-        demand,
-        session_reports,
         check,
-        has_tree: false,
-        failed_scans: 0,
-        disconnected_since: None,
-        last_zxid: Zxid::default(),
-        has_seen_rollback: false,
-        last_warning: None,
+        ..Follower::new(options, connector, writer, &memory, demand, session_reports)
     };
     cancel.run_until_cancelled(follower.run()).await;
 }
 
 #[derive(Debug)]
-struct Follower {
+pub(super) struct Follower {
     options: Arc<Options>,
+    connector: Arc<dyn Connector>,
     writer: Writer,
     memory: Arc<MemoryShare>,
     /// Set while the tree does not fit into memory.
@@ -121,7 +112,34 @@ struct ActiveSession {
 }
 
 impl Follower {
-    async fn run(&mut self) {
+    pub(super) fn new(
+        options: Arc<Options>,
+        connector: Arc<dyn Connector>,
+        writer: Writer,
+        memory: &Arc<MemoryBudget>,
+        demand: Demand,
+        session_reports: watch::Receiver<Arc<SessionReport>>,
+    ) -> Self {
+        Self {
+            options,
+            connector,
+            writer,
+            memory: Arc::new(memory.share()),
+            stopped: None,
+            is_retrying: false,
+            demand,
+            session_reports,
+            check: None,
+            has_tree: false,
+            failed_scans: 0,
+            disconnected_since: None,
+            last_zxid: Zxid::default(),
+            has_seen_rollback: false,
+            last_warning: None,
+        }
+    }
+
+    pub(super) async fn run(&mut self) {
         let mut attempt = 0_u32;
         loop {
             let started = self.writer.mirror.clock().read();
@@ -159,9 +177,8 @@ impl Follower {
     /// Opens a session, and returns it with the ensemble's last transaction. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
     async fn connect(&mut self) -> Result<(Arc<Reader>, Zxid), Error> {
         self.writer.set_reader(None);
-        let session =
-            SessionHandle::open(&self.options.access, self.options.session_timeout).await?;
-        retry_throttled(|| sync_server(&session)).await?;
+        let session = self.connector.open().await?;
+        retry_throttled(|| sync_server(&*session)).await?;
 
         self.writer
             .set_session_state(match session.connection_state() {
@@ -190,7 +207,7 @@ impl Follower {
         let disconnected = session.disconnected();
 
         let mut tasks = Vec::new();
-        let fallback = match self.set_watch(&session).await? {
+        let fallback = match self.set_watch(&*session).await? {
             Ok(watch) => {
                 tasks.push(spawn(drain_watch(
                     watch,
@@ -226,8 +243,8 @@ impl Follower {
     /// Sets the recursive watch, or returns why the server has none.
     async fn set_watch(
         &self,
-        session: &SessionHandle,
-    ) -> Result<Result<Watch, FallbackCause>, Error> {
+        session: &dyn Session,
+    ) -> Result<Result<Events, FallbackCause>, Error> {
         let software = session.software();
         match software.kind {
             ServerKind::Keeper => Ok(Err(FallbackCause::Keeper)),
@@ -574,10 +591,9 @@ fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<(
 }
 
 /// Takes events immediately, because the client queues them without a limit.
-async fn drain_watch(mut watch: Watch, reader: Arc<Reader>, mirror: Mirror) {
+async fn drain_watch(mut watch: Events, reader: Arc<Reader>, mirror: Mirror) {
     let dirty = &reader.dirty;
-    loop {
-        let event = watch.next().await;
+    while let Some(event) = watch.next().await {
         if let WatchEvent::Znode {
             kind,
             zxid,

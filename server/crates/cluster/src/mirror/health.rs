@@ -1,14 +1,15 @@
 //! Checks once a second that the server answers and still follows its leader.
 
-use std::time::{Duration, Instant};
+use std::sync::Arc;
+use std::time::Duration;
 
 use tokio::sync::watch;
-use tokio::time::timeout;
+use tokio::time::{Instant, timeout};
 use zooscope_host::clock;
-use zooscope_protocol::ZnodePath;
 
 use super::reader::retry_throttled;
-use crate::zookeeper::{ConnectionState, Error, SessionHandle};
+use super::session::Session;
+use crate::zookeeper::{ConnectionState, Error};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
 const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
@@ -24,7 +25,7 @@ pub(super) enum Health {
 }
 
 /// Sends the result of each probe, until it is dropped.
-pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<Health>) {
+pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Sender<Health>) {
     let mut seconds = clock::ticks(PROBE_INTERVAL);
     let mut last_answer = Instant::now();
     loop {
@@ -32,7 +33,7 @@ pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<
 
         let (throttled, is_throttled) = watch::channel(false);
         let probe = retry_throttled(|| async {
-            let answer = sync_server(&session).await;
+            let answer = sync_server(&*session).await;
             throttled.send_replace(answer == Err(Error::Throttled));
             answer
         });
@@ -56,9 +57,9 @@ pub(super) async fn probe_health(session: SessionHandle, results: watch::Sender<
 
 /// Returns when the server has everything that its leader has. A follower answers reads alone, also for `syncLimit` ticks after it
 /// has lost its leader, but not `sync`. A read-only server has no leader, and refuses `sync`.
-pub(super) async fn sync_server(session: &SessionHandle) -> Result<(), Error> {
+pub(super) async fn sync_server(session: &dyn Session) -> Result<(), Error> {
     match session.connection_state() {
-        ConnectionState::ReadOnly => session.exists(&ZnodePath::root()).await.map(drop),
+        ConnectionState::ReadOnly => session.ping().await,
         ConnectionState::Connected | ConnectionState::Disconnected => session.sync().await,
     }
 }

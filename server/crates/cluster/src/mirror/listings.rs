@@ -1,9 +1,10 @@
 //! Decides when a directory must be listed: when its stat counts changes of children for which no event has arrived.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
+use tokio::time::Instant;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::{Stat, ZnodePath, Zxid};
 

@@ -7,10 +7,10 @@
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::convert::Infallible;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use zooscope_host::clock;
 use zooscope_model::{Revision, Tree};
 use zooscope_protocol::{ZnodePath, Zxid};
@@ -140,7 +140,7 @@ impl LockPoller {
             let paths = self.directories.lock().with_watch();
             let pause = Duration::from_secs_f64(paths.len() as f64 / MAX_WATCHED_RATE);
             self.check_all(paths).await?;
-            sleep_until((started + pause).into()).await;
+            sleep_until(started + pause).await;
         }
     }
 

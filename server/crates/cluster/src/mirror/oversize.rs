@@ -198,7 +198,7 @@ impl Measurement {
 }
 
 async fn count_server_znodes(reader: &Reader) -> Option<u64> {
-    let answer = SrvrAnswer::parse(&reader.session.ask_server("srvr").await?);
+    let answer = SrvrAnswer::parse(&reader.session.handle()?.ask_server("srvr").await?);
     answer.value("Node count")?.parse().ok()
 }
 

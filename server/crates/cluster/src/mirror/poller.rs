@@ -4,9 +4,9 @@
 //! about an ACL. Without a recursive watch, this is the only source of changes outside locks and queues.
 
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
@@ -37,8 +37,7 @@ impl Poller {
     /// The server's last transaction, from a new reply.
     pub(super) async fn ask_progress(&self) -> Result<Progress, Error> {
         let session = &self.reader.session;
-        let root = ZnodePath::root();
-        retry_throttled(|| session.exists(&root)).await?;
+        retry_throttled(|| session.ping()).await?;
         Ok(session.progress())
     }
 
@@ -59,7 +58,7 @@ impl Poller {
 
             let cost = self.check(&reads, &mut found).await?;
             let pause = Duration::from_secs_f64(reads.len() as f64 / znodes_per_second);
-            sleep_until((started + pause.max(cost)).into()).await;
+            sleep_until(started + pause.max(cost)).await;
         }
     }
 

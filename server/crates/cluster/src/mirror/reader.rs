@@ -3,13 +3,14 @@
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicBool, AtomicU64, Ordering};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
 use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
+use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock::Clock;
 use zooscope_model::{
@@ -19,10 +20,11 @@ use zooscope_protocol::{AclEntry, EventKind, Stat, ZnodePath};
 
 use super::child_watches::ChildWatches;
 use super::listings::ChildEvents;
+use super::session::{ChildWatch, Session};
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use super::transactions::Transactions;
 use super::tree_memory::{NoRoom, ScanMemory};
-use crate::zookeeper::{ChildWatch, Error, Reaction, Read, ReadResult, SessionHandle};
+use crate::zookeeper::{Error, Reaction, Read, ReadResult, SessionHandle};
 
 /// The maximum number of reads in one batch.
 const MAX_READS: usize = 1_000;
@@ -37,7 +39,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(1);
 /// Reads over the mirror's session, within its rate limits.
 #[derive(Debug)]
 pub struct Reader {
-    pub(super) session: SessionHandle,
+    pub(super) session: Arc<dyn Session>,
     pub(super) leave_out: LeaveOut,
     /// The tops of left-out subtrees whose children have changed. They are read once a second, however busy they are.
     changed_tops: Mutex<HashSet<ZnodePath>>,
@@ -59,7 +61,6 @@ pub struct Reader {
 }
 
 /// The children of a directory.
-#[derive(Debug)]
 pub(super) struct Listing {
     pub(super) path: ZnodePath,
     /// `None` if the directory is gone or not readable.
@@ -71,7 +72,7 @@ pub(super) struct Listing {
 
 impl Reader {
     pub(super) fn new(
-        session: SessionHandle,
+        session: Arc<dyn Session>,
         limits: ReadLimits,
         leave_out: LeaveOut,
         clock: Clock,
@@ -127,8 +128,13 @@ impl Reader {
     /// # Errors
     /// Those of [`SessionHandle::acl_and_stat`]. A throttled request is retried.
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
-        self.send(1, || self.session.acl_and_stat(path), |_| STAT_BYTES)
+        let session = self.handle()?;
+        self.send(1, || session.acl_and_stat(path), |_| STAT_BYTES)
             .await
+    }
+
+    pub(super) fn handle(&self) -> Result<&SessionHandle, Error> {
+        self.session.handle().ok_or(Error::Unsupported)
     }
 
     /// Returns whether an event is about a left-out znode. At most it changes the number of children of the top.
@@ -238,7 +244,7 @@ impl Reader {
 
         let due = self.throttle.lock().due();
         if let Some(due) = due {
-            tokio::time::sleep_until(due.into()).await;
+            tokio::time::sleep_until(due).await;
         }
 
         if self.throttle.lock().needs_probe() {
@@ -378,7 +384,7 @@ impl Reader {
         let reader = Arc::downgrade(self);
         let path = directory.clone();
         let task = tokio::spawn(async move {
-            watch.fired().await;
+            watch.await;
             if let Some(reader) = reader.upgrade() {
                 reader.child_watches.lapse(path.clone());
                 reader.dirty.mark(path);
@@ -400,8 +406,10 @@ impl Reader {
 
     /// Counts the requests of other clients from time to time. Scans are not throttled while the server is idle.
     pub(super) async fn detect_other_clients(&self) {
-        if self.throttle.lock().needs_count(Instant::now()) {
-            let count = self.session.count_other_requests().await;
+        if self.throttle.lock().needs_count(Instant::now())
+            && let Some(session) = self.session.handle()
+        {
+            let count = session.count_other_requests().await;
             self.throttle.lock().record_count(Instant::now(), count);
         }
     }

@@ -229,7 +229,7 @@ impl Mirror {
 
     /// The mirror's own session, for single reads that bypass its rate limits. `None` while there is no session.
     pub fn session(&self) -> Option<SessionHandle> {
-        self.reader().ok().map(|reader| reader.session.clone())
+        self.reader().ok()?.session.handle().cloned()
     }
 
     pub(crate) fn session_state(&self) -> SessionState {
@@ -309,7 +309,7 @@ impl Mirror {
         }
 
         let reader = self.reader()?;
-        let session = &reader.session;
+        let session = reader.handle()?;
         let acl = session.acl(path).await.ok();
         let (data, stat, readable) = match session.data(path).await {
             Ok((data, stat)) => (data, stat, true),

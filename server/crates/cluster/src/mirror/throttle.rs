@@ -1,6 +1,8 @@
 //! Decides when the next request may be sent, from the requests of other clients and from how quickly ZooKeeper answers.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
+
+use tokio::time::Instant;
 
 use crate::options::ReadRate;
 

@@ -1,7 +1,8 @@
 //! Tells the memory budget what a scan and the updater have taken, and what they are about to take.
 
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
+use tokio::time::Instant;
 use zooscope_model::{Footprint, Record, Tree};
 use zooscope_protocol::Zxid;
 

@@ -5,11 +5,11 @@
 
 use std::collections::{BTreeSet, VecDeque};
 use std::convert::Infallible;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::{Notify, watch};
-use tokio::time::{sleep, sleep_until};
+use tokio::time::{Instant, sleep, sleep_until};
 use zooscope_host::clock;
 use zooscope_model::Tree;
 use zooscope_protocol::{Timestamp, ZnodePath};
@@ -257,7 +257,7 @@ impl TreePoller {
             if is_busy || doubt == Doubt::Written {
                 due = due.max(slow.add(started, reads.len(), SLOW_RATE));
             }
-            sleep_until(due.max(started + cost).into()).await;
+            sleep_until(due.max(started + cost)).await;
         }
     }
 

@@ -2,12 +2,12 @@
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use futures::future::{BoxFuture, OptionFuture};
 use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::watch;
-use tokio::time::sleep_until;
+use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock;
 use zooscope_model::{Place, PutResult, Record, SessionReport, Tree, Znode, has_unique_name};
@@ -121,7 +121,7 @@ impl<'a> Updater<'a> {
             if is_ready && bunch_end.is_none() {
                 reading = self.next_read();
             }
-            let bunch = bunch_end.map(|end| sleep_until(end.into()));
+            let bunch = bunch_end.map(sleep_until);
 
             self.health = *health.borrow();
             self.update_status();
