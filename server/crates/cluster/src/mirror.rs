@@ -17,6 +17,8 @@ mod poller;
 mod reader;
 mod rollback;
 mod session;
+#[cfg(test)]
+mod simulation;
 mod store;
 mod throttle;
 mod transactions;
