@@ -3,6 +3,7 @@
 //! The [`follower`] connects and scans the tree. Watches and the [`poller`] then mark changed znodes as dirty, and the [`updater`] reads
 //! them again. Only the [`Writer`] changes the tree. Everything else reads revisions through [`Mirror`].
 
+mod batch;
 mod catch_up;
 mod child_watches;
 mod follower;
@@ -16,6 +17,7 @@ mod pass;
 mod poller;
 mod reader;
 mod rollback;
+mod scan;
 mod session;
 #[cfg(test)]
 mod simulation;

@@ -29,8 +29,9 @@ use zooscope_protocol::{
 
 use super::health::{Health, probe_health, sync_server};
 use super::oversize::{StopCause, StoppedMirror};
-use super::reader::{Reader, ScanError, retry_throttled, scan};
+use super::reader::{Reader, retry_throttled};
 use super::rollback::has_older_znode;
+use super::scan::{ScanError, scan};
 use super::session::{Connector, Events, Session};
 use super::throttle::ReadLimits;
 use super::tree_memory::{EarlierTree, LiveMemory, NoRoom, ScanMemory};

@@ -10,7 +10,8 @@ use zooscope_protocol::memory::{MemoryLimit, Oversize, TreeSizes};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Writer;
-use super::reader::{Batch, NAME_BYTES, Reader};
+use super::batch::{Batch, NAME_BYTES};
+use super::reader::Reader;
 use super::tree_memory::LISTED_CHILD_BYTES;
 use crate::memory::MemoryShare;
 use crate::zookeeper::{Error, Read, ReadResult, SrvrAnswer};

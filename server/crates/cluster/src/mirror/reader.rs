@@ -1,4 +1,4 @@
-//! Reads changed znodes in batches, no faster than the cluster's limits allow. [`scan`] reads the whole tree.
+//! Reads changed znodes in batches, no faster than the cluster's limits allow.
 
 use std::collections::{BTreeSet, HashSet, VecDeque};
 use std::sync::Arc;
@@ -7,33 +7,22 @@ use std::time::Duration;
 
 use futures::FutureExt;
 use futures::future::{join_all, try_join_all};
-use futures::stream::{FuturesOrdered, StreamExt};
 use parking_lot::Mutex;
 use tokio::sync::{Notify, Semaphore, watch};
 use tokio::time::Instant;
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::clock::Clock;
-use zooscope_model::{
-    Coverage, LeaveOut, OpenDirectory, Place, Record, Tree, TreeBuilder, TreeSlot, Znode,
-};
+use zooscope_model::{Coverage, LeaveOut, Place, Record, Tree};
 use zooscope_protocol::{AclEntry, EventKind, Stat, ZnodePath};
 
+use super::batch::{Batch, BatchSizer, STAT_BYTES, answer_bytes, names_bytes};
 use super::child_watches::ChildWatches;
 use super::listings::ChildEvents;
 use super::session::{ChildWatch, Session};
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use super::transactions::Transactions;
-use super::tree_memory::{NoRoom, ScanMemory};
 use crate::zookeeper::{Error, Reaction, Read, ReadResult, SessionHandle};
 
-/// The maximum number of reads in one batch.
-const MAX_READS: usize = 1_000;
-/// The maximum number of bytes of paths in one batch. ZooKeeper closes the connection if a request is larger than 1 MiB.
-const MAX_REQUEST_BYTES: usize = 256 * 1024;
-/// The expected length of a child's name: a sequential name with a GUID.
-pub(super) const NAME_BYTES: usize = 56;
-/// The size of a stat and the framing around it.
-const STAT_BYTES: usize = 88;
 const POLL_INTERVAL: Duration = Duration::from_millis(1);
 
 /// Reads over the mirror's session, within its rate limits.
@@ -77,11 +66,7 @@ impl Reader {
         leave_out: LeaveOut,
         clock: Clock,
     ) -> Self {
-        let max_reads = if session.has_multi_read() {
-            MAX_READS
-        } else {
-            limits.max_single_reads()
-        };
+        let sizer = BatchSizer::new(limits, session.has_multi_read());
 
         Self {
             session,
@@ -96,10 +81,7 @@ impl Reader {
             clock,
             in_flight: Semaphore::new(MAX_REQUESTS_IN_FLIGHT),
             throttle: Mutex::new(Throttle::new(limits)),
-            sizer: Mutex::new(BatchSizer {
-                max_reads,
-                ..BatchSizer::default()
-            }),
+            sizer: Mutex::new(sizer),
             is_throttled: AtomicBool::new(false),
             withholds_stats: AtomicBool::new(false),
         }
@@ -414,6 +396,10 @@ impl Reader {
         }
     }
 
+    pub(super) fn end_scan(&self) {
+        self.throttle.lock().stop_counting();
+    }
+
     /// `None` if the znode is missing.
     pub(super) async fn to_record(
         &self,
@@ -601,301 +587,9 @@ impl DirtyPaths {
     }
 }
 
-#[derive(Debug)]
-pub(super) enum ScanError {
-    /// The first failed request.
-    Failed(Error),
-    NoRoom(NoRoom),
-}
-
-impl From<Error> for ScanError {
-    fn from(error: Error) -> Self {
-        Self::Failed(error)
-    }
-}
-
-/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the directories
-/// with children that may not be read. `progress` gets the number of znodes that were read and that are known.
-pub(super) async fn scan(
-    reader: &Arc<Reader>,
-    failed_scans: u32,
-    before: &Tree,
-    memory: &mut ScanMemory<'_>,
-    mut progress: impl FnMut(u64, u64),
-) -> Result<(Tree, BTreeSet<ZnodePath>), ScanError> {
-    let mut tree = TreeBuilder::new(before);
-    let mut private_parents = BTreeSet::new();
-    let mut pending = PendingReads::default();
-    pending.znodes.push_back(tree.root());
-
-    let mut in_flight = FuturesOrdered::new();
-    let mut known = 1;
-    loop {
-        memory.check_reading().await.map_err(ScanError::NoRoom)?;
-        reader.detect_other_clients().await;
-        // The last scan may have failed because an answer was too long.
-        let batch_bytes = reader.batch_bytes() >> failed_scans.min(5);
-        while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
-            let batch = reader.sizer.lock().new_batch(batch_bytes);
-            let (reads, purposes) = pending.fill(batch, &tree);
-            let reader = reader.clone();
-
-            // Spawned, so that it continues while the previous answer is processed. It ends when the scan is dropped.
-            let (task, answer) = async move {
-                let results = reader.read(&reads).await;
-                (reads, purposes, results)
-            }
-            .remote_handle();
-            tokio::spawn(task);
-            in_flight.push_back(answer);
-        }
-
-        let Some((reads, purposes, results)) = in_flight.next().await else {
-            reader.throttle.lock().stop_counting();
-            memory.check_publishing().await.map_err(ScanError::NoRoom)?;
-            return Ok((tree.finish(), private_parents));
-        };
-
-        for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
-            let path = read.into_path();
-            match (purpose, result) {
-                (ReadPurpose::Children(open), ReadResult::Children(names)) => {
-                    let before = pending.znodes.len();
-                    pending.znodes.extend(tree.list(open, names));
-                    known += (pending.znodes.len() - before) as u64;
-                }
-                (
-                    ReadPurpose::Children(open),
-                    ReadResult::Failed(Error::NoNode | Error::NoAuth),
-                ) => {
-                    drop(tree.list(open, Vec::new()));
-                    reader.dirty.mark(path);
-                }
-                (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error.into()),
-                (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
-                (ReadPurpose::Data(slot), result) => {
-                    match reader.to_record(&path, result).await?.inspect(|record| {
-                        memory.add_znode(path.name(), record, tree.siblings(slot));
-                    }) {
-                        Some(record) if !record.readable => {
-                            private_parents.extend(path.parent());
-                            let (record, names) = continue_private(&path, record, before);
-                            let record = reader.leave_out.apply(&path, record);
-
-                            let open = tree.open(slot, path, record);
-                            pending.znodes.extend(tree.list(open, names));
-                        }
-                        Some(record) if reader.leave_out.place(&path) == Place::Top => {
-                            tree.leaf(slot, reader.leave_out.apply(&path, record));
-                        }
-                        Some(record) if record.stat.num_children > 0 => {
-                            let count = record.stat.num_children as usize;
-                            memory.expect_children(count);
-                            pending.listings.push_back((
-                                tree.open(slot, path.clone(), record),
-                                path,
-                                count,
-                            ));
-                        }
-                        Some(record) => tree.leaf(slot, record),
-                        None => tree.missing(slot),
-                    }
-                }
-            }
-        }
-
-        progress(tree.count(), known);
-    }
-}
-
-/// The record of a private znode, and the names of its children. It cannot be listed, but events may have shown readable children.
-fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
-    let earlier = before.get(path);
-    if !record.stat.is_known() {
-        record = Record::private(path, earlier.map(Znode::record), record.stat.ctime);
-    }
-
-    let children = earlier.into_iter().flat_map(Znode::children);
-    (record, children.map(|(name, _)| name.to_owned()).collect())
-}
-
-/// The place of a read's result in the tree.
-#[derive(Debug, Clone, Copy)]
-enum ReadPurpose {
-    Data(TreeSlot),
-    Children(OpenDirectory),
-}
-
-/// Known znodes come before further listings, so that only a few directories are open at once.
-#[derive(Debug, Default)]
-struct PendingReads {
-    znodes: VecDeque<TreeSlot>,
-    /// Directories with their number of children.
-    listings: VecDeque<(OpenDirectory, ZnodePath, usize)>,
-}
-
-impl PendingReads {
-    fn is_empty(&self) -> bool {
-        self.znodes.is_empty() && self.listings.is_empty()
-    }
-
-    fn fill(&mut self, mut batch: Batch, tree: &TreeBuilder) -> (Vec<Read>, Vec<ReadPurpose>) {
-        let mut reads = Vec::new();
-        let mut purposes = Vec::new();
-        while let Some(slot) = self.znodes.front().copied() {
-            let Some(path) = tree.path(slot) else {
-                self.znodes.pop_front();
-                continue;
-            };
-            if !batch.try_add_data(&path) {
-                return (reads, purposes);
-            }
-
-            self.znodes.pop_front();
-            reads.push(Read::Data(path));
-            purposes.push(ReadPurpose::Data(slot));
-        }
-
-        while let Some((open, path, _)) = self
-            .listings
-            .pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
-        {
-            reads.push(Read::Children(path));
-            purposes.push(ReadPurpose::Children(open));
-        }
-
-        (reads, purposes)
-    }
-}
-
-/// Sizes batches so that each reply is near the target size.
-#[derive(Debug)]
-struct BatchSizer {
-    /// The expected size of a znode's data, learned from the answers.
-    data_bytes: usize,
-    max_reads: usize,
-}
-
-/// A batch that is being filled.
-#[derive(Debug)]
-pub(super) struct Batch {
-    data_bytes: usize,
-    max_reads: usize,
-    target_bytes: usize,
-    answer: usize,
-    request: usize,
-    reads: usize,
-}
-
-impl Default for BatchSizer {
-    fn default() -> Self {
-        // The size of the znodes is not known yet, so the first batches are small.
-        Self {
-            data_bytes: 2 * 1024,
-            max_reads: MAX_READS,
-        }
-    }
-}
-
-impl BatchSizer {
-    fn new_batch(&self, target_bytes: usize) -> Batch {
-        let Self {
-            data_bytes,
-            max_reads,
-        } = *self;
-
-        Batch {
-            data_bytes,
-            max_reads,
-            target_bytes,
-            answer: 0,
-            request: 0,
-            reads: 0,
-        }
-    }
-
-    /// Moves paths from the front of the queue into a batch.
-    fn next_batch(&self, target_bytes: usize, pending: &mut VecDeque<ZnodePath>) -> Vec<Read> {
-        let mut batch = self.new_batch(target_bytes);
-        std::iter::from_fn(|| pending.pop_front_if(|path| batch.try_add_data(path)))
-            .map(Read::Data)
-            .collect()
-    }
-
-    fn learn(&mut self, results: &[ReadResult]) {
-        let mut bytes = 0;
-        let mut znodes = 0;
-        for result in results {
-            if let ReadResult::Data(data, _) = result {
-                bytes += data.as_ref().map_or(0, Vec::len);
-                znodes += 1;
-            }
-        }
-
-        if let Some(mean) = bytes.checked_div(znodes) {
-            // Raise the estimate at once, and lower it slowly.
-            self.data_bytes = if mean > self.data_bytes {
-                mean
-            } else {
-                (self.data_bytes + mean) / 2
-            };
-        }
-    }
-}
-
-impl Batch {
-    pub(super) fn try_add_data(&mut self, path: &ZnodePath) -> bool {
-        self.try_add_stat(path, self.data_bytes)
-    }
-
-    pub(super) fn try_add_stat(&mut self, path: &ZnodePath, data_bytes: usize) -> bool {
-        self.try_add(data_bytes + STAT_BYTES, path)
-    }
-
-    pub(super) fn try_add_children(&mut self, path: &ZnodePath, count: usize) -> bool {
-        self.try_add(count.saturating_mul(NAME_BYTES), path)
-    }
-
-    /// Adds a read if there is room for its answer. The first read always fits.
-    fn try_add(&mut self, answer_bytes: usize, path: &ZnodePath) -> bool {
-        let answer = self.answer.saturating_add(answer_bytes);
-        let request = self.request + path.as_str().len() + 16;
-        let full = answer > self.target_bytes
-            || request > MAX_REQUEST_BYTES
-            || self.reads == self.max_reads;
-        if full && self.reads > 0 {
-            return false;
-        }
-        (self.answer, self.request, self.reads) = (answer, request, self.reads + 1);
-        true
-    }
-}
-
-fn answer_bytes(results: &[ReadResult]) -> usize {
-    let bytes = |result: &ReadResult| match result {
-        ReadResult::Data(data, _) => data.as_ref().map_or(0, Vec::len) + STAT_BYTES,
-        ReadResult::Stat(_) => STAT_BYTES,
-        ReadResult::Children(names) => names_bytes(names),
-        ReadResult::Failed(_) => 0,
-    };
-    results.iter().map(bytes).sum()
-}
-
-fn names_bytes(names: &[String]) -> usize {
-    names.iter().map(|name| name.len() + 4).sum()
-}
-
 #[cfg(test)]
 mod tests {
     use super::*;
-
-    const TARGET: usize = 512 * 1024;
-
-    fn paths(count: usize) -> VecDeque<ZnodePath> {
-        (0..count)
-            .map(|n| ZnodePath::parse(&format!("/{n}")).unwrap())
-            .collect()
-    }
 
     #[test]
     fn paths_are_unique_and_parents_come_first() {
@@ -921,28 +615,5 @@ mod tests {
         }
         dirty.incomplete().await;
         assert_eq!(dirty.take(10), []);
-    }
-
-    #[test]
-    fn batch_size_follows_the_size_of_znodes() {
-        let mut sizer = BatchSizer::default();
-        assert!(sizer.next_batch(TARGET, &mut paths(2_000)).len() < 300);
-        for _ in 0..12 {
-            sizer.learn(&vec![
-                ReadResult::Data(Some(vec![0; 64]), Stat::default());
-                100
-            ]);
-        }
-        assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), MAX_READS);
-        sizer.learn(&[ReadResult::Data(Some(vec![0; 1_000_000]), Stat::default())]);
-        assert_eq!(sizer.next_batch(TARGET, &mut paths(2_000)).len(), 1);
-    }
-
-    #[test]
-    fn huge_directory_is_listed_alone() {
-        let mut batch = BatchSizer::default().new_batch(TARGET);
-        assert!(batch.try_add_children(&ZnodePath::root(), 1_000_000));
-        assert!(!batch.try_add_children(&ZnodePath::root(), 1));
-        assert!(!batch.try_add_data(&ZnodePath::root()));
     }
 }

@@ -1,0 +1,181 @@
+//! Reads the whole tree, at the start of each session.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::sync::Arc;
+
+use futures::FutureExt as _;
+use futures::stream::{FuturesOrdered, StreamExt as _};
+use zooscope_model::{OpenDirectory, Place, Record, Tree, TreeBuilder, TreeSlot, Znode};
+use zooscope_protocol::ZnodePath;
+
+use super::batch::Batch;
+use super::reader::Reader;
+use super::throttle::MAX_REQUESTS_IN_FLIGHT;
+use super::tree_memory::{NoRoom, ScanMemory};
+use crate::zookeeper::{Error, Read, ReadResult};
+
+#[derive(Debug)]
+pub(super) enum ScanError {
+    /// The first failed request.
+    Failed(Error),
+    NoRoom(NoRoom),
+}
+
+impl From<Error> for ScanError {
+    fn from(error: Error) -> Self {
+        Self::Failed(error)
+    }
+}
+
+/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the directories
+/// with children that may not be read. `progress` gets the number of znodes that were read and that are known.
+pub(super) async fn scan(
+    reader: &Arc<Reader>,
+    failed_scans: u32,
+    before: &Tree,
+    memory: &mut ScanMemory<'_>,
+    mut progress: impl FnMut(u64, u64),
+) -> Result<(Tree, BTreeSet<ZnodePath>), ScanError> {
+    let mut tree = TreeBuilder::new(before);
+    let mut private_parents = BTreeSet::new();
+    let mut pending = PendingReads::default();
+    pending.znodes.push_back(tree.root());
+
+    let mut in_flight = FuturesOrdered::new();
+    let mut known = 1;
+    loop {
+        memory.check_reading().await.map_err(ScanError::NoRoom)?;
+        reader.detect_other_clients().await;
+        while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
+            // The last scan may have failed because an answer was too long.
+            let batch = reader.new_batch().halved(failed_scans.min(5));
+            let (reads, purposes) = pending.fill(batch, &tree);
+            let reader = reader.clone();
+
+            // Spawned, so that it continues while the previous answer is processed. It ends when the scan is dropped.
+            let (task, answer) = async move {
+                let results = reader.read(&reads).await;
+                (reads, purposes, results)
+            }
+            .remote_handle();
+            tokio::spawn(task);
+            in_flight.push_back(answer);
+        }
+
+        let Some((reads, purposes, results)) = in_flight.next().await else {
+            reader.end_scan();
+            memory.check_publishing().await.map_err(ScanError::NoRoom)?;
+            return Ok((tree.finish(), private_parents));
+        };
+
+        for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
+            let path = read.into_path();
+            match (purpose, result) {
+                (ReadPurpose::Children(open), ReadResult::Children(names)) => {
+                    let before = pending.znodes.len();
+                    pending.znodes.extend(tree.list(open, names));
+                    known += (pending.znodes.len() - before) as u64;
+                }
+                (
+                    ReadPurpose::Children(open),
+                    ReadResult::Failed(Error::NoNode | Error::NoAuth),
+                ) => {
+                    drop(tree.list(open, Vec::new()));
+                    reader.dirty.mark(path);
+                }
+                (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error.into()),
+                (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
+                (ReadPurpose::Data(slot), result) => {
+                    match reader.to_record(&path, result).await?.inspect(|record| {
+                        memory.add_znode(path.name(), record, tree.siblings(slot));
+                    }) {
+                        Some(record) if !record.readable => {
+                            private_parents.extend(path.parent());
+                            let (record, names) = continue_private(&path, record, before);
+                            let record = reader.leave_out.apply(&path, record);
+
+                            let open = tree.open(slot, path, record);
+                            pending.znodes.extend(tree.list(open, names));
+                        }
+                        Some(record) if reader.leave_out.place(&path) == Place::Top => {
+                            tree.leaf(slot, reader.leave_out.apply(&path, record));
+                        }
+                        Some(record) if record.stat.num_children > 0 => {
+                            let count = record.stat.num_children as usize;
+                            memory.expect_children(count);
+                            pending.listings.push_back((
+                                tree.open(slot, path.clone(), record),
+                                path,
+                                count,
+                            ));
+                        }
+                        Some(record) => tree.leaf(slot, record),
+                        None => tree.missing(slot),
+                    }
+                }
+            }
+        }
+
+        progress(tree.count(), known);
+    }
+}
+
+/// The record of a private znode, and the names of its children. It cannot be listed, but events may have shown readable children.
+fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
+    let earlier = before.get(path);
+    if !record.stat.is_known() {
+        record = Record::private(path, earlier.map(Znode::record), record.stat.ctime);
+    }
+
+    let children = earlier.into_iter().flat_map(Znode::children);
+    (record, children.map(|(name, _)| name.to_owned()).collect())
+}
+
+/// The place of a read's result in the tree.
+#[derive(Debug, Clone, Copy)]
+enum ReadPurpose {
+    Data(TreeSlot),
+    Children(OpenDirectory),
+}
+
+/// Known znodes come before further listings, so that only a few directories are open at once.
+#[derive(Debug, Default)]
+struct PendingReads {
+    znodes: VecDeque<TreeSlot>,
+    /// Directories with their number of children.
+    listings: VecDeque<(OpenDirectory, ZnodePath, usize)>,
+}
+
+impl PendingReads {
+    fn is_empty(&self) -> bool {
+        self.znodes.is_empty() && self.listings.is_empty()
+    }
+
+    fn fill(&mut self, mut batch: Batch, tree: &TreeBuilder) -> (Vec<Read>, Vec<ReadPurpose>) {
+        let mut reads = Vec::new();
+        let mut purposes = Vec::new();
+        while let Some(slot) = self.znodes.front().copied() {
+            let Some(path) = tree.path(slot) else {
+                self.znodes.pop_front();
+                continue;
+            };
+            if !batch.try_add_data(&path) {
+                return (reads, purposes);
+            }
+
+            self.znodes.pop_front();
+            reads.push(Read::Data(path));
+            purposes.push(ReadPurpose::Data(slot));
+        }
+
+        while let Some((open, path, _)) = self
+            .listings
+            .pop_front_if(|(_, path, count)| batch.try_add_children(path, *count))
+        {
+            reads.push(Read::Children(path));
+            purposes.push(ReadPurpose::Children(open));
+        }
+
+        (reads, purposes)
+    }
+}
