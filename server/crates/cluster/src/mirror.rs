@@ -1,20 +1,15 @@
-//! One cluster's tree, kept up to date by watches, polling and batched reads.
-//!
-//! The [`follower`] connects and scans the tree. Watches and the [`poller`] then mark changed znodes as dirty, and the [`updater`] reads
-//! them again. Only the [`Writer`] changes the tree. Everything else reads revisions through [`Mirror`].
+#![doc = include_str!("mirror/README.md")]
 
 mod batch;
+mod callers;
 mod catch_up;
-mod child_watches;
+mod driver;
 mod follower;
 mod health;
 mod identity;
 mod journal;
-mod listings;
-mod lock_poller;
 mod oversize;
-mod pass;
-mod poller;
+mod publisher;
 mod reader;
 mod rollback;
 mod scan;
@@ -23,10 +18,8 @@ mod session;
 mod simulation;
 mod store;
 mod throttle;
-mod transactions;
+mod tracker;
 mod tree_memory;
-mod tree_poller;
-mod updater;
 mod values;
 
 pub use catch_up::Reread;

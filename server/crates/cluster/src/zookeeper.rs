@@ -25,5 +25,7 @@ pub use traffic::TrafficCounter;
 pub use write::Write;
 
 pub(crate) use dialer::{DialError, Dialer, Endpoint, Stream, tls_error};
-pub(crate) use session::{ConnectionState, Progress, Read, ReadResult, WatchEvent};
+pub(crate) use session::{
+    ConnectionState, Listing, Progress, Read, ReadResult, WatchEvent, ZnodeEvent,
+};
 pub(crate) use srvr::{ServerKind, ServerSoftware, SrvrAnswer, short_version};

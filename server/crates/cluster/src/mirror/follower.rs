@@ -3,17 +3,13 @@
 //! Events that happen while the connection is lost are never delivered (ZOOKEEPER-4698). So each interruption ends in a new session,
 //! a new scan, and an entry in the journal that says that events are missing.
 
-use std::collections::BTreeSet;
 use std::ops::Range;
 use std::sync::Arc;
-use std::sync::atomic::Ordering;
 use std::time::Duration;
 
-use futures::StreamExt as _;
 use tokio::sync::watch;
 use tokio::time::Instant;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::AbortOnDropHandle;
 use tracing::info;
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{Footprint, SessionReport, Tree, diff};
@@ -23,24 +19,26 @@ use zooscope_protocol::event::{EventNote, ZxidRollback};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::{
-    Capabilities, ClusterStatus, EventKind, Fallback, FallbackCause, Rollback, Timestamp,
-    ZnodePath, Zxid,
+    Capabilities, ClusterStatus, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
 };
 
-use super::health::{Health, probe_health, sync_server};
+use super::callers::Callers;
+use super::driver::Driver;
+use super::health::sync_server;
 use super::oversize::{StopCause, StoppedMirror};
+use super::publisher::Publisher;
 use super::reader::{Reader, retry_throttled};
 use super::rollback::has_older_znode;
 use super::scan::{ScanError, scan};
 use super::session::{Connector, Events, Session};
 use super::throttle::ReadLimits;
+use super::tracker::{Interruption, ScanGaps};
 use super::tree_memory::{EarlierTree, LiveMemory, NoRoom, ScanMemory};
-use super::updater::{Interruption, Updater};
-use super::{Mirror, SessionState, Writer};
+use super::{SessionState, Writer};
 use crate::demand::Demand;
 use crate::memory::{MemoryBudget, MemoryShare};
 use crate::options::Options;
-use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind, WatchEvent};
+use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind};
 
 const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::from_secs(2);
 /// Each refused login leaves a session behind that expires. Many of them would look like a mass expiry, to every console.
@@ -101,15 +99,14 @@ pub(super) struct Follower {
     last_warning: Option<Instant>,
 }
 
-/// A session with its watch and its health probe.
 #[derive(Debug)]
 struct ActiveSession {
     reader: Arc<Reader>,
     fallback: Option<FallbackCause>,
     /// The ensemble's last transaction when the session began.
     first_zxid: Zxid,
-    health: watch::Receiver<Health>,
-    _tasks: Vec<AbortOnDropHandle<()>>,
+    /// The server has all transactions that were confirmed before this time.
+    synced_at: Instant,
 }
 
 impl Follower {
@@ -164,21 +161,30 @@ impl Follower {
 
     /// Fails only if it cannot connect.
     async fn run_session(&mut self) -> Result<(), Error> {
-        let (reader, first_zxid) = self.connect().await?;
+        let (callers, calls) = Callers::channel();
+        let mut active = self.connect(callers).await?;
 
         if self.stopped.is_some() {
-            self.wait_for_room(&reader).await;
+            self.wait_for_room(&active.reader).await;
         } else {
-            let active = self.activate(reader, first_zxid).await?;
-            self.follow_session(active).await;
+            let events = self.activate(&mut active).await?;
+            let driver = Driver::new(
+                active.reader.clone(),
+                self.writer.mirror.clone(),
+                events,
+                calls,
+                active.synced_at,
+            );
+            self.follow_session(active, driver).await;
         }
         Ok(())
     }
 
-    /// Opens a session, and returns it with the ensemble's last transaction. [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
-    async fn connect(&mut self) -> Result<(Arc<Reader>, Zxid), Error> {
+    /// [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
+    async fn connect(&mut self, callers: Callers) -> Result<ActiveSession, Error> {
         self.writer.set_reader(None);
         let session = self.connector.open().await?;
+        let synced_at = Instant::now();
         retry_throttled(|| sync_server(&*session)).await?;
 
         self.writer
@@ -194,51 +200,28 @@ impl Follower {
         let limits = ReadLimits::new(self.options.read_rate);
         let clock = self.writer.mirror.clock().clone();
         let leave_out = self.options.leave_out.clone();
-        let reader = Reader::new(session, limits, leave_out, clock);
-        Ok((Arc::new(reader), first_zxid))
+        let reader = Arc::new(Reader::new(session, limits, leave_out, clock, callers));
+        Ok(ActiveSession {
+            reader,
+            fallback: None,
+            first_zxid,
+            synced_at,
+        })
     }
 
-    /// Sets the watch, and lets other parts use the session.
-    async fn activate(
-        &mut self,
-        reader: Arc<Reader>,
-        first_zxid: Zxid,
-    ) -> Result<ActiveSession, Error> {
-        let session = reader.session.clone();
-        let disconnected = session.disconnected();
-
-        let mut tasks = Vec::new();
-        let fallback = match self.set_watch(&*session).await? {
-            Ok(watch) => {
-                tasks.push(spawn(drain_watch(
-                    watch,
-                    reader.clone(),
-                    self.writer.mirror.clone(),
-                )));
-                None
-            }
-            Err(cause) => Some(cause),
-        };
-
-        let (health_sender, health) = watch::channel(Health::Healthy);
-        tasks.push(spawn(probe_health(session.clone(), health_sender)));
-        tasks.push(spawn({
-            let reader = reader.clone();
-            async move { reader.dirty.set_incomplete(disconnected.await) }
-        }));
+    /// Sets the recursive watch if the server has one, and lets other parts use the session.
+    async fn activate(&mut self, active: &mut ActiveSession) -> Result<Option<Events>, Error> {
+        let session = &*active.reader.session;
+        let events = self.set_watch(session).await?;
+        let fallback = events.as_ref().err().copied();
 
         let version = session.software().version.clone();
         info!(cluster = self.options.name, session = %session.id(), version, ?fallback, "connected to ZooKeeper");
         self.writer.info.server_version = version;
-        self.writer.set_reader(Some(reader.clone()));
+        self.writer.set_reader(Some(active.reader.clone()));
 
-        Ok(ActiveSession {
-            reader,
-            fallback,
-            first_zxid,
-            health,
-            _tasks: tasks,
-        })
+        active.fallback = fallback;
+        Ok(events.ok())
     }
 
     /// Sets the recursive watch, or returns why the server has none.
@@ -266,28 +249,20 @@ impl Follower {
     /// Scans and follows the changes until something fails. The next session is a new one. The client would resume this one and set
     /// its watches again, but if the answer to that is lost with the connection, no event arrives any more (seen with
     /// zookeeper-client 0.11.2).
-    async fn follow_session(&mut self, active: ActiveSession) {
-        let started = Instant::now();
+    async fn follow_session(&mut self, active: ActiveSession, mut driver: Driver) {
         let share = self.memory.clone();
         let mut memory = ScanMemory::new(&share, self.earlier_tree());
         let scanned = tokio::select! {
+            biased;
+            error = driver.collect_events() => Err(error.into()),
             scanned = self.scan(&active, &mut memory) => scanned,
-            error = active.reader.dirty.incomplete() => Err(error.into()),
         };
         let interruption = match scanned {
-            Ok(private_parents) => {
+            Ok(gaps) => {
                 let memory = LiveMemory::new(&share, &self.writer.tree, memory.total_bytes());
-                let updater = Updater::new(
-                    &mut self.writer,
-                    &active.reader,
-                    &self.demand,
-                    memory,
-                    private_parents,
-                    started,
-                );
-                let interruption = updater
-                    .run(active.health.clone(), &mut self.session_reports)
-                    .await;
+                let publisher =
+                    Publisher::new(&mut self.writer, &self.demand, &mut self.session_reports);
+                let interruption = driver.run(gaps, publisher, memory).await;
                 self.disconnected_since = Some(Instant::now());
                 self.last_zxid = active.reader.session.last_zxid();
 
@@ -300,7 +275,7 @@ impl Follower {
                 Interruption::Failed(error)
             }
             Err(ScanError::NoRoom(no_room)) => {
-                drop(active);
+                drop((active, driver));
                 return self.stop_scan(no_room).await;
             }
         };
@@ -322,7 +297,7 @@ impl Follower {
         self.writer.publish_session_report(Arc::default());
 
         let connection = active.reader.session.connection_state();
-        drop(active);
+        drop((active, driver));
 
         if connection != ConnectionState::Disconnected {
             // The server refused a request, and may do so again.
@@ -409,12 +384,12 @@ impl Follower {
         }
     }
 
-    /// Reads and publishes the whole tree. Returns the directories with children that may not be read.
+    /// Reads and publishes the whole tree.
     async fn scan(
         &mut self,
         active: &ActiveSession,
         memory: &mut ScanMemory<'_>,
-    ) -> Result<BTreeSet<ZnodePath>, ScanError> {
+    ) -> Result<ScanGaps, ScanError> {
         let has_tree = self.has_tree;
         if has_tree {
             self.writer
@@ -422,9 +397,6 @@ impl Follower {
         } else {
             self.writer.set_status(ClusterStatus::Scanning, None);
         }
-
-        let progress = active.reader.session.progress();
-        active.reader.transactions.start_scan(progress);
 
         let started = Instant::now();
         let scanned_at = self.writer.mirror.clock().now();
@@ -434,7 +406,7 @@ impl Follower {
         let failed_scans = self.failed_scans;
         self.failed_scans += 1;
 
-        let (tree, private_parents) = scan(
+        let (tree, gaps) = scan(
             &active.reader,
             failed_scans,
             &before,
@@ -477,8 +449,9 @@ impl Follower {
             Some(FallbackCause::Keeper) => Capabilities::CLICKHOUSE_KEEPER,
             _ => Capabilities::ZOOKEEPER,
         };
-        self.writer.info.has_private_znodes = !private_parents.is_empty();
+        self.writer.info.has_private_znodes = !gaps.private_parents.is_empty();
         self.writer.mirror.record_answer(started.elapsed());
+        self.writer.mirror.confirm(active.synced_at);
         self.writer.publish();
 
         let duration = started.elapsed();
@@ -489,7 +462,7 @@ impl Follower {
             took_ms = duration.as_millis(),
             "scanned the tree"
         );
-        Ok(private_parents)
+        Ok(gaps)
     }
 
     /// Records in the journal what an interruption has hidden, and whether the ensemble went back in the meantime.
@@ -584,64 +557,6 @@ impl Follower {
             _ => MirrorError::SessionFailed { error: message },
         };
         (status, cause)
-    }
-}
-
-fn spawn(task: impl Future<Output = ()> + Send + 'static) -> AbortOnDropHandle<()> {
-    AbortOnDropHandle::new(tokio::spawn(task))
-}
-
-/// Takes events immediately, because the client queues them without a limit.
-async fn drain_watch(mut watch: Events, reader: Arc<Reader>, mirror: Mirror) {
-    let dirty = &reader.dirty;
-    while let Some(event) = watch.next().await {
-        if let WatchEvent::Znode {
-            kind,
-            zxid,
-            previous_zxid,
-            ..
-        } = event
-        {
-            reader.transactions.record_event(kind, zxid, previous_zxid);
-        }
-
-        match event {
-            WatchEvent::Znode { kind, path, .. } if reader.absorb_left_out(kind, &path) => {}
-            WatchEvent::Znode {
-                kind,
-                path,
-                zxid,
-                previous_zxid,
-            } => {
-                mirror
-                    .journal()
-                    .record_change(kind, path.clone(), zxid, previous_zxid);
-
-                // It was gone before it could be read. The next short hold must not be lost to a delay.
-                if kind == EventKind::Deleted && mirror.current().tree.get(&path).is_none() {
-                    reader.session.hurry_events();
-                }
-
-                // The parent's stat changes with its children.
-                if kind != EventKind::DataChanged
-                    && let Some(parent) = path.parent()
-                {
-                    // A recreated directory counts from zero. Earlier events would make up for changes that have sent none.
-                    reader.child_events.forget(&path);
-                    reader.child_events.record(parent.clone(), previous_zxid);
-                    dirty.mark(parent);
-                }
-
-                dirty.mark(path);
-            }
-            WatchEvent::InvalidPath(path) => {
-                tracing::warn!(path, "ignored an event with an invalid path");
-            }
-            WatchEvent::ConnectionChanged => continue,
-            WatchEvent::Ended => return,
-        }
-
-        reader.marked_events.fetch_add(1, Ordering::Release);
     }
 }
 

@@ -9,6 +9,7 @@ use zooscope_host::clock;
 
 use super::reader::retry_throttled;
 use super::session::Session;
+use super::tracker::Health;
 use crate::zookeeper::{ConnectionState, Error};
 
 const PROBE_INTERVAL: Duration = Duration::from_secs(1);
@@ -17,13 +18,6 @@ const PROBE_TIMEOUT: Duration = Duration::from_millis(1_500);
 /// notices that it has no followers (`Leader.lead`).
 const LONG_SILENCE: Duration = Duration::from_secs(4);
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Health {
-    Healthy,
-    Unresponsive,
-    Throttling,
-}
-
 /// Sends the result of each probe, until it is dropped.
 pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Sender<Health>) {
     let mut seconds = clock::ticks(PROBE_INTERVAL);
@@ -31,6 +25,7 @@ pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Send
     loop {
         seconds.tick().await;
 
+        let asked_at = Instant::now();
         let (throttled, is_throttled) = watch::channel(false);
         let probe = retry_throttled(|| async {
             let answer = sync_server(&*session).await;
@@ -45,7 +40,7 @@ pub(super) async fn probe_health(session: Arc<dyn Session>, results: watch::Send
             }
             Ok(Ok(())) => {
                 last_answer = Instant::now();
-                Health::Healthy
+                Health::Synced(asked_at)
             }
             Err(_) if *is_throttled.borrow() => Health::Throttling,
             Ok(Err(_)) | Err(_) => Health::Unresponsive,

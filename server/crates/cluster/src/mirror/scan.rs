@@ -1,6 +1,6 @@
 //! Reads the whole tree, at the start of each session.
 
-use std::collections::{BTreeSet, VecDeque};
+use std::collections::VecDeque;
 use std::sync::Arc;
 
 use futures::FutureExt as _;
@@ -11,6 +11,7 @@ use zooscope_protocol::ZnodePath;
 use super::batch::Batch;
 use super::reader::Reader;
 use super::throttle::MAX_REQUESTS_IN_FLIGHT;
+use super::tracker::ScanGaps;
 use super::tree_memory::{NoRoom, ScanMemory};
 use crate::zookeeper::{Error, Read, ReadResult};
 
@@ -27,17 +28,17 @@ impl From<Error> for ScanError {
     }
 }
 
-/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. Returns the tree and the directories
-/// with children that may not be read. `progress` gets the number of znodes that were read and that are known.
+/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. `progress`
+/// gets the number of znodes that were read and that are known.
 pub(super) async fn scan(
     reader: &Arc<Reader>,
     failed_scans: u32,
     before: &Tree,
     memory: &mut ScanMemory<'_>,
     mut progress: impl FnMut(u64, u64),
-) -> Result<(Tree, BTreeSet<ZnodePath>), ScanError> {
+) -> Result<(Tree, ScanGaps), ScanError> {
     let mut tree = TreeBuilder::new(before);
-    let mut private_parents = BTreeSet::new();
+    let mut gaps = ScanGaps::default();
     let mut pending = PendingReads::default();
     pending.znodes.push_back(tree.root());
 
@@ -65,7 +66,7 @@ pub(super) async fn scan(
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.end_scan();
             memory.check_publishing().await.map_err(ScanError::NoRoom)?;
-            return Ok((tree.finish(), private_parents));
+            return Ok((tree.finish(), gaps));
         };
 
         for ((read, purpose), result) in reads.into_iter().zip(purposes).zip(results?) {
@@ -81,7 +82,7 @@ pub(super) async fn scan(
                     ReadResult::Failed(Error::NoNode | Error::NoAuth),
                 ) => {
                     drop(tree.list(open, Vec::new()));
-                    reader.dirty.mark(path);
+                    gaps.unlisted.push(path);
                 }
                 (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error.into()),
                 (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
@@ -90,7 +91,7 @@ pub(super) async fn scan(
                         memory.add_znode(path.name(), record, tree.siblings(slot));
                     }) {
                         Some(record) if !record.readable => {
-                            private_parents.extend(path.parent());
+                            gaps.private_parents.extend(path.parent());
                             let (record, names) = continue_private(&path, record, before);
                             let record = reader.leave_out.apply(&path, record);
 

@@ -11,8 +11,8 @@ use zooscope_protocol::{SessionId, Stat, ZnodePath, Zxid};
 
 use crate::options::Options;
 use crate::zookeeper::{
-    ConnectionState, Error, Progress, Read, ReadResult, ServerKind, ServerSoftware, SessionHandle,
-    WatchEvent,
+    ConnectionState, Error, Listing, Progress, Read, ReadResult, ServerKind, ServerSoftware,
+    SessionHandle, WatchEvent,
 };
 
 pub(super) type Answer<'a, T> = BoxFuture<'a, Result<T, Error>>;
@@ -44,8 +44,11 @@ pub(super) trait Session: Debug + Send + Sync {
     fn stat<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, Option<Stat>>;
     fn data<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Option<Vec<u8>>, Stat)>;
     fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>>;
-    fn children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, Vec<String>>;
-    fn watch_children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Vec<String>, ChildWatch)>;
+    fn list<'a>(
+        &'a self,
+        path: &'a ZnodePath,
+        with_watch: bool,
+    ) -> Answer<'a, (Listing, Option<ChildWatch>)>;
     fn count_znodes(&self) -> BoxFuture<'_, Option<(Zxid, i64)>>;
 }
 
@@ -138,14 +141,14 @@ impl Session for SessionHandle {
         self.read(reads).boxed()
     }
 
-    fn children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, Vec<String>> {
-        self.children(path).boxed()
-    }
-
-    fn watch_children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Vec<String>, ChildWatch)> {
-        Box::pin(async {
-            let (names, watch) = self.watch_children(path).await?;
-            Ok((names, watch.fired().boxed()))
+    fn list<'a>(
+        &'a self,
+        path: &'a ZnodePath,
+        with_watch: bool,
+    ) -> Answer<'a, (Listing, Option<ChildWatch>)> {
+        Box::pin(async move {
+            let (listing, watch) = self.list(path, with_watch).await?;
+            Ok((listing, watch.map(|watch| watch.fired().boxed())))
         })
     }
 

@@ -6,6 +6,7 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::sync::watch;
+use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
     Declarations, Record, ReleasedHolder, Revision, SessionReport, Tree, UsualHolds, Znode,
@@ -51,6 +52,7 @@ struct MirrorState {
     /// Replaces the reader if the cluster shows a data directory.
     files: OnceLock<Arc<FilesReader>>,
     last_answer: Mutex<Option<Timestamp>>,
+    confirmed_at: Mutex<Option<Instant>>,
     scan_duration: Mutex<Option<Duration>>,
     oversize: Mutex<Option<Oversize>>,
 }
@@ -96,7 +98,7 @@ pub struct MirrorStats {
     pub is_too_large: bool,
     /// Whether the mirror follows every change.
     pub is_live: bool,
-    /// How long ago the mirror was last known to be up to date; `None` before ZooKeeper's first answer.
+    /// The mirror has all older changes that send an event or concern a known lock or queue. `None` before the first tree.
     pub stale_ms: Option<u64>,
     /// How long the last scan took, from its first request until the tree was published; `None` without a tree.
     pub scan_ms: Option<u64>,
@@ -146,6 +148,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         session_state: Mutex::default(),
         files: OnceLock::new(),
         last_answer: Mutex::default(),
+        confirmed_at: Mutex::default(),
         scan_duration: Mutex::default(),
         oversize: Mutex::default(),
         clock,
@@ -266,9 +269,9 @@ impl Mirror {
             is_live: revision.info.status.allows_actions(),
             stale_ms: self
                 .state
-                .last_answer
+                .confirmed_at
                 .lock()
-                .map(|at| at.millis_until(self.clock().now())),
+                .map(|at| at.elapsed().as_millis() as u64),
             scan_ms: self
                 .state
                 .scan_duration
@@ -285,7 +288,15 @@ impl Mirror {
         }
     }
 
-    /// Records that the tree was up to date `lag` ago.
+    /// Until when the revisions have followed ZooKeeper's answers. Unlike [`MirrorStats::stale_ms`], this needs no proof.
+    pub(crate) fn last_answer(&self) -> Option<Timestamp> {
+        *self.state.last_answer.lock()
+    }
+
+    pub(super) fn confirm(&self, at: Instant) {
+        *self.state.confirmed_at.lock() = Some(at);
+    }
+
     pub(super) fn record_answer(&self, lag: Duration) {
         *self.state.last_answer.lock() = Some(self.clock().ago(lag));
     }
@@ -341,7 +352,7 @@ impl Mirror {
     async fn private_stat(&self, reader: &Reader, path: &ZnodePath) -> Result<Stat, Error> {
         let has_data = |revision: &Revision| revision.tree.get(path).is_some_and(Znode::readable);
         if has_data(&self.current()) {
-            reader.dirty.mark(path.clone());
+            reader.callers.suspect(vec![path.clone()]);
         }
 
         let revision = self
@@ -368,7 +379,7 @@ impl Mirror {
         // The next session scans the whole tree anyway.
         let Ok(reader) = self.reader() else { return };
         reader.session.sync().await.ok();
-        paths.into_iter().for_each(|path| reader.dirty.mark(path));
+        reader.callers.suspect(paths);
     }
 
     /// Whether the revision has this znode, and not another one that was created at the same path.
@@ -475,6 +486,7 @@ impl Writer {
     pub(crate) fn finish(self, files: Arc<FilesReader>, revision: Revision) {
         self.mirror.state.files.set(files).ok();
         self.mirror.record_answer(Duration::ZERO);
+        self.mirror.confirm(Instant::now());
         self.mirror.publish(|_| Some(revision));
     }
 

@@ -85,7 +85,7 @@ impl ReadLimits {
 
     /// How long background work must take for these reads to stay within its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
-        /// Each of the two pollers and each large directory gets this much. Changes have the rest.
+        /// Each lane of checks and each large directory gets this much. Changes have the rest.
         const SHARE: f64 = 0.25;
         let seconds =
             (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
@@ -101,8 +101,8 @@ impl ReadLimits {
         (rate * time.as_secs_f64()).ceil() as usize
     }
 
-    /// The size of a batch of new watches. It delays the read of a change by 20 ms at most, so that short holds are still seen.
-    pub(super) fn max_watches_at_once(&self) -> usize {
+    /// The size of a batch of listings. It delays the read of a change by 20 ms at most, so that short holds are still seen.
+    pub(super) fn max_listings_at_once(&self) -> usize {
         self.max_single_reads().div_ceil(5)
     }
 

@@ -1,4 +1,4 @@
-//! Tells the memory budget what a scan and the updater have taken, and what they are about to take.
+//! Tells the memory budget what a scan and the updates have taken, and what they are about to take.
 
 use std::time::Duration;
 
@@ -60,6 +60,8 @@ pub(super) struct LiveMemory<'a> {
     scanned_rough_bytes: u64,
     /// The children that are about to be listed or read, until a check has passed with them.
     expected_children: u64,
+    /// When memory was last found short.
+    refused_at: Option<Instant>,
     passed: Option<PassedCheck>,
 }
 
@@ -186,6 +188,7 @@ impl<'a> LiveMemory<'a> {
             scanned_bytes,
             scanned_rough_bytes: Footprint::rough_bytes(tree),
             expected_children: 0,
+            refused_at: None,
             passed: None,
         }
     }
@@ -196,6 +199,13 @@ impl<'a> LiveMemory<'a> {
 
     /// Whether more may be read now. Cheap enough for each change.
     pub(super) fn check(&mut self, tree: &Tree) -> Result<bool, NoRoom> {
+        if self
+            .refused_at
+            .is_some_and(|at| at.elapsed() < RETRY_INTERVAL)
+        {
+            return Ok(false);
+        }
+
         let bytes = (self.scanned_bytes + Footprint::rough_bytes(tree))
             .saturating_sub(self.scanned_rough_bytes);
         let upcoming_bytes = self.expected_children * LISTED_CHILD_BYTES;
@@ -212,7 +222,10 @@ impl<'a> LiveMemory<'a> {
             self.passed = None;
             match self.share.check(need) {
                 Verdict::Continue => self.passed = Some(PassedCheck::now(bytes)),
-                Verdict::Wait => return Ok(false),
+                Verdict::Wait => {
+                    self.refused_at = Some(Instant::now());
+                    return Ok(false);
+                }
                 Verdict::Stop => {
                     let own_bytes = Footprint::of_tree(tree).total();
                     let capacity = self.share.measure_capacity(own_bytes);

@@ -241,12 +241,10 @@ impl RecordingThread {
         let mut periods = self.recorder.periods.lock();
         periods.dropped += missed;
         if newest.info.status != ClusterStatus::Live {
-            let stale_ms = self
-                .mirror
-                .stats()
-                .stale_ms
-                .and_then(|ms| i64::try_from(ms).ok());
-            let since = Timestamp(at.0 - stale_ms.unwrap_or_default()).max(recording.since);
+            let last_answer = self.mirror.last_answer();
+            let silence_ms =
+                last_answer.map_or(0, |last| last.millis_until(self.mirror.clock().now()));
+            let since = Timestamp(at.0.saturating_sub_unsigned(silence_ms)).max(recording.since);
             let cause = match &self.recorder.files {
                 Some(_) => GapCause::FilesNotExact,
                 None => GapCause::Disconnected,

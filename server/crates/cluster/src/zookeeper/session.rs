@@ -99,19 +99,30 @@ pub(crate) struct ChildWatch(zk::OneshotWatcher);
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum WatchEvent {
-    Znode {
-        kind: EventKind,
-        path: ZnodePath,
-        /// Servers before 3.9 don't send it.
-        zxid: Option<Zxid>,
-        /// The last transaction that was known before the event. The server sends an event before any reply that reflects the change,
-        /// so a value of the znode includes the change if it is newer than this transaction.
-        previous_zxid: Zxid,
-    },
+    Znode(ZnodeEvent),
     ConnectionChanged,
     InvalidPath(String),
     /// The session has ended. There are no further events.
     Ended,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct ZnodeEvent {
+    pub(crate) kind: EventKind,
+    pub(crate) path: ZnodePath,
+    /// Servers before 3.9 don't send it.
+    pub(crate) zxid: Option<Zxid>,
+    /// The last transaction that was known before the event. The server sends an event before any reply that reflects the change,
+    /// so a value of the znode includes the change if it is newer than this transaction.
+    pub(crate) previous_zxid: Zxid,
+}
+
+/// The children of a directory and its stat, both from the same moment.
+#[derive(Debug)]
+pub(crate) struct Listing {
+    /// In no particular order.
+    pub(crate) names: Vec<String>,
+    pub(crate) stat: Stat,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -416,15 +427,25 @@ impl SessionHandle {
         })
     }
 
-    /// Lists a directory and sets a child watch on it.
-    pub(crate) async fn watch_children(
+    /// Lists a directory, and may set a child watch on it.
+    pub(crate) async fn list(
         &self,
         path: &ZnodePath,
-    ) -> Result<(Vec<String>, ChildWatch), Error> {
-        let (names, watcher) = self
-            .request(|| self.client.list_and_watch_children(path.as_str()))
-            .await?;
-        Ok((names, ChildWatch(watcher)))
+        with_watch: bool,
+    ) -> Result<(Listing, Option<ChildWatch>), Error> {
+        let path = path.as_str();
+        let (names, stat, watch) = if with_watch {
+            let (names, stat, watcher) = self
+                .request(|| self.client.get_and_watch_children(path))
+                .await?;
+            (names, stat, Some(ChildWatch(watcher)))
+        } else {
+            let (names, stat) = self.request(|| self.client.get_children(path)).await?;
+            (names, stat, None)
+        };
+
+        let stat = to_stat(&stat);
+        Ok((Listing { names, stat }, watch))
     }
 
     /// Reads a batch: in one request if the server can, else in pipelined ones. The results are in the order of the reads.
@@ -823,12 +844,12 @@ impl Watch {
         match ZnodePath::parse(&event.path) {
             Ok(path) => {
                 let zxid = (event.zxid != zk::WatchedEvent::NO_ZXID).then_some(Zxid(event.zxid));
-                WatchEvent::Znode {
+                WatchEvent::Znode(ZnodeEvent {
                     kind,
                     path,
                     zxid,
                     previous_zxid,
-                }
+                })
             }
             Err(_) => WatchEvent::InvalidPath(event.path),
         }

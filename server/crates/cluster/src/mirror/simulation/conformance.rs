@@ -12,7 +12,9 @@ use super::schedule::{Schedule, Setting, lock, path};
 use super::server::{Notification, Server, Transaction, Write};
 use crate::mirror::session::{ChildWatch, Events, Session};
 use crate::options::Options;
-use crate::zookeeper::{self as real, ConnectString, Read, ReadResult, SessionHandle, WatchEvent};
+use crate::zookeeper::{
+    self as real, ConnectString, Read, ReadResult, SessionHandle, WatchEvent, ZnodeEvent,
+};
 
 const STEPS: usize = 150;
 
@@ -74,13 +76,18 @@ impl Comparison {
     }
 
     async fn watch(&mut self, directory: ZnodePath) {
-        let listing = Session::watch_children(&self.session, &directory).await;
+        let listing = Session::list(&self.session, &directory, true).await;
         assert_eq!(
             listing.as_ref().err(),
             self.simulated.readable(&directory).err().as_ref()
         );
 
-        if let Ok((_, watch)) = listing {
+        if let Ok((listing, Some(watch))) = listing {
+            assert_eq!(
+                comparable(listing.stat),
+                self.simulated.nodes[&directory].stat
+            );
+
             self.simulated.child_watches.insert(directory.clone());
             self.child_watches.insert(directory, watch);
         }
@@ -118,9 +125,9 @@ impl Comparison {
         let mut events = Vec::new();
         for _ in earlier_events..self.session.event_count() {
             match self.events.next().await {
-                Some(WatchEvent::Znode {
+                Some(WatchEvent::Znode(ZnodeEvent {
                     kind, path, zxid, ..
-                }) => events.push((kind, path, zxid)),
+                })) => events.push((kind, path, zxid)),
                 other => panic!("{other:?}"),
             }
         }

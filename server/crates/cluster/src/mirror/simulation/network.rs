@@ -19,8 +19,8 @@ use super::schedule::{Setting, Version};
 use super::server::{Notification, Server, Transaction};
 use crate::mirror::session::{Answer, ChildWatch, Connector, Events, Session};
 use crate::zookeeper::{
-    ConnectionState, Error, Progress, Read, ReadResult, ServerKind, ServerSoftware, SessionHandle,
-    WatchEvent,
+    ConnectionState, Error, Listing, Progress, Read, ReadResult, ServerKind, ServerSoftware,
+    SessionHandle, WatchEvent, ZnodeEvent,
 };
 
 type Message = Box<dyn FnOnce(&mut State) + Send>;
@@ -174,12 +174,12 @@ impl State {
                 self.send(Wire::ToRelay, move |state| {
                     state.connection.event_count += 1;
                     let previous_zxid = state.connection.progress.zxid;
-                    let event = WatchEvent::Znode {
+                    let event = WatchEvent::Znode(ZnodeEvent {
                         kind,
                         path,
                         zxid,
                         previous_zxid,
-                    };
+                    });
                     state.send(Wire::ToWatch, move |_| drop(events.unbounded_send(event)));
                 })
             }
@@ -324,22 +324,21 @@ impl Session for SimulatedSession {
             .boxed()
     }
 
-    fn children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, Vec<String>> {
+    fn list<'a>(
+        &'a self,
+        path: &'a ZnodePath,
+        with_watch: bool,
+    ) -> Answer<'a, (Listing, Option<ChildWatch>)> {
         let path = path.clone();
         self.request(move |state| {
             state.log(Step::List(path.clone()));
-            Ok(state.server.readable(&path)?.names())
-        })
-    }
 
-    fn watch_children<'a>(&'a self, path: &'a ZnodePath) -> Answer<'a, (Vec<String>, ChildWatch)> {
-        let path = path.clone();
-        self.request(move |state| {
-            state.log(Step::List(path.clone()));
-            Ok((
-                state.server.readable(&path)?.names(),
-                state.watch_children(path),
-            ))
+            let node = state.server.readable(&path)?;
+            let listing = Listing {
+                names: node.names(),
+                stat: node.stat,
+            };
+            Ok((listing, with_watch.then(|| state.watch_children(path))))
         })
     }
 

@@ -7,18 +7,13 @@
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
 
-use parking_lot::Mutex;
 use zooscope_protocol::{EventKind, Stat, Zxid};
 
 use crate::zookeeper::Progress;
 
 /// The evidence of one session.
-#[derive(Debug, Default)]
-pub(super) struct Transactions(Mutex<Evidence>);
-
-#[derive(Debug, Default)]
-struct Evidence {
-    scan_start: Progress,
+#[derive(Debug)]
+pub(super) struct Transactions {
     events: Tally,
     events_and_stats: Tally,
     growth: Growth,
@@ -45,49 +40,50 @@ struct Growth {
 
 impl Transactions {
     /// The scan sees all transactions up to its start, so they need no explanation.
-    pub(super) fn start_scan(&self, start: Progress) {
-        let mut evidence = self.0.lock();
-        evidence.scan_start = start;
-        evidence.events.restart(start);
-        evidence.events_and_stats.restart(start);
-    }
-
-    pub(super) fn scan_start(&self) -> Progress {
-        self.0.lock().scan_start
+    pub(super) fn new(scan_start: Progress) -> Self {
+        let tally = || Tally {
+            settled: scan_start,
+            ..Tally::default()
+        };
+        Self {
+            events: tally(),
+            events_and_stats: tally(),
+            growth: Growth::default(),
+        }
     }
 
     /// Takes each event of the recursive watch, in the server's order. Servers before 3.9 send no `zxid`.
-    pub(super) fn record_event(&self, kind: EventKind, zxid: Option<Zxid>, previous_zxid: Zxid) {
-        let mut evidence = self.0.lock();
-        evidence.growth.record(kind, previous_zxid);
+    pub(super) fn record_event(
+        &mut self,
+        kind: EventKind,
+        zxid: Option<Zxid>,
+        previous_zxid: Zxid,
+    ) {
+        self.growth.record(kind, previous_zxid);
 
         if let Some(zxid) = zxid {
-            evidence.events.name(zxid);
-            evidence.events_and_stats.name(zxid);
+            self.events.name(zxid);
+            self.events_and_stats.name(zxid);
         }
-        evidence.events.settle_zxid(zxid.unwrap_or(previous_zxid));
+        self.events.settle_zxid(zxid.unwrap_or(previous_zxid));
     }
 
-    pub(super) fn record_stat(&self, stat: &Stat) {
-        let tally = &mut self.0.lock().events_and_stats;
+    pub(super) fn record_stat(&mut self, stat: &Stat) {
+        let tally = &mut self.events_and_stats;
         for zxid in [stat.czxid, stat.mzxid, stat.pzxid] {
             tally.name(zxid);
         }
     }
 
-    /// How many transactions since the start of the scan had no event with their zxid. If all events up to `drained` are recorded, it
-    /// counts up to there, and otherwise up to the newest event.
-    pub(super) fn count_without_event(&self, drained: Option<Progress>) -> u64 {
-        let tally = &mut self.0.lock().events;
-        if let Some(progress) = drained {
-            tally.settle(progress);
-        }
-        tally.unnamed
+    /// How many transactions from the start of the scan up to `progress`, or up to a later event, had no event with their zxid.
+    pub(super) fn count_without_event(&mut self, progress: Progress) -> u64 {
+        self.events.settle(progress);
+        self.events.unnamed
     }
 
     /// How many transactions from the start of the scan up to `progress` no event and no stat has named. Later evidence is too late.
-    pub(super) fn count_unexplained(&self, progress: Progress) -> u64 {
-        let tally = &mut self.0.lock().events_and_stats;
+    pub(super) fn count_unexplained(&mut self, progress: Progress) -> u64 {
+        let tally = &mut self.events_and_stats;
         tally.settle(progress);
         tally.unnamed
     }
@@ -95,7 +91,7 @@ impl Transactions {
     /// By how many znodes the events up to the first reply with this zxid have grown the tree. They must all be recorded. `None` if an
     /// event has followed a later reply.
     pub(super) fn growth_at(&self, zxid: Zxid) -> Option<i64> {
-        let growth = &self.0.lock().growth;
+        let growth = &self.growth;
         match growth.reply_zxid.cmp(&zxid) {
             Ordering::Less => Some(growth.total),
             Ordering::Equal => Some(growth.total_at_reply),
@@ -107,11 +103,6 @@ impl Transactions {
 impl Tally {
     /// Nothing is settled during a scan, which may take minutes.
     const MAX_NAMED: usize = 50_000;
-
-    fn restart(&mut self, start: Progress) {
-        self.settle(start);
-        self.unnamed = 0;
-    }
 
     fn name(&mut self, zxid: Zxid) {
         if zxid > self.settled.zxid {
@@ -173,12 +164,10 @@ mod tests {
     }
 
     fn scanned_at(zxid: i64) -> Transactions {
-        let transactions = Transactions::default();
-        transactions.start_scan(at(zxid));
-        transactions
+        Transactions::new(at(zxid))
     }
 
-    fn record_writes(transactions: &Transactions, zxids: impl IntoIterator<Item = i64>) {
+    fn record_writes(transactions: &mut Transactions, zxids: impl IntoIterator<Item = i64>) {
         for zxid in zxids {
             transactions.record_event(EventKind::DataChanged, Some(Zxid(zxid)), Zxid(0));
         }
@@ -186,29 +175,28 @@ mod tests {
 
     #[test]
     fn events_explain_their_zxids() {
-        let transactions = Transactions::default();
-        record_writes(&transactions, [90]);
-        transactions.start_scan(at(100));
-        record_writes(&transactions, [100, 101, 102, 103]);
+        let mut transactions = scanned_at(100);
+        record_writes(&mut transactions, [90]);
+        record_writes(&mut transactions, [100, 101, 102, 103]);
 
         assert_eq!(transactions.count_unexplained(at(102)), 0);
         assert_eq!(transactions.count_unexplained(at(103)), 0);
-        assert_eq!(transactions.count_without_event(Some(at(103))), 0);
+        assert_eq!(transactions.count_without_event(at(103)), 0);
     }
 
     #[test]
     fn events_of_a_multi_do_not_explain_another_zxid() {
-        let transactions = scanned_at(100);
-        record_writes(&transactions, [101, 101, 101, 103]);
+        let mut transactions = scanned_at(100);
+        record_writes(&mut transactions, [101, 101, 101, 103]);
 
-        assert_eq!(transactions.count_without_event(None), 1);
-        assert_eq!(transactions.count_without_event(Some(at(104))), 2);
+        assert_eq!(transactions.count_without_event(at(100)), 1);
+        assert_eq!(transactions.count_without_event(at(104)), 2);
         assert_eq!(transactions.count_unexplained(at(104)), 2);
     }
 
     #[test]
     fn before_3_9_only_stats_explain() {
-        let transactions = scanned_at(100);
+        let mut transactions = scanned_at(100);
         for _ in 0..3 {
             transactions.record_event(EventKind::DataChanged, None, Zxid(100));
         }
@@ -221,12 +209,12 @@ mod tests {
 
         assert_eq!(transactions.count_unexplained(at(101)), 0);
         assert_eq!(transactions.count_unexplained(at(103)), 1);
-        assert_eq!(transactions.count_without_event(Some(at(103))), 3);
+        assert_eq!(transactions.count_without_event(at(103)), 3);
     }
 
     #[test]
     fn step_back_is_unexplained_once() {
-        let transactions = scanned_at(100);
+        let mut transactions = scanned_at(100);
         let restored = Progress {
             setbacks: 1,
             ..at(100)
@@ -234,32 +222,31 @@ mod tests {
 
         for _ in 0..2 {
             assert_eq!(transactions.count_unexplained(restored), 1);
-            assert_eq!(transactions.count_without_event(Some(restored)), 1);
+            assert_eq!(transactions.count_without_event(restored), 1);
         }
     }
 
     #[test]
     fn long_scan_keeps_the_count_in_bounded_memory() {
-        let transactions = scanned_at(0);
+        let mut transactions = scanned_at(0);
         let last = Tally::MAX_NAMED as i64 + 100;
-        record_writes(&transactions, (1..=last).filter(|zxid| *zxid != 5));
+        record_writes(&mut transactions, (1..=last).filter(|zxid| *zxid != 5));
 
-        let kept = transactions.0.lock().events_and_stats.named.len();
+        let kept = transactions.events_and_stats.named.len();
         assert_eq!(kept, Tally::MAX_NAMED);
         assert_eq!(transactions.count_unexplained(at(last)), 1);
     }
 
     #[test]
     fn growth_leaves_out_the_events_after_a_reply() {
-        let transactions = scanned_at(100);
-        let record = |kind, previous| transactions.record_event(kind, None, Zxid(previous));
+        let mut transactions = scanned_at(100);
 
-        record(EventKind::Created, 100);
-        record(EventKind::Created, 100);
-        record(EventKind::DataChanged, 102);
+        transactions.record_event(EventKind::Created, None, Zxid(100));
+        transactions.record_event(EventKind::Created, None, Zxid(100));
+        transactions.record_event(EventKind::DataChanged, None, Zxid(102));
         assert_eq!(transactions.growth_at(Zxid(103)), Some(2));
 
-        record(EventKind::Deleted, 103);
+        transactions.record_event(EventKind::Deleted, None, Zxid(103));
         assert_eq!(transactions.growth_at(Zxid(103)), Some(2));
         assert_eq!(transactions.growth_at(Zxid(104)), Some(1));
         assert_eq!(transactions.growth_at(Zxid(102)), None);

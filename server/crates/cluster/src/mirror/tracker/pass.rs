@@ -1,4 +1,4 @@
-//! A cursor that circles through the tree for as long as a doubt needs it. It has no I/O.
+//! A cursor that circles through the tree for as long as a doubt needs it.
 //!
 //! A doubt is cleared when the cursor has gone once around from the place where it was raised. So a new doubt never starts the pass
 //! again, and no znode waits for longer than one lap.
@@ -82,14 +82,14 @@ impl Position {
     }
 }
 
-/// The next znode with children in the order of [`Tree::walk`]. Skips a directory of leaves in constant time.
+/// The next znode with mirrored or left-out children, in the order of [`Tree::walk`]. Skips a directory of leaves in constant time.
 pub(super) fn next_directory(tree: &Tree, path: &ZnodePath) -> Option<ZnodePath> {
     // No name is empty, so this starts at the first child if `name` is empty.
     let first_after = |parent: &ZnodePath, name: &str| {
         tree.get(parent)
-            .filter(|znode| znode.descendants() > znode.child_count() as u64)?
+            .filter(|znode| znode.descendants() > znode.child_count() as u64 || znode.is_partial())?
             .children_after(name)
-            .filter(|(_, child)| child.child_count() > 0)
+            .filter(|(_, child)| child.child_count() > 0 || child.is_left_out())
             .find_map(|(name, _)| parent.child(name).ok())
     };
 

@@ -1,0 +1,386 @@
+//! The loop of a session. It passes events, replies, timers and calls to the [`Tracker`], and carries out what that decides.
+//!
+//! The client library separates events from replies, so the driver has one rule: before it passes a reply on, it passes on all events
+//! that had arrived by then. The relay counts them.
+
+use std::collections::{BTreeMap, HashMap, VecDeque};
+use std::pin::pin;
+use std::sync::Arc;
+
+use futures::future::{AbortHandle, Abortable, BoxFuture, abortable};
+use futures::stream::{self, FuturesUnordered, ReadyChunks};
+use futures::{FutureExt as _, StreamExt as _};
+use tokio::sync::{mpsc, oneshot, watch};
+use tokio::time::{Instant, sleep_until};
+use tokio_util::task::AbortOnDropHandle;
+use zooscope_model::Tree;
+use zooscope_protocol::{ZnodePath, Zxid};
+
+use super::Mirror;
+use super::callers::Call;
+use super::health::{probe_health, sync_server};
+use super::publisher::Publisher;
+use super::reader::{Reader, retry_throttled};
+use super::session::{Answer, ChildWatch, Events};
+use super::tracker::{
+    Health, Input, Interruption, Lane, Moment, Output, RefreshId, Reply, Request, ScanGaps, Setup,
+    Tracker,
+};
+use super::tree_memory::{LiveMemory, NoRoom};
+use crate::zookeeper::{ConnectionState, Error, WatchEvent, ZnodeEvent};
+
+const MAX_EVENTS_AT_ONCE: usize = 256;
+/// A transaction between `srvr` and the next reply spoils a count of znodes.
+const COUNT_ATTEMPTS: usize = 3;
+
+type NewWatches = Vec<(ZnodePath, ChildWatch)>;
+
+pub(super) struct Driver {
+    tracker: Tracker,
+    reader: Arc<Reader>,
+    mirror: Mirror,
+
+    disconnected: BoxFuture<'static, Error>,
+    health: watch::Receiver<Health>,
+    /// It has its own task, so that a long computation here does not look like a silent server.
+    _probe: AbortOnDropHandle<()>,
+
+    events: ReadyChunks<Events>,
+    passed_events: u64,
+    child_watches: FuturesUnordered<Abortable<BoxFuture<'static, ZnodePath>>>,
+    watch_handles: HashMap<ZnodePath, AbortHandle>,
+
+    requests: FuturesUnordered<Answer<'static, (Lane, Reply, NewWatches)>>,
+    /// An update makes the tree grow, so it waits while memory is short.
+    unsent_update: Option<Request>,
+    held_replies: VecDeque<HeldReply>,
+
+    calls: mpsc::Receiver<Call>,
+    callers: BTreeMap<RefreshId, oneshot::Sender<()>>,
+    next_refresh: RefreshId,
+}
+
+struct HeldReply {
+    /// The number of events that must be passed on first.
+    after_events: u64,
+    input: Input,
+    watches: NewWatches,
+}
+
+impl Driver {
+    /// Call it before the scan. `events` is `None` without a recursive watch.
+    pub(super) fn new(
+        reader: Arc<Reader>,
+        mirror: Mirror,
+        events: Option<Events>,
+        calls: mpsc::Receiver<Call>,
+        synced_at: Instant,
+    ) -> Self {
+        let session = &reader.session;
+        let setup = Setup {
+            has_recursive_watch: events.is_some(),
+            has_multi_read: session.has_multi_read(),
+            limits: reader.limits,
+            leave_out: reader.leave_out.clone(),
+            scan_start: session.progress(),
+        };
+
+        // The client panics if an event is requested after the last one.
+        let events = events.unwrap_or_else(|| stream::pending().boxed());
+        let events = events.take_while(|event| std::future::ready(*event != WatchEvent::Ended));
+        let (results, health) = watch::channel(Health::Synced(synced_at));
+
+        Self {
+            tracker: Tracker::new(setup, synced_at),
+            disconnected: session.disconnected(),
+            health,
+            _probe: AbortOnDropHandle::new(tokio::spawn(probe_health(session.clone(), results))),
+            events: events.boxed().ready_chunks(MAX_EVENTS_AT_ONCE),
+            passed_events: 0,
+            child_watches: FuturesUnordered::new(),
+            watch_handles: HashMap::new(),
+            requests: FuturesUnordered::new(),
+            unsent_update: None,
+            held_replies: VecDeque::new(),
+            calls,
+            callers: BTreeMap::new(),
+            next_refresh: 0,
+            reader,
+            mirror,
+        }
+    }
+
+    /// Takes the events during the scan. Returns when some are lost.
+    pub(super) async fn collect_events(&mut self) -> Error {
+        loop {
+            tokio::task::coop::consume_budget().await;
+            let events = tokio::select! {
+                biased;
+                error = &mut self.disconnected => return error,
+                Some(events) = self.events.next() => self.receive(events),
+            };
+
+            if let Err(error) = self.tracker.note_events(events, Instant::now()) {
+                return error;
+            }
+        }
+    }
+
+    /// Continues a scan whose tree is published, for as long as the session can be followed.
+    pub(super) async fn run(
+        &mut self,
+        gaps: ScanGaps,
+        mut publisher: Publisher<'_>,
+        mut memory: LiveMemory<'_>,
+    ) -> Interruption {
+        let mut input = Input::Scanned(gaps);
+        loop {
+            let outputs = match self.tracker.handle(input, self.moment()) {
+                Ok(outputs) => outputs,
+                Err(interruption) => return interruption,
+            };
+            for output in outputs {
+                self.carry_out(output, &mut publisher);
+            }
+            if let Err(no_room) = self.send_update(&mut memory, &publisher.writer.tree) {
+                return Interruption::NoRoom(no_room);
+            }
+
+            // The client's channels never make this task yield.
+            tokio::task::coop::consume_budget().await;
+            input = match self.next_input(&mut publisher).await {
+                Ok(input) => input,
+                Err(error) => return Interruption::Failed(error),
+            };
+        }
+    }
+
+    fn moment(&self) -> Moment {
+        let session = &self.reader.session;
+        let now = Instant::now();
+
+        Moment {
+            now,
+            revision: self.mirror.current(),
+            bunch_end: session.bunch_complete_at(now),
+            is_throttled: self.reader.is_throttled(),
+            is_read_only: session.connection_state() == ConnectionState::ReadOnly,
+        }
+    }
+
+    async fn next_input(&mut self, publisher: &mut Publisher<'_>) -> Result<Input, Error> {
+        if let Some((id, _)) = self
+            .callers
+            .extract_if(.., |_, caller| caller.is_closed())
+            .next()
+        {
+            return Ok(Input::Abandon(id));
+        }
+
+        let mut timer = pin!(sleep_until(self.tracker.next_deadline()));
+        loop {
+            let oldest = self.held_replies.front();
+            let has_reply = oldest.is_some_and(|reply| reply.after_events <= self.passed_events);
+
+            tokio::select! {
+                biased;
+                error = &mut self.disconnected => return Err(error),
+                Some(fired) = self.child_watches.next() => {
+                    if let Ok(directory) = fired {
+                        self.watch_handles.remove(&directory);
+                        return Ok(Input::ChildWatchFired(directory));
+                    }
+                }
+                Some(reply) = async { self.held_replies.pop_front() }, if has_reply => {
+                    self.follow_watches(reply.watches);
+                    return Ok(reply.input);
+                }
+                Ok(()) = self.health.changed() => {
+                    if let Some(input) = self.receive_health() {
+                        return Ok(input);
+                    }
+                }
+                Some(answer) = self.requests.next() => {
+                    let (lane, reply, watches) = answer?;
+                    self.hold(Input::Reply(lane, reply, self.reader.session.progress()), watches);
+                }
+                Ok(()) = publisher.reports.changed() => {
+                    return Ok(Input::Report(publisher.reports.borrow_and_update().clone()));
+                }
+                Some(call) = self.calls.recv() => return Ok(self.accept(call)),
+                Some(events) = self.events.next() => return Ok(Input::Events(self.receive(events))),
+                () = &mut timer => return Ok(Input::Tick),
+            }
+        }
+    }
+
+    fn hold(&mut self, input: Input, watches: NewWatches) {
+        let after_events = self.reader.session.event_count();
+        self.held_replies.push_back(HeldReply {
+            after_events,
+            input,
+            watches,
+        });
+    }
+
+    /// A failed probe waits for no event, because that may be stuck in the same connection.
+    fn receive_health(&mut self) -> Option<Input> {
+        let health = *self.health.borrow_and_update();
+        let input = Input::Health(health, self.reader.session.progress());
+
+        if let Health::Synced(_) = health {
+            self.hold(input, Vec::new());
+            return None;
+        }
+        self.held_replies
+            .retain(|reply| !matches!(reply.input, Input::Health(..)));
+        Some(input)
+    }
+
+    /// Counts events, and adds them to the journal.
+    fn receive(&mut self, events: Vec<WatchEvent>) -> Vec<ZnodeEvent> {
+        let mut changes = Vec::with_capacity(events.len());
+        for event in events {
+            match event {
+                WatchEvent::Znode(change) => changes.push(change),
+                WatchEvent::InvalidPath(path) => {
+                    tracing::warn!(path, "ignored an event with an invalid path");
+                }
+                WatchEvent::ConnectionChanged | WatchEvent::Ended => continue,
+            }
+            self.passed_events += 1;
+        }
+
+        let journal = self.mirror.journal();
+        for change in changes
+            .iter()
+            .filter(|change| self.tracker.setup.mirrors(&change.path))
+        {
+            journal.record_change(
+                change.kind,
+                change.path.clone(),
+                change.zxid,
+                change.previous_zxid,
+            );
+        }
+        changes
+    }
+
+    fn accept(&mut self, call: Call) -> Input {
+        match call {
+            Call::Suspect(paths) => Input::Suspect(paths),
+            Call::Refresh(goal, caller) => {
+                self.next_refresh += 1;
+                self.callers.insert(self.next_refresh, caller);
+                Input::Refresh(self.next_refresh, goal)
+            }
+        }
+    }
+
+    /// An earlier watch is dropped only now, so that the client does not remove it from the server.
+    fn follow_watches(&mut self, watches: NewWatches) {
+        for (directory, watch) in watches {
+            let path = directory.clone();
+            let (fired, handle) = abortable(watch.map(|()| path).boxed());
+
+            self.unwatch(&directory);
+            self.watch_handles.insert(directory, handle);
+            self.child_watches.push(fired);
+        }
+    }
+
+    fn unwatch(&mut self, directory: &ZnodePath) {
+        if let Some(handle) = self.watch_handles.remove(directory) {
+            handle.abort();
+        }
+    }
+
+    fn carry_out(&mut self, output: Output, publisher: &mut Publisher<'_>) {
+        match output {
+            Output::Send(Lane::Updates, request) => self.unsent_update = Some(request),
+            Output::Send(lane, request) => self.send(lane, request),
+            Output::Unwatch(directory) => self.unwatch(&directory),
+            Output::HurryEvents => self.reader.session.hurry_events(),
+            Output::Publish(news) => publisher.publish(news),
+            Output::Refreshed(id) => {
+                if let Some(caller) = self.callers.remove(&id) {
+                    caller.send(()).ok();
+                }
+            }
+        }
+    }
+
+    fn send_update(&mut self, memory: &mut LiveMemory<'_>, tree: &Tree) -> Result<(), NoRoom> {
+        if let Some(Request::List(directories)) = &self.unsent_update {
+            let known = directories.iter().filter_map(|(path, _)| tree.get(path));
+            let counts =
+                known.map(|directory| directory.stat().num_children.unsigned_abs() as usize);
+            memory.expect_children(counts.sum());
+        }
+
+        if memory.check(tree)?
+            && let Some(request) = self.unsent_update.take()
+        {
+            self.send(Lane::Updates, request);
+        }
+        Ok(())
+    }
+
+    fn send(&mut self, lane: Lane, request: Request) {
+        let reader = self.reader.clone();
+        self.requests.push(Box::pin(async move {
+            let mut watches = Vec::new();
+            let reply = execute(&reader, request, &mut watches).await?;
+            Ok((lane, reply, watches))
+        }));
+    }
+}
+
+async fn execute(
+    reader: &Reader,
+    request: Request,
+    watches: &mut NewWatches,
+) -> Result<Reply, Error> {
+    let session = &reader.session;
+    match request {
+        Request::Znodes(paths) => reader.read_znodes(paths).await.map(Reply::Znodes),
+        Request::List(directories) => {
+            let results = reader.list(&directories).await?;
+
+            let mut listings = Vec::new();
+            for ((path, _), result) in directories.into_iter().zip(results) {
+                let (listing, watch) = result.unzip();
+                watches.extend(watch.flatten().map(|watch| (path.clone(), watch)));
+                listings.push((path, listing));
+            }
+            Ok(Reply::Listings(listings))
+        }
+        Request::Check(reads) => {
+            let results = reader.send_batch(&reads).await?;
+            Ok(Reply::Checked(reads, results))
+        }
+        Request::Ping => retry_throttled(|| session.ping())
+            .await
+            .map(|()| Reply::Pong),
+        Request::Sync => retry_throttled(|| sync_server(&**session))
+            .await
+            .map(|()| Reply::Synced),
+        Request::Count => count_znodes(reader).await.map(Reply::Count),
+    }
+}
+
+async fn count_znodes(reader: &Reader) -> Result<Option<(Zxid, i64)>, Error> {
+    let session = &reader.session;
+    for _ in 0..COUNT_ATTEMPTS {
+        let Some((zxid, znodes)) = session.count_znodes().await else {
+            break;
+        };
+
+        // `srvr` takes no lock, so its count may include a part of the next transaction. A later reply would name that one.
+        retry_throttled(|| session.ping()).await?;
+        if session.last_zxid() == zxid {
+            return Ok(Some((zxid, znodes)));
+        }
+    }
+    Ok(None)
+}

@@ -1,0 +1,106 @@
+//! Decides whether the mirror is live, and how old its answers may be.
+
+use std::collections::VecDeque;
+use std::time::Duration;
+
+use tokio::time::Instant;
+use zooscope_protocol::ClusterStatus;
+use zooscope_protocol::cluster::MirrorError;
+
+use super::backlog::Backlog;
+use super::messages::{Health, News};
+use super::step::Step;
+
+/// The mirror is stale while a change that it knows of has waited longer.
+const MAX_LAG: Duration = Duration::from_millis(2_250);
+const MAX_CHECKPOINTS: usize = 256;
+
+type Status = (ClusterStatus, Option<MirrorError>);
+
+#[derive(Debug)]
+pub(super) struct Age {
+    pub(super) health: Health,
+    checkpoints: VecDeque<Checkpoint>,
+    /// The end of the scan, until the first checkpoint is passed. A scan is no snapshot, so its locks may never have looked that way.
+    unconfirmed_since: Option<Instant>,
+    has_new_answer: bool,
+    published: Option<Status>,
+}
+
+/// All changes before `synced_at` were in the tree or in the backlog by `noticed_at`.
+#[derive(Debug)]
+struct Checkpoint {
+    synced_at: Instant,
+    noticed_at: Instant,
+}
+
+impl Age {
+    pub(super) fn new(synced_at: Instant) -> Self {
+        Self {
+            health: Health::Synced(synced_at),
+            checkpoints: VecDeque::new(),
+            unconfirmed_since: None,
+            has_new_answer: false,
+            published: None,
+        }
+    }
+
+    pub(super) fn start(&mut self, scan_end: Instant) {
+        self.unconfirmed_since = Some(scan_end);
+    }
+
+    pub(super) fn note_answer(&mut self) {
+        self.has_new_answer = matches!(self.health, Health::Synced(_));
+    }
+
+    pub(super) fn add_checkpoint(&mut self, synced_at: Instant, noticed_at: Instant) {
+        self.checkpoints.truncate(MAX_CHECKPOINTS);
+        self.checkpoints.push_back(Checkpoint {
+            synced_at,
+            noticed_at,
+        });
+    }
+
+    pub(super) fn advance(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
+        while let Some(passed) = self
+            .checkpoints
+            .pop_front_if(|first| backlog.is_in_tree(first.noticed_at))
+        {
+            self.unconfirmed_since = None;
+            step.publish(News::Confirmed(passed.synced_at));
+        }
+
+        let oldest = backlog.oldest();
+        if std::mem::take(&mut self.has_new_answer) {
+            let lag = oldest.map_or(Duration::ZERO, |oldest| step.now - oldest);
+            step.publish(News::Answered { lag });
+        }
+
+        let status = self.status(oldest, step);
+        if let Some((status, error)) =
+            status.filter(|status| self.published.as_ref() != Some(status))
+        {
+            self.published = Some((status, error.clone()));
+            step.publish(News::Status(status, error));
+        }
+    }
+
+    /// `None` while the status of the scan stays.
+    fn status(&self, oldest: Option<Instant>, step: &mut Step<'_>) -> Option<Status> {
+        let waiting_since = self.unconfirmed_since.or(oldest);
+        let is_behind = waiting_since.is_some_and(|since| step.is_due(since + MAX_LAG));
+
+        let cause = match self.health {
+            Health::Unresponsive => MirrorError::Unresponsive,
+            Health::Throttling => MirrorError::Throttled,
+            Health::Synced(_) if is_behind && step.moment.is_throttled => MirrorError::Throttled,
+            Health::Synced(_) if is_behind => MirrorError::FallingBehind,
+            Health::Synced(_) if self.unconfirmed_since.is_some() => return None,
+            Health::Synced(_) if step.moment.is_read_only => {
+                return Some((ClusterStatus::ReadOnly, None));
+            }
+            Health::Synced(_) => return Some((ClusterStatus::Live, None)),
+        };
+        Some((ClusterStatus::Stale, Some(cause)))
+    }
+}

@@ -1,0 +1,120 @@
+//! The directories that wait for a listing. A large one pauses between two, to stay within the read budget.
+
+use std::collections::{BTreeMap, BTreeSet, HashMap};
+
+use tokio::time::Instant;
+use zooscope_protocol::ZnodePath;
+
+#[derive(Debug, Default)]
+pub(super) struct Listings {
+    waiting: HashMap<ZnodePath, PendingListing>,
+    by_time: BTreeSet<(Instant, ZnodePath)>,
+    paused_until: HashMap<ZnodePath, Instant>,
+    /// For the end of each pause, when the change was noticed that waits for it.
+    delays: BTreeMap<Instant, Instant>,
+}
+
+#[derive(Debug)]
+pub(super) struct PendingListing {
+    /// When its change was noticed, or when its pause ends.
+    pub(super) since: Instant,
+    /// The members that must be read again with it.
+    pub(super) postponed: BTreeSet<ZnodePath>,
+    /// Znodes below it that are dirty again afterwards, when their parents are in the tree.
+    pub(super) orphans: BTreeSet<ZnodePath>,
+}
+
+impl Listings {
+    pub(super) fn request(
+        &mut self,
+        directory: &ZnodePath,
+        mut since: Instant,
+    ) -> &mut PendingListing {
+        if let Some(end) = self.paused_until.get(directory).filter(|end| **end > since) {
+            let noticed = self.delays.entry(*end).or_insert(since);
+            *noticed = since.min(*noticed);
+            since = *end;
+        }
+
+        let pending = self
+            .waiting
+            .entry(directory.clone())
+            .or_insert(PendingListing {
+                since,
+                postponed: BTreeSet::new(),
+                orphans: BTreeSet::new(),
+            });
+        self.by_time.remove(&(pending.since, directory.clone()));
+        pending.since = pending.since.min(since);
+        self.by_time.insert((pending.since, directory.clone()));
+        pending
+    }
+
+    pub(super) fn contains(&self, directory: &ZnodePath) -> bool {
+        self.waiting.contains_key(directory)
+    }
+
+    /// It is in the future if all are paused.
+    pub(super) fn oldest(&self) -> Option<Instant> {
+        self.by_time.first().map(|(since, _)| *since)
+    }
+
+    pub(super) fn take_due(&mut self, now: Instant) -> Option<(ZnodePath, PendingListing)> {
+        self.oldest().filter(|since| *since <= now)?;
+        let (_, directory) = self.by_time.pop_first()?;
+        self.waiting.remove_entry(&directory)
+    }
+
+    pub(super) fn pause(&mut self, directory: ZnodePath, until: Instant) {
+        self.paused_until.insert(directory, until);
+    }
+
+    pub(super) fn end_pauses(&mut self, now: Instant, is_urgent: impl Fn(&ZnodePath) -> bool) {
+        let ended: Vec<_> = self
+            .paused_until
+            .extract_if(|directory, _| is_urgent(directory))
+            .collect();
+        for (directory, end) in ended {
+            if self.contains(&directory) {
+                self.request(&directory, now.min(end));
+            }
+        }
+    }
+
+    /// When the oldest change was noticed that a pause has delayed, among the work from `oldest` on.
+    pub(super) fn oldest_delayed(&self, oldest: Instant) -> Option<Instant> {
+        self.delays
+            .range(oldest..)
+            .map(|(_, noticed)| *noticed)
+            .min()
+    }
+
+    pub(super) fn forget_pauses_before(&mut self, time: Instant) {
+        self.paused_until.retain(|_, end| *end >= time);
+        self.delays.retain(|end, _| *end >= time);
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::time::Duration;
+
+    use super::*;
+
+    #[test]
+    fn paused_directory_waits_and_keeps_its_age() {
+        let mut listings = Listings::default();
+        let directory = ZnodePath::root();
+        let now = Instant::now();
+        let end = now + Duration::from_secs(1);
+        listings.pause(directory.clone(), end);
+        listings.request(&directory, now);
+
+        assert!(listings.take_due(now).is_none());
+        assert_eq!(listings.oldest(), Some(end));
+        assert_eq!(listings.oldest_delayed(end), Some(now));
+
+        listings.end_pauses(now, |_| true);
+        assert!(listings.take_due(now).is_some());
+    }
+}

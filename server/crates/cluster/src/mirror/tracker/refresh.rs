@@ -1,0 +1,149 @@
+//! Brings a part of the tree up to date for a caller who waits.
+//!
+//! It only marks the znodes that differ, and then waits for the backlog. That includes their listings and their new children.
+
+use std::ops::ControlFlow;
+
+use tokio::time::Instant;
+use zooscope_protocol::ZnodePath;
+
+use super::backlog::Backlog;
+use super::checks::{Checks, Detail};
+use super::messages::{Goal, Lane, Output, RefreshId, Request};
+use super::pass::next_directory;
+use super::step::Step;
+
+/// In a larger subtree, the leaves are left to the recursive watch. It only misses their ACLs and their first private children.
+const MAX_VERIFIED_ZNODES: u64 = 10_000;
+
+#[derive(Debug)]
+pub(super) struct Refresh {
+    id: RefreshId,
+    goal: Goal,
+    stage: Stage,
+}
+
+#[derive(Debug)]
+enum Stage {
+    Checking(Option<Cursor>),
+    /// It waits for the work that was noticed by this time.
+    Waiting(Instant),
+    /// The same, after it has ended the pauses of the large directories within its goal.
+    WaitingForListings(Instant),
+}
+
+/// The next znode to check.
+#[derive(Debug)]
+struct Cursor {
+    /// The index of its subtree.
+    subtree: usize,
+    top: ZnodePath,
+    path: ZnodePath,
+    with_leaves: bool,
+}
+
+impl Refresh {
+    pub(super) fn start(
+        id: RefreshId,
+        goal: Goal,
+        backlog: &mut Backlog,
+        step: &mut Step<'_>,
+    ) -> Self {
+        match &goal {
+            // The server sends the events of earlier writes before this reply.
+            Goal::Events => step.send(Lane::Refresh(id), Request::Sync),
+            Goal::Znodes(paths) => backlog.mark_all(paths.iter().cloned(), step),
+            Goal::Subtrees(tops) => {
+                let missing = tops.iter().filter(|top| step.tree.get(top).is_none());
+                let with_ancestors = missing.flat_map(|top| {
+                    step.tree
+                        .missing_ancestors(top)
+                        .into_iter()
+                        .chain([top.clone()])
+                });
+                backlog.mark_all(with_ancestors, step);
+            }
+        }
+
+        let stage = Stage::Checking(Cursor::at_subtree(0, &goal, step));
+        Self { id, goal, stage }
+    }
+
+    pub(super) fn advance(
+        &mut self,
+        backlog: &mut Backlog,
+        step: &mut Step<'_>,
+    ) -> ControlFlow<()> {
+        let lane = Lane::Refresh(self.id);
+        while !step.connection.is_waiting(lane) {
+            match &mut self.stage {
+                Stage::Checking(None) => self.stage = Stage::Waiting(step.now),
+                Stage::Checking(cursor) => {
+                    let mut checks = Checks::new(Detail::Stat, step);
+                    while let Some(added) =
+                        cursor.take_if(|cursor| checks.try_add(&cursor.path, step))
+                    {
+                        *cursor = added.next(&self.goal, step);
+                    }
+                    checks.send(lane, step);
+                }
+                Stage::Waiting(time) | Stage::WaitingForListings(time)
+                    if !backlog.is_worked_off(*time) =>
+                {
+                    break;
+                }
+                Stage::Waiting(time) if !backlog.is_in_tree(*time) => {
+                    backlog
+                        .listings
+                        .end_pauses(step.now, |directory| includes(&self.goal, directory));
+                    self.stage = Stage::WaitingForListings(step.now);
+                }
+                Stage::Waiting(_) | Stage::WaitingForListings(_) => {
+                    step.connection.close(lane);
+                    step.outputs.push(Output::Refreshed(self.id));
+                    return ControlFlow::Break(());
+                }
+            }
+        }
+        ControlFlow::Continue(())
+    }
+}
+
+impl Cursor {
+    fn at_subtree(subtree: usize, goal: &Goal, step: &Step<'_>) -> Option<Self> {
+        let Goal::Subtrees(tops) = goal else {
+            return None;
+        };
+        let top = tops.get(subtree)?;
+
+        let size = step.tree.get(top).map_or(0, |znode| znode.descendants());
+        let with_leaves = !step.setup.has_recursive_watch || size < MAX_VERIFIED_ZNODES;
+        Some(Self {
+            subtree,
+            top: top.clone(),
+            path: top.clone(),
+            with_leaves,
+        })
+    }
+
+    fn next(self, goal: &Goal, step: &Step<'_>) -> Option<Self> {
+        let next = if self.with_leaves {
+            step.tree.next_path(&self.top, &self.path)
+        } else {
+            next_directory(&step.tree, &self.path).filter(|path| path.is_within(&self.top))
+        };
+
+        match next {
+            Some(path) => Some(Self { path, ..self }),
+            None => Self::at_subtree(self.subtree + 1, goal, step),
+        }
+    }
+}
+
+fn includes(goal: &Goal, directory: &ZnodePath) -> bool {
+    match goal {
+        Goal::Events => false,
+        Goal::Znodes(paths) => paths.contains(directory),
+        Goal::Subtrees(tops) => tops.iter().any(|top| directory.is_within(top)),
+    }
+}

@@ -1,0 +1,477 @@
+//! Decides when and how fast the tree is searched for changes without an event. While the zxid stands still, it is not read.
+//!
+//! The zxids and the server's count of znodes raise [doubts](Doubt), and a [`Pass`] over the whole tree clears them. Meanwhile a short
+//! search of the likeliest places usually finds the change first.
+
+use std::collections::{BTreeSet, VecDeque};
+use std::time::Duration;
+
+use tokio::time::Instant;
+use zooscope_model::Record;
+use zooscope_protocol::{ZnodePath, Zxid};
+
+use super::backlog::Backlog;
+use super::checks::{Checks, Detail, time_for};
+use super::messages::{Lane, News, Request, Setup};
+use super::pass::{Doubt, Pass, next_directory};
+use super::step::Step;
+use super::transactions::Transactions;
+use crate::zookeeper::{Progress, ZnodeEvent};
+
+/// In znodes per second. At the slow rate, a million take 13 minutes and 20 seconds.
+const FAST_RATE: f64 = 5_000.0;
+const SLOW_RATE: f64 = 1_250.0;
+/// With more transactions per second, the ensemble is busy. Some of them are then always unexplained, and the fast rate would never end.
+const MAX_QUIET_RATE: f64 = 25.0;
+/// A doubt is raised up to this long after its transaction, so a pass may start with the reads of this time at once.
+const HEAD_START: Duration = Duration::from_secs(3);
+
+const ZXID_INTERVAL: Duration = Duration::from_millis(250);
+const COUNT_INTERVAL: Duration = Duration::from_secs(2);
+/// The shortest time between the starts of two laps, unless the second has a stronger doubt.
+const LAP_INTERVAL: Duration = Duration::from_secs(4);
+
+/// How many of the newest events, and of the changes that polling has found, count as likely places.
+const MAX_RECENT_PATHS: usize = 200;
+/// The time from one sweep of the likely places to the next, as a multiple of the time that it takes.
+const SWEEP_INTERVAL_FACTOR: u32 = 10;
+
+#[derive(Debug)]
+pub(super) struct Search {
+    transactions: Transactions,
+    /// The transactions up to here have raised their doubts.
+    assessed: Progress,
+    /// How many of them are unexplained.
+    unexplained: u64,
+    /// The transactions that are assessed next, and when they were noticed.
+    unassessed: Option<(Progress, Instant)>,
+    activity: Activity,
+    count_check: CountCheck,
+    sweeps: Sweeps,
+    laps: Laps,
+}
+
+/// The ensemble during the last [`COUNT_INTERVAL`].
+#[derive(Debug)]
+struct Activity {
+    /// At its end.
+    at: Instant,
+    zxid: Zxid,
+    has_private_znodes: bool,
+    is_busy: bool,
+    is_first: bool,
+}
+
+/// After a doubt, a sweep checks the znodes that have changed lately, and then all directories.
+#[derive(Debug, Default)]
+struct Sweeps {
+    /// Clients often set the ACL of a znode that they have just created, and write again where they have written before.
+    recent_events: VecDeque<ZnodePath>,
+    recent_finds: VecDeque<ZnodePath>,
+    /// The strongest one since the start of the last sweep.
+    doubt: Option<Doubt>,
+    last: Option<Sweep>,
+}
+
+#[derive(Debug)]
+struct Sweep {
+    started: Instant,
+    /// So far, and at least as long as at the slow rate.
+    duration: Duration,
+    recent: VecDeque<ZnodePath>,
+    /// `None` at its end.
+    directory: Option<ZnodePath>,
+}
+
+/// Moves the pass on while it has a doubt.
+#[derive(Debug, Default)]
+struct Laps {
+    pass: Pass,
+    last: Option<Lap>,
+    fast: Pace,
+    slow: Pace,
+    /// The last published time before which all changes have been found.
+    searched: Option<Instant>,
+}
+
+/// The cursor's way from the root to the last znode.
+#[derive(Debug, Clone, Copy)]
+struct Lap {
+    started: Instant,
+    /// The weakest doubt with which a part of it was read.
+    doubt: Doubt,
+}
+
+/// Spaces batches so that they keep a rate on average.
+#[derive(Debug, Default)]
+struct Pace {
+    due: Option<Instant>,
+}
+
+/// Compares the server's count of znodes with the events.
+#[derive(Debug, Default)]
+struct CountCheck {
+    /// The last count minus the growth that events have reported. Only a creation or deletion without an event changes it.
+    offset: Option<i64>,
+    /// Whether a transaction has followed that count, or the start of the scan, without raising a doubt.
+    has_unchecked_writes: bool,
+}
+
+impl Search {
+    pub(super) fn new(scan_start: Progress, now: Instant) -> Self {
+        Self {
+            transactions: Transactions::new(scan_start),
+            assessed: scan_start,
+            unexplained: 0,
+            unassessed: None,
+            activity: Activity {
+                at: now,
+                zxid: scan_start.zxid,
+                has_private_znodes: false,
+                is_busy: false,
+                is_first: true,
+            },
+            count_check: CountCheck::default(),
+            sweeps: Sweeps::default(),
+            laps: Laps {
+                searched: Some(now),
+                ..Laps::default()
+            },
+        }
+    }
+
+    pub(super) fn note_event(&mut self, event: &ZnodeEvent, setup: &Setup) {
+        self.transactions
+            .record_event(event.kind, event.zxid, event.previous_zxid);
+        if setup.mirrors(&event.path) {
+            push_recent(&mut self.sweeps.recent_events, &event.path);
+        }
+    }
+
+    pub(super) fn note_stats(&mut self, znodes: &[(ZnodePath, Option<Record>)]) {
+        let records = znodes.iter().filter_map(|(_, record)| record.as_ref());
+        for record in records.filter(|record| record.readable) {
+            self.transactions.record_stat(&record.stat);
+        }
+    }
+
+    /// Takes the znodes that a check has found changed.
+    pub(super) fn remember(&mut self, lane: Lane, changed: &[ZnodePath]) {
+        if matches!(lane, Lane::Directories | Lane::Pass) {
+            for path in changed {
+                push_recent(&mut self.sweeps.recent_finds, path);
+            }
+        }
+    }
+
+    /// Before 3.9 and without a recursive watch, this counts each transaction.
+    pub(super) fn count_without_event(&mut self, step: &Step<'_>) -> u64 {
+        self.transactions
+            .count_without_event(step.connection.progress)
+    }
+
+    pub(super) fn advance(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
+        self.assess_zxids(backlog, step);
+        self.assess_activity(backlog.has_private_znodes(), step);
+
+        let is_busy = self.activity.is_busy;
+        self.sweeps.advance(step);
+        self.laps.advance(is_busy, self.unassessed.is_none(), step);
+    }
+
+    fn raise(&mut self, doubt: Doubt) {
+        self.laps.pass.raise(doubt);
+        self.sweeps.doubt = self.sweeps.doubt.max(Some(doubt));
+    }
+
+    /// Raises a doubt whenever the zxid has moved. It sends no requests, because the health probe gets a reply each second.
+    fn assess_zxids(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
+        // The updates explain zxids. They also add znodes to the tree, which the pass must not miss.
+        let is_ready = |(_, seen): &mut (Progress, Instant)| {
+            step.is_due(*seen + ZXID_INTERVAL) && backlog.is_worked_off(*seen)
+        };
+        if let Some((progress, _)) = self.unassessed.take_if(is_ready) {
+            let count = self.transactions.count_unexplained(progress);
+            let is_explained = std::mem::replace(&mut self.unexplained, count) == count;
+
+            // Without a recursive watch, the stat of one znode says nothing about the rest of a multi.
+            self.raise(if is_explained && step.setup.has_recursive_watch {
+                Doubt::Written
+            } else {
+                Doubt::Stats
+            });
+            self.assessed = progress;
+        }
+
+        if self.unassessed.is_none() && step.connection.progress != self.assessed {
+            self.unassessed = Some((step.connection.progress, step.now));
+            step.is_due(step.now + ZXID_INTERVAL);
+        }
+    }
+
+    /// Finds out whether the ensemble is busy, and whether explained transactions may have created or deleted private znodes.
+    fn assess_activity(&mut self, has_private_znodes: bool, step: &mut Step<'_>) {
+        let is_due = self.activity.is_first || step.is_due(self.activity.at + COUNT_INTERVAL);
+        if !is_due || !step.may_send(Lane::Count) {
+            return;
+        }
+
+        let zxid = step.connection.progress.zxid;
+        let writes = zxid.0.abs_diff(self.activity.zxid.0);
+        let seconds = (step.now - self.activity.at)
+            .max(COUNT_INTERVAL)
+            .as_secs_f64();
+        let is_busy = writes as f64 > MAX_QUIET_RATE * seconds;
+        let present = Activity {
+            at: step.now,
+            zxid,
+            has_private_znodes,
+            is_busy,
+            is_first: false,
+        };
+        let earlier = std::mem::replace(&mut self.activity, present);
+
+        self.count_check.has_unchecked_writes |= writes > 0;
+        let needs_count = earlier.is_first || self.count_check.has_unchecked_writes;
+        if !needs_count || !step.setup.has_recursive_watch || is_tree_small(step) {
+            return;
+        }
+
+        // One transaction may delete a private znode and create another, which leaves the count as it is.
+        if !has_private_znodes && !earlier.has_private_znodes {
+            step.send(Lane::Count, Request::Count);
+        } else if self.count_check.is_doubtful(None, false) {
+            self.raise(Doubt::Children);
+        }
+    }
+
+    pub(super) fn compare_count(&mut self, count: Option<(Zxid, i64)>, step: &Step<'_>) {
+        let offset = count.and_then(|(zxid, znodes)| {
+            Some(znodes.wrapping_sub(self.transactions.growth_at(zxid)?))
+        });
+
+        self.count_check.has_unchecked_writes |=
+            step.connection.progress.zxid != self.activity.zxid;
+        if self.count_check.is_doubtful(offset, self.activity.is_busy) {
+            self.raise(Doubt::Children);
+        }
+    }
+}
+
+/// Whether the slow rate covers the whole tree within [`LAP_INTERVAL`].
+fn is_tree_small(step: &Step<'_>) -> bool {
+    step.setup.has_multi_read && time_for(step.tree.len() as usize, SLOW_RATE) <= LAP_INTERVAL
+}
+
+fn push_recent(paths: &mut VecDeque<ZnodePath>, path: &ZnodePath) {
+    paths.push_front(path.clone());
+    paths.truncate(MAX_RECENT_PATHS);
+}
+
+impl Sweeps {
+    fn advance(&mut self, step: &mut Step<'_>) {
+        if self.is_due(step) {
+            let recent: BTreeSet<_> = self
+                .recent_events
+                .iter()
+                .chain(&self.recent_finds)
+                .collect();
+            self.doubt = None;
+            self.last = Some(Sweep {
+                started: step.now,
+                duration: Duration::ZERO,
+                recent: recent.into_iter().cloned().collect(),
+                directory: Some(ZnodePath::root()),
+            });
+        }
+
+        if let Some(sweep) = &mut self.last
+            && sweep.directory.is_some()
+            && step.may_send(Lane::Directories)
+        {
+            let mut checks = Checks::take(&mut sweep.recent, step);
+            while sweep.recent.is_empty()
+                && let Some(added) = sweep.directory.take_if(|path| checks.try_add(path, step))
+            {
+                sweep.directory = next_directory(&step.tree, &added);
+            }
+
+            let count = checks.send_paced(Lane::Directories, SLOW_RATE, step);
+            sweep.duration =
+                sweep.duration.max(step.now - sweep.started) + time_for(count, SLOW_RATE);
+        }
+    }
+
+    fn is_due(&self, step: &mut Step<'_>) -> bool {
+        if self.doubt <= Some(Doubt::Written) || is_tree_small(step) {
+            return false;
+        }
+
+        self.last.as_ref().is_none_or(|last| {
+            let interval = LAP_INTERVAL.max(last.duration * SWEEP_INTERVAL_FACTOR);
+            last.directory.is_none() && step.is_due(last.started + interval)
+        })
+    }
+}
+
+impl Laps {
+    /// `is_assessed` says whether all known transactions have raised their doubts.
+    fn advance(&mut self, is_busy: bool, is_assessed: bool, step: &mut Step<'_>) {
+        if step.connection.is_waiting(Lane::Pass) {
+            return;
+        }
+        self.report(is_assessed, step);
+
+        let Some(doubt) = self.pass.doubt().filter(|_| step.may_send(Lane::Pass)) else {
+            return;
+        };
+        match &mut self.last {
+            Some(lap) if !self.pass.path().is_root() => lap.doubt = lap.doubt.min(doubt),
+            Some(lap) if !step.is_due(lap.next_start(doubt)) => return,
+            _ => {
+                self.last = Some(Lap {
+                    started: step.now,
+                    doubt,
+                });
+            }
+        }
+
+        let count = self.next_checks(doubt, step).send(Lane::Pass, step);
+        let mut due = self.fast.add(step.now, count, FAST_RATE);
+        if is_busy || doubt == Doubt::Written {
+            due = due.max(self.slow.add(step.now, count, SLOW_RATE));
+        }
+        step.connection.space(Lane::Pass, due - step.now);
+    }
+
+    /// Publishes the start of a finished lap. While nothing is written, the last lap is as good as a new one.
+    fn report(&mut self, is_assessed: bool, step: &mut Step<'_>) {
+        let synced_at = step.connection.synced_at;
+        let is_old = self
+            .searched
+            .is_none_or(|searched| synced_at >= searched + LAP_INTERVAL);
+        let searched = match self.last {
+            _ if is_assessed && is_old && self.pass.doubt().is_none() => synced_at,
+            Some(lap) if self.pass.path().is_root() && Some(lap.started) > self.searched => {
+                lap.started
+            }
+            _ => return,
+        };
+
+        self.searched = Some(searched);
+        step.publish(News::Searched(searched));
+    }
+
+    /// They end with the lap or with the doubt.
+    fn next_checks(&mut self, doubt: Doubt, step: &Step<'_>) -> Checks {
+        let detail = match doubt {
+            Doubt::Written | Doubt::Children => Detail::Children,
+            Doubt::Stats => Detail::Stat,
+        };
+
+        let mut checks = Checks::new(detail, step);
+        while checks.try_add(self.pass.path(), step) {
+            self.pass.advance(&step.tree);
+            if self.pass.doubt() != Some(doubt) || self.pass.path().is_root() {
+                break;
+            }
+        }
+        checks
+    }
+}
+
+impl Lap {
+    /// The earliest start of the next lap.
+    fn next_start(self, doubt: Doubt) -> Instant {
+        if doubt > self.doubt {
+            self.started
+        } else {
+            self.started + LAP_INTERVAL
+        }
+    }
+}
+
+impl Pace {
+    /// Returns when the next batch may start.
+    fn add(&mut self, now: Instant, znodes: usize, znodes_per_second: f64) -> Instant {
+        let earliest = now.checked_sub(HEAD_START).unwrap_or(now);
+        let start = self.due.map_or(earliest, |due| due.max(earliest));
+        *self.due.insert(start + time_for(znodes, znodes_per_second))
+    }
+}
+
+impl CountCheck {
+    /// Whether private znodes may have been created or deleted since the last count. `offset` is `None` if there is no new count.
+    /// With `may_wait`, the next one decides then.
+    fn is_doubtful(&mut self, offset: Option<i64>, may_wait: bool) -> bool {
+        if offset.is_none() && may_wait {
+            return false;
+        }
+
+        let is_same = offset.is_some() && offset == self.offset;
+        self.offset = offset;
+        std::mem::take(&mut self.has_unchecked_writes) && !is_same
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    /// How long a pass takes in batches of 100, if each reply takes 5 ms.
+    fn duration_of_pass(znodes: usize, rate: f64) -> Duration {
+        let start = Instant::now() + HEAD_START;
+        let mut pace = Pace::default();
+        let mut now = start;
+        for _ in 0..znodes / 100 {
+            now = pace.add(now, 100, rate).max(now + Duration::from_millis(5));
+        }
+        now - start
+    }
+
+    #[test]
+    fn rates_keep_the_promised_times() {
+        let slow = duration_of_pass(1_100_000, SLOW_RATE);
+        assert!((14 * 60..15 * 60).contains(&slow.as_secs()), "{slow:?}");
+
+        let fast = duration_of_pass(100_000, FAST_RATE) + HEAD_START;
+        assert_eq!(fast.as_secs_f64().round(), 20.0);
+    }
+
+    #[test]
+    fn only_a_stronger_doubt_starts_the_next_lap_early() {
+        let lap = Lap {
+            started: Instant::now(),
+            doubt: Doubt::Children,
+        };
+
+        assert_eq!(lap.next_start(Doubt::Children), lap.started + LAP_INTERVAL);
+        assert_eq!(lap.next_start(Doubt::Stats), lap.started);
+    }
+
+    fn after_write(check: &mut CountCheck, offset: Option<i64>, may_wait: bool) -> bool {
+        check.has_unchecked_writes = true;
+        check.is_doubtful(offset, may_wait)
+    }
+
+    #[test]
+    fn count_that_events_do_not_explain_is_doubtful() {
+        let mut check = CountCheck::default();
+        assert!(!check.is_doubtful(Some(9), false), "nothing was written");
+
+        let doubts = [9, 10, 10].map(|offset| after_write(&mut check, Some(offset), false));
+        assert_eq!(doubts, [false, true, false]);
+    }
+
+    #[test]
+    fn missing_count_proves_nothing() {
+        let mut check = CountCheck::default();
+        assert!(after_write(&mut check, Some(9), false), "none to compare");
+
+        assert!(!after_write(&mut check, None, true));
+        assert!(check.is_doubtful(Some(10), true), "the later count decides");
+
+        assert!(after_write(&mut check, None, false));
+        assert!(after_write(&mut check, None, false));
+    }
+}
