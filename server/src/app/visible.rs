@@ -172,7 +172,7 @@ impl VisibleCluster {
         }
 
         let cluster = self.cluster.unredacted.clone();
-        let recorded = tokio::task::spawn_blocking(move || cluster.monitor().ensemble_at(at)).await;
+        let recorded = tokio::task::spawn_blocking(move || cluster.summary().ensemble_at(at)).await;
         let Ok(Ok(recorded)) = recorded else {
             tracing::error!(error = ?recorded, "cannot read the past of the servers");
             return Err(ReadRefusal::RecordingUnreadable.into());

@@ -19,7 +19,7 @@ use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{IncidentListener, Monitor};
-use crate::recorder::Recorder;
+use crate::recorder::{Recorder, Summary};
 use crate::recordings::{ActiveRecording, Recordings};
 use crate::replay_recorder::ReplayRecorder;
 use crate::servers::{self, QueryCounts, SessionPoller};
@@ -52,6 +52,7 @@ pub struct Cluster {
     demand: Demand,
     recorder: Arc<Recorder>,
     ensemble: EnsembleWatcher,
+    summary: Arc<Summary>,
     monitor: Arc<Monitor>,
     /// `None` for a data directory.
     recording: Option<Arc<ActiveRecording>>,
@@ -93,27 +94,31 @@ impl Cluster {
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
 
         let ensemble = EnsembleWatcher::default();
+        let summary = Summary::open(&options, &mirror, &recorder, &ensemble)?;
+        tasks.spawn(summary.clone().run(stop.clone()));
+
         let monitor = Arc::new(Monitor::open(
             &options,
             mirror.clone(),
             demand.clone(),
             services.incident_listener.clone(),
             recorder.clone(),
+            summary.clone(),
             ensemble.clone(),
-        )?);
+        ));
         tasks.spawn(monitor.clone().run(stop.clone()));
 
         let watching = ensemble.clone().run(
             options.clone(),
             mirror.clone(),
             demand.clone(),
-            monitor.last_ensemble(),
+            summary.last_ensemble(),
             Outage::resume(recording.has_seen_tree(), monitor.open_outage()),
             services.memory.clone(),
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
 
-        // The monitor has restored what earlier runs have learned, so the first tree is judged with it.
+        // The summary has restored what earlier runs have learned, so the first tree is judged with it.
         tasks.spawn(mirror::follow(
             options.clone(),
             writer,
@@ -129,6 +134,7 @@ impl Cluster {
             demand,
             recorder,
             ensemble,
+            summary,
             monitor,
             recording: Some(recording),
         })
@@ -180,7 +186,7 @@ impl Cluster {
     pub fn change_recording(&self) {
         self.monitor.close_incidents();
         if let Some(recording) = &self.recording {
-            self.monitor.close_database();
+            self.summary.close();
             recording.hand_over();
         }
     }
@@ -227,6 +233,7 @@ impl Cluster {
             &options,
             &cluster.mirror,
             &cluster.recorder,
+            &cluster.summary,
             &cluster.monitor,
             clock,
             &files,
@@ -265,21 +272,24 @@ impl Cluster {
         let recorder = Recorder::open(options, &mirror, &services.retention, files);
         let demand = Demand::default();
         let ensemble = EnsembleWatcher::default();
+        let summary = Summary::open(options, &mirror, &recorder, &ensemble)?;
         let monitor = Monitor::open(
             options,
             mirror.clone(),
             demand.clone(),
             listener,
             recorder.clone(),
+            summary.clone(),
             ensemble.clone(),
         );
-        let monitor = Arc::new(monitor?);
+        let monitor = Arc::new(monitor);
 
         Ok(Self {
             mirror,
             demand,
             recorder,
             ensemble,
+            summary,
             monitor,
             recording: None,
         })
@@ -319,7 +329,12 @@ impl Cluster {
         &self.recorder
     }
 
-    /// Incidents and contention.
+    /// Contention, the statistics of families, and the past of the servers.
+    pub fn summary(&self) -> &Summary {
+        &self.summary
+    }
+
+    /// Incidents.
     pub fn monitor(&self) -> &Monitor {
         &self.monitor
     }

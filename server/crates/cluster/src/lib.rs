@@ -29,6 +29,6 @@ pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
-pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, PathFilter, Recorder};
+pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, PathFilter, Recorder, Summary};
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

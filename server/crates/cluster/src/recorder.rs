@@ -10,25 +10,26 @@ mod changes;
 pub(crate) mod contention;
 mod durations;
 mod ends;
-pub(crate) mod families;
+mod families;
 mod file;
 #[cfg(test)]
 mod fortnight;
 mod lock_filter;
-pub(crate) mod marks;
+mod marks;
 mod periods;
 mod queues;
 mod reader;
-pub(crate) mod released_holders;
-pub(crate) mod servers;
+mod released_holders;
+mod servers;
 pub(crate) mod summary;
+pub(crate) mod summary_database;
 mod tenures;
 #[cfg(test)]
 mod tests;
 mod thinned_copy;
 mod thinning;
 mod timeline;
-pub(crate) mod usual_holds;
+mod usual_holds;
 mod writer;
 
 use std::collections::VecDeque;
@@ -65,6 +66,7 @@ pub use changes::ChangesQuery;
 pub use contention::{ContentionQuery, PathFilter};
 pub(crate) use ends::EndedHold;
 pub(crate) use periods::is_period_file;
+pub use summary::Summary;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
@@ -567,7 +569,7 @@ impl Recorder {
 /// Fails if a file of a recording is newer than this program.
 pub(crate) fn check_file_version(path: &Path) -> Result<(), VersionError> {
     let checked = match path.extension() {
-        _ if path.ends_with(summary::FILE) => summary::SCHEMA.check_file(path),
+        _ if path.ends_with(summary_database::FILE) => summary_database::SCHEMA.check_file(path),
         Some(extension) if extension == "db" => file::SCHEMA.check_file(path),
         _ => Ok(()),
     };

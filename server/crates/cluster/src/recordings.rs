@@ -23,7 +23,7 @@ use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use crate::mirror::{Likeness, Mirror, TreeCheck, TreeIdentity, existed_before};
 use crate::options::Options;
-use crate::recorder::summary::KEEP_MS;
+use crate::recorder::summary_database::KEEP_MS;
 use crate::recorder::{check_file_version, is_period_file};
 use crate::zookeeper::{ConnectOptions, ConnectString};
 

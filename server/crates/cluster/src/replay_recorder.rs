@@ -16,8 +16,8 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
 use crate::recorder::blocked_time::BlockedTime;
-use crate::recorder::summary::KEEP_MS;
-use crate::recorder::{Recorder, RecordingThread};
+use crate::recorder::summary_database::KEEP_MS;
+use crate::recorder::{Recorder, RecordingThread, Summary};
 
 const EVENTS_PER_BATCH: usize = 32;
 const MAX_QUEUED_BATCHES: usize = 8;
@@ -28,6 +28,7 @@ const QUEUE_SAMPLE_MS: u64 = 10_000;
 pub(crate) struct ReplayRecorder {
     writer: RecordingThread,
     recorder: Arc<Recorder>,
+    summary: Arc<Summary>,
     monitor: Arc<Monitor>,
     mirror: Mirror,
     clock: ReplayClock,
@@ -45,6 +46,7 @@ impl ReplayRecorder {
         options: &Options,
         mirror: &Mirror,
         recorder: &Arc<Recorder>,
+        summary: &Arc<Summary>,
         monitor: &Arc<Monitor>,
         clock: ReplayClock,
         files: &FilesReader,
@@ -60,6 +62,7 @@ impl ReplayRecorder {
         Self {
             writer,
             recorder: recorder.clone(),
+            summary: summary.clone(),
             monitor: monitor.clone(),
             mirror: mirror.clone(),
             clock,
@@ -182,6 +185,7 @@ impl ReplayRecorder {
     fn tick(&mut self) -> Result<(), OpenFilesError> {
         let time = self.newest.at;
         let instant = self.instant(time);
+        self.summary.save_revision(&self.newest, instant);
         self.monitor
             .sample(&self.newest, ClockReading { instant, time });
 
@@ -198,7 +202,7 @@ impl ReplayRecorder {
     /// Saves what is still in memory.
     fn finish(mut self) -> Result<(), OpenFilesError> {
         self.clock.set(self.end);
-        self.monitor.save_waits(&self.newest, Duration::ZERO);
+        self.summary.save_waits(&self.newest, Duration::ZERO);
         self.commit()
     }
 }

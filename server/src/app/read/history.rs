@@ -97,7 +97,7 @@ impl Read for LockTimelineRequest {
             let lock = &lock;
             let member = |member: &ZnodePath| revision.get(&MemberQuery { lock, member });
             Ok(LockTimeline {
-                marks: source.unredacted.monitor().marks(from, to),
+                marks: source.unredacted.summary().marks(from, to),
                 long_wait_ms: Some(long_wait_s * 1_000),
                 ..records.timeline(limit, member)
             })
@@ -112,8 +112,8 @@ impl Read for FamilyStatisticsRequest {
 
         in_background(move || {
             let filter = LockFilter(&source.visible.visibility);
-            let monitor = source.unredacted.monitor();
-            monitor
+            let summary = source.unredacted.summary();
+            summary
                 .family_statistics(&self.path, range, &filter)
                 .map_err(|error| internal_error("cannot read the statistics of a family", &error))
         })
@@ -139,7 +139,7 @@ impl Read for LoadHistoryRequest {
         let (from, to) = time_range(&source, self.from, self.to)?;
 
         in_background(move || {
-            let history = source.unredacted.monitor().load_history(from, to);
+            let history = source.unredacted.summary().load_history(from, to);
             let mut history = history
                 .map_err(|error| internal_error("cannot read the load of the servers", &error))?;
 
@@ -167,14 +167,14 @@ impl Read for ContentionRequest {
         };
 
         in_background(move || {
-            let monitor = source.unredacted.monitor();
-            let mut map = monitor
+            let summary = source.unredacted.summary();
+            let mut map = summary
                 .contention(&query, &LockFilter(&source.visible.visibility))
                 .map_err(|error| internal_error("cannot read the contention map", &error))?;
 
             let gaps = source.unredacted.recorder().gaps(map.from, map.to);
             map.gaps.extend(gaps);
-            map.marks = monitor.marks(map.from, map.to);
+            map.marks = summary.marks(map.from, map.to);
             Ok(map)
         })
         .await

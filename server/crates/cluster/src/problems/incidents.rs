@@ -14,7 +14,7 @@ use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp,
 
 use super::incident_record::{IncidentRecord, is_same_kind};
 use crate::recorder::EndedHold;
-use crate::recorder::summary::KEEP_MS;
+use crate::recorder::summary_database::KEEP_MS;
 
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
@@ -748,7 +748,7 @@ mod tests {
     use zooscope_protocol::{FindingCode, SessionId};
 
     use super::*;
-    use crate::recorder::summary::SummaryDatabase;
+    use crate::recorder::summary_database::SummaryDatabase;
 
     struct Simulation {
         incidents: Incidents,

@@ -1,4 +1,4 @@
-//! Samples the causes of a cluster once a second, and saves its blocked time.
+//! Samples the causes of a cluster once a second, and follows its incidents.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
@@ -6,14 +6,11 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::{Mutex, MutexGuard};
-use rusqlite::{Connection, Transaction};
+use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
-use zooscope_host::error_chain;
-use zooscope_model::{ReleasedHolder, Revision, UsualHolds, ensemble_causes, views};
-use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
+use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::finding::ensemble::EnsembleDown;
-use zooscope_protocol::history::{ContentionMap, FamilyStatistics};
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
@@ -27,15 +24,11 @@ use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::recorder::contention::{self, ContentionQuery, PathFilter, contention_map};
-use crate::recorder::summary::SummaryDatabase;
-use crate::recorder::{Recorder, families, marks};
-use crate::recorder::{released_holders, servers, usual_holds};
+use crate::recorder::summary::is_due;
+use crate::recorder::{Recorder, Summary};
 
 const INTERVAL: Duration = Duration::from_secs(1);
-const SAVE_INTERVAL: Duration = Duration::from_secs(10);
-/// A reader of the contention map saves the newest waits first, but not more often than this.
-const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
+const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
 /// How long after a release the sessions are requested all the time, so that the note ends soon after the old holder. Later the recorder's
@@ -64,7 +57,7 @@ pub struct IncidentChange<'a> {
     pub announced_findings: &'a [Finding],
 }
 
-/// Detects the incidents of one cluster, and sums up how long clients are blocked. Both are kept for 14 days.
+/// Detects the incidents of one cluster. They are kept for 14 days.
 #[derive(Debug)]
 pub struct Monitor {
     cluster: String,
@@ -75,25 +68,19 @@ pub struct Monitor {
     ensemble: EnsembleWatcher,
     /// Redacts findings before they are saved.
     masks: Masks,
-    database: SummaryDatabase,
+    summary: Arc<Summary>,
     incidents: Mutex<Incidents>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
-    /// Locked while the states of the ensemble are saved, which keeps them in order.
-    servers_saved_at: Mutex<Option<Instant>>,
-    /// The same for the waits.
-    waits_saved_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
 struct Sampling {
     /// Since when the mirror was live at the last sample. It changes with each outage, however short.
     live_since: Option<Timestamp>,
-    saved_at: Option<Instant>,
+    expired_at: Option<Instant>,
     demanded_at: Option<Instant>,
     downgrades_demanded_at: Option<Instant>,
-    saved_holds: UsualHolds,
-    saved_released: Arc<Vec<ReleasedHolder>>,
 }
 
 impl Monitor {
@@ -103,37 +90,25 @@ impl Monitor {
         demand: Demand,
         listener: Option<Arc<dyn IncidentListener>>,
         recorder: Arc<Recorder>,
+        summary: Arc<Summary>,
         ensemble: EnsembleWatcher,
-    ) -> rusqlite::Result<Self> {
-        let cluster = &options.name;
-        let database = SummaryDatabase::open(&options.data_dir, cluster, mirror.clock())?;
-
-        let records = read_or_log(&database, cluster, "incidents", incidents::read);
-        let saved_holds = read_or_log(&database, cluster, "holds", usual_holds::read);
-        let released = read_or_log(&database, cluster, "releases", released_holders::read);
-        mirror.restore_usual_holds(saved_holds.clone());
-        mirror.add_released_holders(&released);
-
+    ) -> Self {
+        let records = summary.read_or_log("incidents", incidents::read);
         let incidents = Incidents::load(records, &options.thresholds, mirror.clock().read());
-        Ok(Self {
-            cluster: cluster.clone(),
+
+        Self {
+            cluster: options.name.clone(),
             mirror,
             demand,
             listener,
             recorder,
             ensemble,
             masks: Masks(options.masks.clone()),
-            database,
+            summary,
             incidents: Mutex::new(incidents),
-            sampling: Mutex::new(Sampling {
-                saved_holds,
-                saved_released: Arc::new(released),
-                ..Sampling::default()
-            }),
+            sampling: Mutex::default(),
             requested_addresses: Mutex::default(),
-            servers_saved_at: Mutex::default(),
-            waits_saved_at: Mutex::default(),
-        })
+        }
     }
 
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
@@ -145,32 +120,15 @@ impl Monitor {
                 tracing::error!(cluster = self.cluster, %error, "incidents cannot be detected");
             }
         }
-
-        let save = move || {
-            self.save_servers(Duration::ZERO);
-
-            let revision = self.mirror.current();
-            self.save_waits(&revision, Duration::ZERO);
-
-            let mut sampling = self.sampling.lock();
-            self.save_holds(&revision, &mut sampling);
-            self.save_released_holders(&revision, &mut sampling);
-        };
-        tokio::task::spawn_blocking(save).await.ok();
     }
 
     fn observe(&self) {
-        self.save_marks();
-        self.save_servers(SAVE_INTERVAL);
-
         self.sample(&self.mirror.current(), self.mirror.clock().read());
     }
 
     /// Updates the incidents from the revision that is the newest at this time.
     pub(crate) fn sample(&self, revision: &Revision, now: ClockReading) {
         let mut sampling = self.sampling.lock();
-        self.save_released_holders(revision, &mut sampling);
-
         if revision.info.status != ClusterStatus::Live {
             self.update_incidents(None, now);
             return;
@@ -181,10 +139,8 @@ impl Monitor {
             self.incidents.lock().resume(now);
         }
 
-        if is_due(&mut sampling.saved_at, SAVE_INTERVAL, now.instant) {
+        if is_due(&mut sampling.expired_at, EXPIRY_INTERVAL, now.instant) {
             let retention_time = self.recorder.retention_time();
-            self.save_waits(revision, Duration::ZERO);
-            self.save_holds(revision, &mut sampling);
             self.incidents.lock().remove_old(retention_time);
         }
 
@@ -226,50 +182,6 @@ impl Monitor {
         }
     }
 
-    /// Does nothing if they were saved less than `interval` ago.
-    pub(crate) fn save_waits(&self, revision: &Revision, interval: Duration) {
-        let mut saved_at = self.waits_saved_at.lock();
-        if !is_due(&mut saved_at, interval, Instant::now()) {
-            return;
-        }
-
-        let columns = self.recorder.blocked.lock().take();
-        if !columns.is_empty() {
-            let sessions = &revision.session_report;
-            let retention_time = self.recorder.retention_time();
-            self.database.write(|transaction| {
-                contention::save(transaction, &columns, sessions, retention_time)
-            });
-        }
-    }
-
-    fn save_holds(&self, revision: &Revision, sampling: &mut Sampling) {
-        let holds = revision.usual_holds();
-        let saved = &sampling.saved_holds;
-        if holds.changes_since(saved).next().is_none() {
-            return;
-        }
-
-        let retention_time = self.recorder.retention_time();
-        let save = |transaction: &Transaction<'_>| {
-            usual_holds::save(transaction, holds, saved, retention_time)
-        };
-        if self.database.write(save) {
-            sampling.saved_holds = holds.clone();
-        }
-    }
-
-    fn save_released_holders(&self, revision: &Revision, sampling: &mut Sampling) {
-        let holders = &revision.released_holders;
-        let save = |transaction: &Transaction<'_>| {
-            released_holders::save(transaction, holders, &self.masks)
-        };
-
-        if *holders != sampling.saved_released && self.database.write(save) {
-            sampling.saved_released = holders.clone();
-        }
-    }
-
     /// Without a live revision, only the incidents of the ensemble change.
     fn update_incidents(&self, revision: Option<&Revision>, now: ClockReading) {
         // This takes a while in a large cluster, so do it before locking the incidents.
@@ -308,13 +220,8 @@ impl Monitor {
         self.announce_and_save(incidents, due);
     }
 
-    /// Call it before the folder of a stopped cluster is renamed. Windows refuses that while a file in it is open.
-    pub(crate) fn close_database(&self) {
-        self.database.close();
-    }
-
     fn announce_and_save(&self, mut incidents: MutexGuard<'_, Incidents>, due: Vec<DueAlert>) {
-        if self.database.take_replaced() {
+        if self.summary.database.take_replaced() {
             incidents.save_all_again();
         }
 
@@ -336,7 +243,7 @@ impl Monitor {
 
         let save =
             |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
-        let is_saved = changes.is_empty() || self.database.write(save);
+        let is_saved = changes.is_empty() || self.summary.database.write(save);
         if !is_saved {
             self.incidents
                 .lock()
@@ -394,29 +301,6 @@ impl Monitor {
         incidents + self.ensemble.version()
     }
 
-    fn save_marks(&self) {
-        let changed = self.ensemble.take_marks();
-        if !changed.is_empty() {
-            let retention_time = self.recorder.retention_time();
-            self.database
-                .write(|transaction| marks::save(transaction, &changed, retention_time));
-        }
-    }
-
-    fn save_servers(&self, interval: Duration) {
-        let mut saved_at = self.servers_saved_at.lock();
-        if !is_due(&mut saved_at, interval, Instant::now()) {
-            return;
-        }
-
-        let states = self.ensemble.take_states();
-        if !states.is_empty() {
-            let retention_time = self.recorder.retention_time();
-            self.database
-                .write(|transaction| servers::save(transaction, &states, retention_time));
-        }
-    }
-
     /// The fact of the open incident about an outage.
     pub(crate) fn open_outage(&self) -> Option<EnsembleDown> {
         let records = self.incidents();
@@ -425,89 +309,6 @@ impl Monitor {
             FindingFact::EnsembleDown(fact) => Some(fact.clone()),
             _ => None,
         })
-    }
-
-    /// Empty if nothing was recorded.
-    pub(crate) fn last_ensemble(&self) -> Ensemble {
-        let read = |connection: &Connection| servers::last_state(connection, Timestamp(i64::MAX));
-        read_or_log(&self.database, &self.cluster, "states of the servers", read)
-            .unwrap_or_default()
-    }
-
-    /// The servers at a time in the past, or `None` if the console was not running. Waits for SQLite.
-    ///
-    /// # Errors
-    /// If SQLite cannot read the database.
-    pub fn ensemble_at(&self, at: Timestamp) -> rusqlite::Result<Option<Ensemble>> {
-        self.save_servers(Duration::ZERO);
-        self.database
-            .read(|connection| servers::state_at(connection, at))
-    }
-
-    /// The figures of the servers in a range. Waits for SQLite.
-    ///
-    /// # Errors
-    /// If SQLite cannot read the database.
-    pub fn load_history(&self, from: Timestamp, to: Timestamp) -> rusqlite::Result<LoadHistory> {
-        self.save_servers(Duration::ZERO);
-        let history = self
-            .database
-            .read(|connection| servers::history(connection, from, to))?;
-        Ok(LoadHistory {
-            marks: self.marks(from, to),
-            ..history
-        })
-    }
-
-    /// The elections and outages in a range, the oldest first. Waits for SQLite, so call it outside the async runtime. If the
-    /// database cannot be read, that is logged and there are none.
-    pub fn marks(&self, from: Timestamp, to: Timestamp) -> Vec<EnsembleMark> {
-        let marks = self
-            .database
-            .read(|connection| marks::read(connection, from, to));
-        marks.unwrap_or_else(|error| {
-            let error = error_chain(&error);
-            tracing::error!(
-                cluster = self.cluster,
-                error,
-                "cannot read elections and outages"
-            );
-            Vec::new()
-        })
-    }
-
-    /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the async runtime.
-    ///
-    /// # Errors
-    /// If SQLite cannot read the database.
-    pub fn contention(
-        &self,
-        query: &ContentionQuery,
-        filter: &dyn PathFilter,
-    ) -> rusqlite::Result<ContentionMap> {
-        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
-
-        let now = self.mirror.clock().now();
-        self.database
-            .read(|connection| contention_map(connection, query, now, filter))
-    }
-
-    /// The statistics of the family of a lock, or of a pattern. They are empty if `filter` may hide a member. Waits for SQLite.
-    ///
-    /// # Errors
-    /// If SQLite cannot read the database.
-    pub fn family_statistics(
-        &self,
-        path: &ZnodePath,
-        range: (Timestamp, Timestamp),
-        filter: &dyn PathFilter,
-    ) -> rusqlite::Result<FamilyStatistics> {
-        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
-
-        let now = self.mirror.clock().now();
-        let is_visible = |path: &ZnodePath| filter.can_see_subtree(path);
-        self.database
-            .read(|connection| families::read(connection, path, range, now, is_visible))
     }
 }
 
@@ -553,27 +354,4 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
     let is_left_out = |path| revision.tree.left_out_above(path).is_some();
     let has_lost_evidence = record.finding.members.iter().any(is_left_out);
     has_lost_blocker || has_lost_scope || has_lost_evidence
-}
-
-/// Returns nothing after an error, so that the console starts anyway.
-fn read_or_log<T: Default>(
-    database: &SummaryDatabase,
-    cluster: &str,
-    subject: &str,
-    read: fn(&Connection) -> rusqlite::Result<T>,
-) -> T {
-    database.read(read).unwrap_or_else(|error| {
-        let error = error_chain(&error);
-        tracing::error!(cluster, error, "earlier {subject} cannot be read");
-        T::default()
-    })
-}
-
-/// Whether `interval` has passed since `last`. If so, sets `last` to `now`.
-fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool {
-    let is_due = last.is_none_or(|last| now.duration_since(last) >= interval);
-    if is_due {
-        *last = Some(now);
-    }
-    is_due
 }

@@ -19,7 +19,7 @@ use super::file::Error;
 use super::periods::{
     DAY_MS, MIN_FREE_BYTES, RecordedFile, file_bytes, folder_bytes, is_damage, remove_file,
 };
-use super::{Recorder, summary, thinning};
+use super::{Recorder, summary_database, thinning};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
 /// Thinning begins this far above the free space at which files are deleted.
@@ -156,7 +156,7 @@ impl Recorder {
         let mut thinned = self.periods.lock().files.clone();
         thinned.retain(|file| file.kept.is_some());
         let thinned_bytes: u64 = thinned.iter().map(|file| file_bytes(&file.path)).sum();
-        let summary_bytes = file_bytes(&self.folder.join(summary::FILE));
+        let summary_bytes = file_bytes(&self.folder.join(summary_database::FILE));
         let full_detail_beside = |thinned_bytes: u64| {
             let others = thinned_bytes + summary_bytes;
             let room = self.usable_bytes().saturating_sub(others);

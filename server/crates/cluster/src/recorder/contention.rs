@@ -15,7 +15,7 @@ use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow, Rec
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::families::{self, CountsByFamily};
-use super::summary::KEEP_MS;
+use super::summary_database::KEEP_MS;
 
 pub(super) const SECOND_MS: i64 = 1_000;
 const MINUTE_MS: i64 = 60 * SECOND_MS;
@@ -623,7 +623,7 @@ fn lock_path(connection: &Connection, place: i64) -> rusqlite::Result<Option<Zno
 mod tests {
     use zooscope_protocol::ClientInfo;
 
-    use super::super::summary::SummaryDatabase;
+    use super::super::summary_database::SummaryDatabase;
     use super::*;
 
     /// A multiple of all widths.

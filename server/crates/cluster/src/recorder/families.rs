@@ -11,7 +11,7 @@ use zooscope_model::family_pattern;
 use zooscope_protocol::history::{FamilyStatistics, Percentiles, histogram_position};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::summary::KEEP_MS;
+use super::summary_database::KEEP_MS;
 
 const MINUTE_MS: i64 = 60_000;
 const HOUR_MS: i64 = 60 * MINUTE_MS;
@@ -296,7 +296,7 @@ pub(crate) fn read(
 
 #[cfg(test)]
 mod tests {
-    use super::super::summary::SummaryDatabase;
+    use super::super::summary_database::SummaryDatabase;
     use super::*;
 
     const START: i64 = 500_000 * HOUR_MS;

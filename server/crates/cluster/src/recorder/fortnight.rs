@@ -53,6 +53,7 @@ struct Simulation {
     started: Instant,
     recorder: Arc<Recorder>,
     writer: RecordingThread,
+    summary: Arc<super::Summary>,
     monitor: Monitor,
     tree: Tree,
     revision: Arc<Revision>,
@@ -132,12 +133,14 @@ impl Simulation {
 
         let revision = mirror.current();
         let ensemble = EnsembleWatcher::default();
+        let summary = super::Summary::open(&options, &mirror, &recorder, &ensemble).unwrap();
         let monitor = Monitor::open(
             &options,
             mirror,
             Demand::default(),
             None,
             recorder.clone(),
+            summary.clone(),
             ensemble,
         );
 
@@ -147,7 +150,8 @@ impl Simulation {
             started: Instant::now(),
             recorder,
             writer,
-            monitor: monitor.unwrap(),
+            summary,
+            monitor,
             tree: revision.tree.clone(),
             revision,
             zxid: 0,
@@ -301,6 +305,7 @@ impl Simulation {
             instant: self.started + Duration::from_millis((at - START).cast_unsigned()),
             time: self.revision.at,
         };
+        self.summary.save_revision(&self.revision, now.instant);
         self.monitor.sample(&self.revision, now);
 
         if at % 60_000 == 0 {
@@ -394,7 +399,7 @@ impl Simulation {
     fn assert_family(&self) {
         let first_day = (Timestamp(START), Timestamp(START + DAY_MS));
         let family = self
-            .monitor
+            .summary
             .family_statistics(&order(0), first_day, &Everything);
         let family = family.unwrap();
 

@@ -4,7 +4,7 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
 
-use super::summary::KEEP_MS;
+use super::summary_database::KEEP_MS;
 
 /// A range with more marks gets the newest.
 const MAX_MARKS: u32 = 500;
@@ -73,7 +73,7 @@ pub(crate) fn read(
 
 #[cfg(test)]
 mod tests {
-    use super::super::summary::SummaryDatabase;
+    use super::super::summary_database::SummaryDatabase;
     use super::*;
 
     #[test]

@@ -11,7 +11,7 @@ use zooscope_protocol::ensemble::{
     ConsoleLoad, Ensemble, EnsembleServer, LoadHistory, LoadSeries, Metric,
 };
 
-use super::summary::KEEP_MS;
+use super::summary_database::KEEP_MS;
 
 /// The interval at which the servers are sampled.
 const ROUND_MS: i64 = 2_000;
@@ -280,7 +280,7 @@ fn has_columns(connection: &Connection, width: i64, from: i64) -> rusqlite::Resu
 #[cfg(test)]
 mod tests {
     use super::*;
-    use crate::recorder::summary::SummaryDatabase;
+    use crate::recorder::summary_database::SummaryDatabase;
 
     fn state(at: i64, connections: u64) -> Arc<Ensemble> {
         let server = EnsembleServer {

@@ -1,275 +1,305 @@
-//! `history/CLUSTER/summary.db`: contention, incidents, the statistics of families and the load of the servers, which are small and therefore kept the longest.
+//! Saves the small data that outlasts the recording of holds, and answers the queries about it.
 
-use std::path::{Path, PathBuf};
-use std::sync::atomic::{AtomicBool, Ordering};
+use std::sync::Arc;
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use rusqlite::{Connection, Transaction, TransactionBehavior};
-use zooscope_host::clock::Clock;
-use zooscope_host::file::escape_name;
-use zooscope_host::schema::{DatabaseSchema, VersionError};
-use zooscope_host::storage::create_private_folder;
-use zooscope_host::{error_chain, private};
+use rusqlite::{Connection, Transaction};
+use tokio_util::sync::CancellationToken;
+use zooscope_host::{clock, error_chain};
+use zooscope_model::{ReleasedHolder, Revision, UsualHolds};
+use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
+use zooscope_protocol::history::{ContentionMap, FamilyStatistics};
+use zooscope_protocol::redact::Masks;
+use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
-use super::periods::is_damage;
+use super::contention::{self, ContentionQuery, PathFilter, contention_map};
+use super::summary_database::SummaryDatabase;
+use super::{Recorder, families, marks, released_holders, servers, usual_holds};
+use crate::ensemble::EnsembleWatcher;
+use crate::mirror::Mirror;
+use crate::options::Options;
 
-/// How long contention and incidents are kept.
-pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
+const INTERVAL: Duration = Duration::from_secs(1);
+const SAVE_INTERVAL: Duration = Duration::from_secs(10);
+/// A reader of the contention map saves the newest waits first, but not more often than this.
+const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-pub(super) const FILE: &str = "summary.db";
-
-pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
-    first_version: 5,
-    steps: &[TABLES, SERVER_TABLES, COVERAGE, SERVER_COUNT, FAMILIES],
-};
-
-/// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
-/// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
-/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
-const TABLES: &str = "
-CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
-CREATE TABLE wait (
-    width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, session INTEGER NOT NULL, client TEXT,
-    blocked_ms INTEGER NOT NULL, PRIMARY KEY (width, start, place, session)
-) STRICT, WITHOUT ROWID;
-CREATE TABLE incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
-CREATE TABLE damage (at INTEGER NOT NULL) STRICT;
-CREATE TABLE mark (
-    since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
-) STRICT, WITHOUT ROWID;
-CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
-CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
-";
-
-/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have
-/// both tables already.
-const SERVER_TABLES: &str = "
-CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
-CREATE TABLE IF NOT EXISTS load (
-    width INTEGER NOT NULL, start INTEGER NOT NULL, server TEXT NOT NULL, latency_us INTEGER, lifetime_latency_us INTEGER, fsync_us INTEGER,
-    requests_per_second INTEGER, connections INTEGER, watches INTEGER, znodes INTEGER, disk_bytes INTEGER, lag_ms INTEGER, outstanding INTEGER,
-    PRIMARY KEY (width, start, server)
-) STRICT, WITHOUT ROWID;
-";
-
-/// `coverage` has one row for each column of the contention map in which the console was counting. Earlier versions did not store
-/// that, so their columns with waits count as complete.
-const COVERAGE: &str = "
-ALTER TABLE wait ADD COLUMN acquisitions INTEGER NOT NULL DEFAULT 0;
-CREATE TABLE coverage (
-    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, items INTEGER, PRIMARY KEY (width, start)
-) STRICT, WITHOUT ROWID;
-INSERT INTO coverage (width, start, recorded_ms) SELECT DISTINCT width, start, width FROM wait;
-";
-
-/// Earlier versions counted the servers by their roles whenever they showed a state.
-const SERVER_COUNT: &str = "
-UPDATE ensemble SET state = json_set(state, '$.count', json((
-    SELECT json_object(
-        'serving', count(*) FILTER (WHERE value ->> 'role' IN ('leader', 'follower', 'observer', 'standalone')),
-        'out', count(*) FILTER (WHERE value ->> 'role' IN ('read_only', 'not_serving', 'no_answer')),
-        'unknown', count(*) FILTER (WHERE value ->> 'role' = 'unknown')
-    ) FROM json_each(state, '$.servers')
-))) WHERE json_valid(state);
-";
-
-/// `family` has one row for each column of time and each family of locks that was used in it. `held` and `waited` are histograms in
-/// postcard's format. `is_partial` is 1 if rows were deleted from the column, because it had too many.
-const FAMILIES: &str = "
-CREATE TABLE family_column (
-    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, is_partial INTEGER NOT NULL, PRIMARY KEY (width, start)
-) STRICT, WITHOUT ROWID;
-CREATE TABLE family (
-    width INTEGER NOT NULL, start INTEGER NOT NULL, pattern TEXT NOT NULL, acquisitions INTEGER NOT NULL, held BLOB NOT NULL,
-    waited BLOB NOT NULL, PRIMARY KEY (width, start, pattern)
-) STRICT, WITHOUT ROWID;
-";
-
-/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
-const MAX_LOG_PAGES: u32 = 48;
-
+/// Blocked time, usual holds, released holders, elections, outages and the states of the servers. They are kept for 14 days.
 #[derive(Debug)]
-pub(crate) struct SummaryDatabase {
-    path: PathBuf,
-    clock: Clock,
-    connection: Mutex<Connection>,
-    /// Whether the last write failed. Only the first failure is logged.
-    is_failing: AtomicBool,
-    was_replaced: AtomicBool,
+pub struct Summary {
+    cluster: String,
+    mirror: Mirror,
+    recorder: Arc<Recorder>,
+    ensemble: EnsembleWatcher,
+    /// Redacts released holders before they are saved.
+    masks: Masks,
+    /// The monitor keeps its incidents there, too.
+    pub(crate) database: SummaryDatabase,
+    saved: Mutex<Saved>,
+    /// Locked while the states of the ensemble are saved, which keeps them in order.
+    servers_saved_at: Mutex<Option<Instant>>,
+    /// The same for the waits.
+    waits_saved_at: Mutex<Option<Instant>>,
 }
 
-impl SummaryDatabase {
-    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the console stops.
-    pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
-        let path = data_dir
-            .join("history")
-            .join(&*escape_name(cluster))
-            .join(FILE);
-        let opened = open_file(&path).or_else(|error| {
-            let is_too_old = matches!(SCHEMA.check_file(&path), Err(VersionError::Older(_)));
-            if is_damage(&error) || is_too_old {
-                replace_file(&path, clock)
-            } else {
-                Err(error)
-            }
-        });
+#[derive(Debug, Default)]
+struct Saved {
+    at: Option<Instant>,
+    holds: UsualHolds,
+    released: Arc<Vec<ReleasedHolder>>,
+}
 
-        let connection = opened.or_else(|error| {
+impl Summary {
+    /// Also gives the mirror the usual holds and the released holders of earlier runs.
+    pub(crate) fn open(
+        options: &Options,
+        mirror: &Mirror,
+        recorder: &Arc<Recorder>,
+        ensemble: &EnsembleWatcher,
+    ) -> rusqlite::Result<Arc<Self>> {
+        let summary = Self {
+            cluster: options.name.clone(),
+            mirror: mirror.clone(),
+            recorder: recorder.clone(),
+            ensemble: ensemble.clone(),
+            masks: Masks(options.masks.clone()),
+            database: SummaryDatabase::open(&options.data_dir, &options.name, mirror.clock())?,
+            saved: Mutex::default(),
+            servers_saved_at: Mutex::default(),
+            waits_saved_at: Mutex::default(),
+        };
+
+        let holds = summary.read_or_log("holds", usual_holds::read);
+        let released = Arc::new(summary.read_or_log("releases", released_holders::read));
+        mirror.restore_usual_holds(holds.clone());
+        mirror.add_released_holders(&released);
+
+        *summary.saved.lock() = Saved {
+            at: None,
+            holds,
+            released,
+        };
+        Ok(Arc::new(summary))
+    }
+
+    /// Returns nothing after an error, so that the console starts anyway.
+    pub(crate) fn read_or_log<T: Default>(
+        &self,
+        subject: &str,
+        read: fn(&Connection) -> rusqlite::Result<T>,
+    ) -> T {
+        self.database.read(read).unwrap_or_else(|error| {
             let error = error_chain(&error);
-            tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
-            open_in_memory()
-        })?;
-
-        Ok(Self {
-            path,
-            clock: clock.clone(),
-            connection: Mutex::new(connection),
-            is_failing: AtomicBool::new(false),
-            was_replaced: AtomicBool::new(false),
+            tracing::error!(
+                cluster = self.cluster,
+                error,
+                "earlier {subject} cannot be read"
+            );
+            T::default()
         })
     }
 
-    #[cfg(test)]
-    pub(crate) fn for_tests(data_dir: &Path) -> Self {
-        Self::open(data_dir, "test", &Clock::new(Default::default)).unwrap()
-    }
-
-    pub(crate) fn read<T>(
-        &self,
-        query: impl Fn(&Connection) -> rusqlite::Result<T>,
-    ) -> rusqlite::Result<T> {
-        self.run(|connection| query(connection))
-    }
-
-    /// Later changes stay in memory.
-    pub(crate) fn close(&self) {
-        if let Ok(in_memory) = open_in_memory() {
-            *self.connection.lock() = in_memory;
-        }
-    }
-
-    /// Whether a damaged file was replaced since the last call.
-    pub(crate) fn take_replaced(&self) -> bool {
-        self.was_replaced.swap(false, Ordering::Relaxed)
-    }
-
-    /// If the work finds a bad page, it is repeated with a new file.
-    fn run<T>(&self, work: impl Fn(&mut Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
-        let mut connection = self.connection.lock();
-        match work(&mut connection) {
-            Err(error) if is_damage(&error) => {
-                // Close the old file first, because SQLite then deletes the journal of that name.
-                *connection = open_in_memory()?;
-                self.was_replaced.store(true, Ordering::Relaxed);
-                *connection = replace_file(&self.path, &self.clock)?;
-                work(&mut connection)
+    pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
+        let mut ticks = clock::ticks(INTERVAL);
+        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
+            let summary = self.clone();
+            if let Err(error) = tokio::task::spawn_blocking(move || summary.save_present()).await {
+                tracing::error!(cluster = self.cluster, %error, "the summary cannot be saved");
             }
-            result => result,
-        }
-    }
-
-    /// Returns whether everything was written. Otherwise nothing was.
-    pub(crate) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
-        let result = self.run(|connection| {
-            let transaction =
-                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
-            change(&transaction)?;
-            transaction.commit()
-        });
-
-        let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
-        match &result {
-            Err(error) if !was_failing => {
-                let error = error_chain(error);
-                tracing::error!(path = %self.path.display(), error, "cannot save contention and incidents");
-            }
-            Ok(()) if was_failing => {
-                tracing::info!(path = %self.path.display(), "contention and incidents are saved again");
-            }
-            _ => {}
         }
 
-        result.is_ok()
-    }
-}
+        let save = move || {
+            self.save_servers(Duration::ZERO);
 
-fn open_file(path: &Path) -> rusqlite::Result<Connection> {
-    // If this fails, SQLite cannot open the file and returns an error.
-    if let Some(folder) = path.parent() {
-        create_private_folder(folder).ok();
-    }
+            let revision = self.mirror.current();
+            self.save_waits(&revision, Duration::ZERO);
 
-    private::open(path).ok();
-    let connection = SCHEMA.open(path, "normal")?;
-    connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
-    connection.set_prepared_statement_cache_capacity(32);
-    Ok(connection)
-}
-
-/// Renames a damaged file, and opens a new one.
-fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
-    tracing::error!(path = %path.display(), "the file is damaged or too old, so contention and incidents start again; it was renamed");
-    std::fs::rename(path, path.with_extension("db.damaged")).ok();
-
-    // SQLite would apply an old journal to the new file.
-    for extension in ["db-wal", "db-shm"] {
-        std::fs::remove_file(path.with_extension(extension)).ok();
-    }
-
-    let connection = open_file(path)?;
-    connection.execute("INSERT INTO damage (at) VALUES (?)", [clock.now().0])?;
-    Ok(connection)
-}
-
-fn open_in_memory() -> rusqlite::Result<Connection> {
-    let mut connection = Connection::open_in_memory()?;
-    SCHEMA.create_tables(&mut connection)?;
-    Ok(connection)
-}
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    fn insert_path(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
-        transaction.execute_batch("INSERT INTO place VALUES (1, '/a')")
-    }
-
-    #[test]
-    fn damaged_file_is_replaced() {
-        let folder = tempfile::tempdir().unwrap();
-        let file = folder.path().join("history/test").join(FILE);
-        drop(SummaryDatabase::for_tests(folder.path()));
-
-        #[cfg(unix)]
-        {
-            use std::os::unix::fs::PermissionsExt as _;
-
-            let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
-            assert_eq!(
-                (mode(&folder.path().join("history")), mode(&file)),
-                (0o700, 0o600)
-            );
-        }
-
-        std::fs::write(&file, [7; 10_000]).unwrap();
-        let database = SummaryDatabase::for_tests(folder.path());
-        assert!(database.write(insert_path));
-        assert!(file.with_extension("db.damaged").exists());
-
-        drop(database);
-        let again = SummaryDatabase::for_tests(folder.path());
-        let count = |connection: &Connection| {
-            connection.query_row("SELECT count(*) FROM place", [], |row| row.get::<_, i64>(0))
+            let mut saved = self.saved.lock();
+            self.save_holds(&revision, &mut saved);
+            self.save_released_holders(&revision, &mut saved);
         };
-        assert_eq!(again.read(count).unwrap(), 1);
+        tokio::task::spawn_blocking(save).await.ok();
     }
 
-    #[test]
-    fn unusable_folder_is_replaced_by_memory() {
-        let folder = tempfile::tempdir().unwrap();
-        std::fs::write(folder.path().join("history"), "a file").unwrap();
-        let database = SummaryDatabase::for_tests(folder.path());
-        assert!(database.write(insert_path));
+    fn save_present(&self) {
+        self.save_marks();
+        self.save_servers(SAVE_INTERVAL);
+        self.save_revision(&self.mirror.current(), Instant::now());
     }
+
+    /// Saves the parts that are due, from the revision that is the newest at this time.
+    pub(crate) fn save_revision(&self, revision: &Revision, now: Instant) {
+        let mut saved = self.saved.lock();
+        self.save_released_holders(revision, &mut saved);
+
+        if revision.info.status == ClusterStatus::Live && is_due(&mut saved.at, SAVE_INTERVAL, now)
+        {
+            self.save_waits(revision, Duration::ZERO);
+            self.save_holds(revision, &mut saved);
+        }
+    }
+
+    /// Does nothing if they were saved less than `interval` ago.
+    pub(crate) fn save_waits(&self, revision: &Revision, interval: Duration) {
+        let mut saved_at = self.waits_saved_at.lock();
+        if !is_due(&mut saved_at, interval, Instant::now()) {
+            return;
+        }
+
+        let columns = self.recorder.blocked.lock().take();
+        if !columns.is_empty() {
+            let sessions = &revision.session_report;
+            let retention_time = self.recorder.retention_time();
+            self.database.write(|transaction| {
+                contention::save(transaction, &columns, sessions, retention_time)
+            });
+        }
+    }
+
+    fn save_holds(&self, revision: &Revision, saved: &mut Saved) {
+        let holds = revision.usual_holds();
+        if holds.changes_since(&saved.holds).next().is_none() {
+            return;
+        }
+
+        let retention_time = self.recorder.retention_time();
+        let save = |transaction: &Transaction<'_>| {
+            usual_holds::save(transaction, holds, &saved.holds, retention_time)
+        };
+        if self.database.write(save) {
+            saved.holds = holds.clone();
+        }
+    }
+
+    fn save_released_holders(&self, revision: &Revision, saved: &mut Saved) {
+        let holders = &revision.released_holders;
+        let save = |transaction: &Transaction<'_>| {
+            released_holders::save(transaction, holders, &self.masks)
+        };
+
+        if *holders != saved.released && self.database.write(save) {
+            saved.released = holders.clone();
+        }
+    }
+
+    fn save_marks(&self) {
+        let changed = self.ensemble.take_marks();
+        if !changed.is_empty() {
+            let retention_time = self.recorder.retention_time();
+            self.database
+                .write(|transaction| marks::save(transaction, &changed, retention_time));
+        }
+    }
+
+    fn save_servers(&self, interval: Duration) {
+        let mut saved_at = self.servers_saved_at.lock();
+        if !is_due(&mut saved_at, interval, Instant::now()) {
+            return;
+        }
+
+        let states = self.ensemble.take_states();
+        if !states.is_empty() {
+            let retention_time = self.recorder.retention_time();
+            self.database
+                .write(|transaction| servers::save(transaction, &states, retention_time));
+        }
+    }
+
+    /// Call it before the folder of a stopped cluster is renamed. Windows refuses that while a file in it is open.
+    pub(crate) fn close(&self) {
+        self.database.close();
+    }
+
+    /// Empty if nothing was recorded.
+    pub(crate) fn last_ensemble(&self) -> Ensemble {
+        let read = |connection: &Connection| servers::last_state(connection, Timestamp(i64::MAX));
+        self.read_or_log("states of the servers", read)
+            .unwrap_or_default()
+    }
+
+    /// The servers at a time in the past, or `None` if the console was not running. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn ensemble_at(&self, at: Timestamp) -> rusqlite::Result<Option<Ensemble>> {
+        self.save_servers(Duration::ZERO);
+        self.database
+            .read(|connection| servers::state_at(connection, at))
+    }
+
+    /// The figures of the servers in a range. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn load_history(&self, from: Timestamp, to: Timestamp) -> rusqlite::Result<LoadHistory> {
+        self.save_servers(Duration::ZERO);
+        let history = self
+            .database
+            .read(|connection| servers::history(connection, from, to))?;
+        Ok(LoadHistory {
+            marks: self.marks(from, to),
+            ..history
+        })
+    }
+
+    /// The elections and outages in a range, the oldest first. Waits for SQLite, so call it outside the async runtime. If the
+    /// database cannot be read, that is logged and there are none.
+    pub fn marks(&self, from: Timestamp, to: Timestamp) -> Vec<EnsembleMark> {
+        let marks = self
+            .database
+            .read(|connection| marks::read(connection, from, to));
+        marks.unwrap_or_else(|error| {
+            let error = error_chain(&error);
+            tracing::error!(
+                cluster = self.cluster,
+                error,
+                "cannot read elections and outages"
+            );
+            Vec::new()
+        })
+    }
+
+    /// How long clients were blocked at visible locks. Waits for SQLite, so call it outside the async runtime.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn contention(
+        &self,
+        query: &ContentionQuery,
+        filter: &dyn PathFilter,
+    ) -> rusqlite::Result<ContentionMap> {
+        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+
+        let now = self.mirror.clock().now();
+        self.database
+            .read(|connection| contention_map(connection, query, now, filter))
+    }
+
+    /// The statistics of the family of a lock, or of a pattern. They are empty if `filter` may hide a member. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn family_statistics(
+        &self,
+        path: &ZnodePath,
+        range: (Timestamp, Timestamp),
+        filter: &dyn PathFilter,
+    ) -> rusqlite::Result<FamilyStatistics> {
+        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+
+        let now = self.mirror.clock().now();
+        let is_visible = |path: &ZnodePath| filter.can_see_subtree(path);
+        self.database
+            .read(|connection| families::read(connection, path, range, now, is_visible))
+    }
+}
+
+/// Whether `interval` has passed since `last`. If so, sets `last` to `now`.
+pub(crate) fn is_due(last: &mut Option<Instant>, interval: Duration, now: Instant) -> bool {
+    let is_due = last.is_none_or(|last| now.duration_since(last) >= interval);
+    if is_due {
+        *last = Some(now);
+    }
+    is_due
 }

@@ -4,7 +4,7 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_model::{RecentHolds, UsualHolds};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::summary::KEEP_MS;
+use super::summary_database::KEEP_MS;
 
 /// Writes what differs from `saved`. Also deletes the families that have not been held since they expired by `retention_time`.
 pub(crate) fn save(

@@ -1,0 +1,275 @@
+//! `history/CLUSTER/summary.db`: contention, incidents, the statistics of families and the load of the servers, which are small and therefore kept the longest.
+
+use std::path::{Path, PathBuf};
+use std::sync::atomic::{AtomicBool, Ordering};
+
+use parking_lot::Mutex;
+use rusqlite::{Connection, Transaction, TransactionBehavior};
+use zooscope_host::clock::Clock;
+use zooscope_host::file::escape_name;
+use zooscope_host::schema::{DatabaseSchema, VersionError};
+use zooscope_host::storage::create_private_folder;
+use zooscope_host::{error_chain, private};
+
+use super::periods::is_damage;
+
+/// How long contention and incidents are kept.
+pub(crate) const KEEP_MS: i64 = 14 * 24 * 60 * 60 * 1_000;
+
+pub(super) const FILE: &str = "summary.db";
+
+pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
+    first_version: 5,
+    steps: &[TABLES, SERVER_TABLES, COVERAGE, SERVER_COUNT, FAMILIES],
+};
+
+/// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
+/// `damage` has the time at which this file replaced a damaged one. `mark.server` is empty if the mark has none. `hold.durations`
+/// has four bytes for each hold: its milliseconds, big-endian. `released.holder` is JSON.
+const TABLES: &str = "
+CREATE TABLE place (id INTEGER PRIMARY KEY, path TEXT NOT NULL UNIQUE) STRICT;
+CREATE TABLE wait (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, session INTEGER NOT NULL, client TEXT,
+    blocked_ms INTEGER NOT NULL, PRIMARY KEY (width, start, place, session)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE incident (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
+CREATE TABLE damage (at INTEGER NOT NULL) STRICT;
+CREATE TABLE mark (
+    since INTEGER NOT NULL, kind TEXT NOT NULL, server TEXT NOT NULL, until INTEGER NOT NULL, PRIMARY KEY (since, kind, server)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE hold (family TEXT PRIMARY KEY, at INTEGER NOT NULL, durations BLOB NOT NULL) STRICT, WITHOUT ROWID;
+CREATE TABLE released (id INTEGER PRIMARY KEY, holder TEXT NOT NULL) STRICT;
+";
+
+/// `ensemble.state` is JSON. `load` has the highest value of each `Metric` in each column of time. Some files of version 5 have
+/// both tables already.
+const SERVER_TABLES: &str = "
+CREATE TABLE IF NOT EXISTS ensemble (since INTEGER PRIMARY KEY, until INTEGER NOT NULL, state TEXT NOT NULL) STRICT;
+CREATE TABLE IF NOT EXISTS load (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, server TEXT NOT NULL, latency_us INTEGER, lifetime_latency_us INTEGER, fsync_us INTEGER,
+    requests_per_second INTEGER, connections INTEGER, watches INTEGER, znodes INTEGER, disk_bytes INTEGER, lag_ms INTEGER, outstanding INTEGER,
+    PRIMARY KEY (width, start, server)
+) STRICT, WITHOUT ROWID;
+";
+
+/// `coverage` has one row for each column of the contention map in which the console was counting. Earlier versions did not store
+/// that, so their columns with waits count as complete.
+const COVERAGE: &str = "
+ALTER TABLE wait ADD COLUMN acquisitions INTEGER NOT NULL DEFAULT 0;
+CREATE TABLE coverage (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, items INTEGER, PRIMARY KEY (width, start)
+) STRICT, WITHOUT ROWID;
+INSERT INTO coverage (width, start, recorded_ms) SELECT DISTINCT width, start, width FROM wait;
+";
+
+/// Earlier versions counted the servers by their roles whenever they showed a state.
+const SERVER_COUNT: &str = "
+UPDATE ensemble SET state = json_set(state, '$.count', json((
+    SELECT json_object(
+        'serving', count(*) FILTER (WHERE value ->> 'role' IN ('leader', 'follower', 'observer', 'standalone')),
+        'out', count(*) FILTER (WHERE value ->> 'role' IN ('read_only', 'not_serving', 'no_answer')),
+        'unknown', count(*) FILTER (WHERE value ->> 'role' = 'unknown')
+    ) FROM json_each(state, '$.servers')
+))) WHERE json_valid(state);
+";
+
+/// `family` has one row for each column of time and each family of locks that was used in it. `held` and `waited` are histograms in
+/// postcard's format. `is_partial` is 1 if rows were deleted from the column, because it had too many.
+const FAMILIES: &str = "
+CREATE TABLE family_column (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, recorded_ms INTEGER NOT NULL, is_partial INTEGER NOT NULL, PRIMARY KEY (width, start)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE family (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, pattern TEXT NOT NULL, acquisitions INTEGER NOT NULL, held BLOB NOT NULL,
+    waited BLOB NOT NULL, PRIMARY KEY (width, start, pattern)
+) STRICT, WITHOUT ROWID;
+";
+
+/// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
+const MAX_LOG_PAGES: u32 = 48;
+
+#[derive(Debug)]
+pub(crate) struct SummaryDatabase {
+    path: PathBuf,
+    clock: Clock,
+    connection: Mutex<Connection>,
+    /// Whether the last write failed. Only the first failure is logged.
+    is_failing: AtomicBool,
+    was_replaced: AtomicBool,
+}
+
+impl SummaryDatabase {
+    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the console stops.
+    pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
+        let path = data_dir
+            .join("history")
+            .join(&*escape_name(cluster))
+            .join(FILE);
+        let opened = open_file(&path).or_else(|error| {
+            let is_too_old = matches!(SCHEMA.check_file(&path), Err(VersionError::Older(_)));
+            if is_damage(&error) || is_too_old {
+                replace_file(&path, clock)
+            } else {
+                Err(error)
+            }
+        });
+
+        let connection = opened.or_else(|error| {
+            let error = error_chain(&error);
+            tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
+            open_in_memory()
+        })?;
+
+        Ok(Self {
+            path,
+            clock: clock.clone(),
+            connection: Mutex::new(connection),
+            is_failing: AtomicBool::new(false),
+            was_replaced: AtomicBool::new(false),
+        })
+    }
+
+    #[cfg(test)]
+    pub(crate) fn for_tests(data_dir: &Path) -> Self {
+        Self::open(data_dir, "test", &Clock::new(Default::default)).unwrap()
+    }
+
+    pub(crate) fn read<T>(
+        &self,
+        query: impl Fn(&Connection) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        self.run(|connection| query(connection))
+    }
+
+    /// Later changes stay in memory.
+    pub(crate) fn close(&self) {
+        if let Ok(in_memory) = open_in_memory() {
+            *self.connection.lock() = in_memory;
+        }
+    }
+
+    /// Whether a damaged file was replaced since the last call.
+    pub(crate) fn take_replaced(&self) -> bool {
+        self.was_replaced.swap(false, Ordering::Relaxed)
+    }
+
+    /// If the work finds a bad page, it is repeated with a new file.
+    fn run<T>(&self, work: impl Fn(&mut Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
+        let mut connection = self.connection.lock();
+        match work(&mut connection) {
+            Err(error) if is_damage(&error) => {
+                // Close the old file first, because SQLite then deletes the journal of that name.
+                *connection = open_in_memory()?;
+                self.was_replaced.store(true, Ordering::Relaxed);
+                *connection = replace_file(&self.path, &self.clock)?;
+                work(&mut connection)
+            }
+            result => result,
+        }
+    }
+
+    /// Returns whether everything was written. Otherwise nothing was.
+    pub(crate) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
+        let result = self.run(|connection| {
+            let transaction =
+                connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+            change(&transaction)?;
+            transaction.commit()
+        });
+
+        let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
+        match &result {
+            Err(error) if !was_failing => {
+                let error = error_chain(error);
+                tracing::error!(path = %self.path.display(), error, "cannot save contention and incidents");
+            }
+            Ok(()) if was_failing => {
+                tracing::info!(path = %self.path.display(), "contention and incidents are saved again");
+            }
+            _ => {}
+        }
+
+        result.is_ok()
+    }
+}
+
+fn open_file(path: &Path) -> rusqlite::Result<Connection> {
+    // If this fails, SQLite cannot open the file and returns an error.
+    if let Some(folder) = path.parent() {
+        create_private_folder(folder).ok();
+    }
+
+    private::open(path).ok();
+    let connection = SCHEMA.open(path, "normal")?;
+    connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
+    connection.set_prepared_statement_cache_capacity(32);
+    Ok(connection)
+}
+
+/// Renames a damaged file, and opens a new one.
+fn replace_file(path: &Path, clock: &Clock) -> rusqlite::Result<Connection> {
+    tracing::error!(path = %path.display(), "the file is damaged or too old, so contention and incidents start again; it was renamed");
+    std::fs::rename(path, path.with_extension("db.damaged")).ok();
+
+    // SQLite would apply an old journal to the new file.
+    for extension in ["db-wal", "db-shm"] {
+        std::fs::remove_file(path.with_extension(extension)).ok();
+    }
+
+    let connection = open_file(path)?;
+    connection.execute("INSERT INTO damage (at) VALUES (?)", [clock.now().0])?;
+    Ok(connection)
+}
+
+fn open_in_memory() -> rusqlite::Result<Connection> {
+    let mut connection = Connection::open_in_memory()?;
+    SCHEMA.create_tables(&mut connection)?;
+    Ok(connection)
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    fn insert_path(transaction: &Transaction<'_>) -> rusqlite::Result<()> {
+        transaction.execute_batch("INSERT INTO place VALUES (1, '/a')")
+    }
+
+    #[test]
+    fn damaged_file_is_replaced() {
+        let folder = tempfile::tempdir().unwrap();
+        let file = folder.path().join("history/test").join(FILE);
+        drop(SummaryDatabase::for_tests(folder.path()));
+
+        #[cfg(unix)]
+        {
+            use std::os::unix::fs::PermissionsExt as _;
+
+            let mode = |path: &Path| std::fs::metadata(path).unwrap().permissions().mode() & 0o777;
+            assert_eq!(
+                (mode(&folder.path().join("history")), mode(&file)),
+                (0o700, 0o600)
+            );
+        }
+
+        std::fs::write(&file, [7; 10_000]).unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
+        assert!(database.write(insert_path));
+        assert!(file.with_extension("db.damaged").exists());
+
+        drop(database);
+        let again = SummaryDatabase::for_tests(folder.path());
+        let count = |connection: &Connection| {
+            connection.query_row("SELECT count(*) FROM place", [], |row| row.get::<_, i64>(0))
+        };
+        assert_eq!(again.read(count).unwrap(), 1);
+    }
+
+    #[test]
+    fn unusable_folder_is_replaced_by_memory() {
+        let folder = tempfile::tempdir().unwrap();
+        std::fs::write(folder.path().join("history"), "a file").unwrap();
+        let database = SummaryDatabase::for_tests(folder.path());
+        assert!(database.write(insert_path));
+    }
+}
