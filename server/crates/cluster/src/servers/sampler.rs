@@ -45,19 +45,41 @@ pub(crate) struct Sampler {
 struct Address {
     name: String,
     origin: Origin,
-    answer: Result<Statistics, Failure>,
-    has_answered: bool,
+    contact: Contact,
     /// From `conf` or from the console's session. Kept while the server is out.
     reported_id: Option<u64>,
     /// The member that `/zookeeper/config` once had at this address.
     former_id: Option<u64>,
-    destination: Destination,
-    /// Whether `destination` is newer than the last break in its answers.
-    is_compared: bool,
-    steady_rounds: u32,
+    identity: Identity,
     poller: DetailsPoller,
     /// While it is the only way to some members, and leads to several.
     survey: Option<Survey>,
+}
+
+/// The result of the last query to an address.
+#[derive(Debug)]
+enum Contact {
+    NeverReached(Failure),
+    Answering(Box<Statistics>),
+    /// A member has answered there, if only to say that it does not serve.
+    Lost(Failure),
+}
+
+/// Where an address leads. `same_as` is another address of the same server.
+#[derive(Debug)]
+enum Identity {
+    /// It was not compared with the others since the last break in its answers.
+    Assumed {
+        same_as: Option<String>,
+    },
+    Compared {
+        same_as: Option<String>,
+    },
+    Balancer {
+        steady_rounds: u32,
+    },
+    /// Its answers have fitted together for so long that it is compared again.
+    SteadyBalancer,
 }
 
 /// The answer of one server, whatever addresses it has.
@@ -178,7 +200,7 @@ impl Sampler {
 
     pub(crate) fn has_balancer(&self) -> bool {
         let mut addresses = self.addresses.iter();
-        addresses.any(|address| address.destination == Destination::SeveralServers)
+        addresses.any(|address| address.identity.is_balancer())
     }
 
     /// Of several load balancers, the one that shows the most servers counts.
@@ -198,11 +220,11 @@ impl Sampler {
         let answering = || {
             self.addresses
                 .iter()
-                .filter(|address| address.answer.is_ok())
+                .filter(|address| address.contact.is_answering())
         };
 
         // A load balancer can have the host of a member, but then it is the only address that answers.
-        answering().all(|address| address.is_compared)
+        answering().all(|address| address.identity.is_compared())
             || answering().count() > 1
                 && answering().all(|address| matches!(address.origin, Origin::Configured(_)))
     }
@@ -264,12 +286,12 @@ impl Sampler {
     fn select_surveys(&mut self) {
         let is_reached = |id: u64| {
             let mut addresses = self.addresses.iter();
-            addresses.any(|address| address.has_answered && address.id() == Some(id))
+            addresses.any(|address| address.contact.has_answered() && address.id() == Some(id))
         };
         let is_needed = !self.members().into_iter().all(is_reached);
 
         for address in &mut self.addresses {
-            if is_needed && address.destination == Destination::SeveralServers {
+            if is_needed && address.identity.is_balancer() {
                 address.survey.get_or_insert_default();
             } else {
                 address.survey = None;
@@ -301,7 +323,7 @@ impl Sampler {
         let answering = self
             .addresses
             .iter()
-            .filter(|address| address.answer.is_ok());
+            .filter(|address| address.contact.is_answering());
         let situation = (
             session,
             answering.map(|address| address.name.clone()).collect(),
@@ -312,9 +334,9 @@ impl Sampler {
         self.situation = situation;
 
         for address in &mut self.addresses {
-            let is_single = address.destination != Destination::SeveralServers;
-            if address.origin == Origin::Unmatched && is_single && address.answer.is_ok() {
-                address.is_compared = false;
+            let is_single = !address.identity.is_balancer();
+            if address.origin == Origin::Unmatched && is_single && address.contact.is_answering() {
+                address.identity.record_break();
                 address.reported_id = None;
                 address.poller.details.settings = Polled::default();
             }
@@ -322,10 +344,11 @@ impl Sampler {
     }
 
     async fn query_details(&mut self, request: DetailsRequest, own: Option<OwnSession>) {
-        let is_redundant = |address: &Address| match &address.destination {
-            Destination::OwnServer => false,
-            Destination::SameAs(name) => self.address(name).is_some_and(|main| main.answer.is_ok()),
-            Destination::SeveralServers => true,
+        let is_redundant = |address: &Address| match address.identity.same_as() {
+            Some(name) => self
+                .address(name)
+                .is_some_and(|main| main.contact.is_answering()),
+            None => address.identity.is_balancer(),
         };
         let redundant: Vec<bool> = self.addresses.iter().map(is_redundant).collect();
 
@@ -344,7 +367,7 @@ impl Sampler {
     async fn compare_addresses(&mut self) {
         let mut answering = Vec::new();
         for (address, server) in self.addresses.iter().zip(&mut self.ensemble.servers) {
-            if address.answer.is_ok() {
+            if address.contact.is_answering() {
                 answering.push((server, address.id()));
             }
         }
@@ -362,17 +385,9 @@ impl Sampler {
         // Of an address that is listed twice, the first counts.
         let destinations: BTreeMap<_, _> = destinations.into_iter().rev().collect();
         for address in &mut self.addresses {
-            let Some(found) = destinations.get(&address.name) else {
-                continue;
-            };
-
-            // A few answers in a row may come from one server by chance.
-            let stays = address.destination == Destination::SeveralServers && address.is_compared;
-            if !stays {
-                address.destination = found.clone();
-                address.steady_rounds = 0;
+            if let Some(found) = destinations.get(&address.name) {
+                address.identity.record_comparison(found);
             }
-            address.is_compared = true;
         }
     }
 
@@ -394,8 +409,8 @@ impl Sampler {
         let samples = groups.iter().filter_map(|group| {
             let main = group.iter().min_by_key(|address| {
                 (
-                    address.answer.is_err(),
-                    !address.has_answered,
+                    !address.contact.is_answering(),
+                    !address.contact.has_answered(),
                     address.origin == Origin::Unmatched,
                 )
             })?;
@@ -406,8 +421,8 @@ impl Sampler {
             };
             let aliases = configured().filter(|address| address.name != main.name);
 
-            let is_balanced = main.destination == Destination::SeveralServers;
-            let answer = match main.answer.clone() {
+            let is_balanced = main.identity.is_balancer();
+            let answer = match main.contact.answer().cloned() {
                 Ok(statistics) if is_balanced => Ok(statistics.without_counters()),
                 answer => answer,
             };
@@ -419,7 +434,7 @@ impl Sampler {
                     .id()
                     .or_else(|| group.iter().find_map(|address| address.id())),
                 is_configured: configured().next().is_some(),
-                has_answered: main.has_answered,
+                has_answered: main.contact.has_answered(),
                 is_expected: false,
                 is_balanced,
                 answer,
@@ -438,8 +453,8 @@ impl Sampler {
         self.seen.retain(|id| members.contains(id));
 
         let mut addresses = self.addresses.iter();
-        let are_reachable =
-            addresses.any(|address| address.has_answered && !address.origin.is_configured());
+        let are_reachable = addresses
+            .any(|address| address.contact.has_answered() && !address.origin.is_configured());
         for sample in samples {
             sample.is_expected =
                 are_reachable && sample.id.is_some_and(|id| self.seen.contains(&id));
@@ -501,29 +516,105 @@ impl Sampler {
     }
 }
 
+impl Contact {
+    fn after(&self, answer: Result<Statistics, Failure>) -> Self {
+        match (self, answer) {
+            (_, Ok(statistics)) => Self::Answering(Box::new(statistics)),
+            (_, Err(Failure::NotServing)) => Self::Lost(Failure::NotServing),
+            // An unrelated standalone server does not serve while it starts, and only shows afterwards that it is no member.
+            (_, Err(failure @ Failure::Blind(BlindSpot::NoAddress)))
+            | (Self::NeverReached(_), Err(failure)) => Self::NeverReached(failure),
+            (Self::Answering(_) | Self::Lost(_), Err(failure)) => Self::Lost(failure),
+        }
+    }
+
+    fn answer(&self) -> Result<&Statistics, Failure> {
+        match self {
+            Self::Answering(statistics) => Ok(statistics),
+            Self::NeverReached(failure) | Self::Lost(failure) => Err(*failure),
+        }
+    }
+
+    fn is_answering(&self) -> bool {
+        matches!(self, Self::Answering(_))
+    }
+
+    fn has_answered(&self) -> bool {
+        !matches!(self, Self::NeverReached(_))
+    }
+}
+
+impl Identity {
+    fn record_comparison(&mut self, found: &Destination) {
+        *self = match (&*self, found) {
+            // A few answers in a row may come from one server by chance.
+            (Self::Balancer { .. }, _) => return,
+            (_, Destination::SeveralServers) => Self::Balancer { steady_rounds: 0 },
+            (_, Destination::SameAs(name)) => Self::Compared {
+                same_as: Some(name.clone()),
+            },
+            (_, Destination::OwnServer) => Self::Compared { same_as: None },
+        };
+    }
+
+    /// An answer continues the one before it.
+    fn record_steady_round(&mut self) {
+        if let Self::Balancer { steady_rounds } = self {
+            *steady_rounds += 1;
+            if *steady_rounds >= STEADY_ROUNDS {
+                *self = Self::SteadyBalancer;
+            }
+        }
+    }
+
+    fn record_break(&mut self) {
+        match self {
+            Self::Compared { same_as } => {
+                *self = Self::Assumed {
+                    same_as: same_as.take(),
+                }
+            }
+            Self::Balancer { steady_rounds } => *steady_rounds = 0,
+            Self::Assumed { .. } | Self::SteadyBalancer => {}
+        }
+    }
+
+    fn is_compared(&self) -> bool {
+        matches!(self, Self::Compared { .. } | Self::Balancer { .. })
+    }
+
+    fn is_balancer(&self) -> bool {
+        matches!(self, Self::Balancer { .. } | Self::SteadyBalancer)
+    }
+
+    fn same_as(&self) -> Option<&str> {
+        match self {
+            Self::Assumed { same_as } | Self::Compared { same_as } => same_as.as_deref(),
+            Self::Balancer { .. } | Self::SteadyBalancer => None,
+        }
+    }
+}
+
 impl Address {
     fn new(server: &PolledServer) -> Self {
         Self {
             name: server.target.server.to_string(),
             origin: server.target.origin,
-            answer: Err(Failure::Silent),
-            has_answered: false,
+            contact: Contact::NeverReached(Failure::Silent),
             reported_id: None,
             former_id: None,
-            destination: Destination::default(),
-            is_compared: false,
-            steady_rounds: 0,
+            identity: Identity::Assumed { same_as: None },
             poller: DetailsPoller::default(),
             survey: None,
         }
     }
 
     fn role(&self) -> Option<ServerRole> {
-        self.answer.as_ref().ok().map(|statistics| statistics.role)
+        self.contact.answer().ok().map(|statistics| statistics.role)
     }
 
     fn id(&self) -> Option<u64> {
-        if self.destination == Destination::SeveralServers {
+        if self.identity.is_balancer() {
             return None;
         }
 
@@ -533,21 +624,19 @@ impl Address {
     }
 
     fn main_name(&self) -> &str {
-        match &self.destination {
-            Destination::SameAs(name) => name,
-            Destination::OwnServer | Destination::SeveralServers => &self.name,
-        }
+        self.identity.same_as().unwrap_or(&self.name)
     }
 
     /// Two that answer with the same id may be of different ensembles, so then only the comparison counts.
     fn is_same_server(&self, other: &Self) -> bool {
-        let is_distinct = |address: &Self| address.answer.is_ok() && address.is_compared;
+        let is_distinct =
+            |address: &Self| address.contact.is_answering() && address.identity.is_compared();
 
         // A name with several IP addresses may give the console's session to one server, and its queries to another.
         let own_id = |address: &Self| {
             address
                 .id()
-                .filter(|_| address.destination == Destination::OwnServer)
+                .filter(|_| address.identity.same_as().is_none())
         };
         let has_same_id = own_id(self).is_some() && own_id(self) == own_id(other);
         self.main_name() == other.main_name()
@@ -585,29 +674,17 @@ impl Address {
             .survey
             .as_ref()
             .is_some_and(Survey::has_several_servers);
-        let is_continuous = matches!((&self.answer, &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
-        let is_steady = is_continuous && !has_several;
+        let is_continuous = matches!((self.contact.answer(), &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
+        self.contact = self.contact.after(answer);
+        if is_continuous && !has_several {
+            return self.identity.record_steady_round();
+        }
 
-        self.has_answered = match answer {
-            Ok(_) | Err(Failure::NotServing) => true,
-            // An unrelated standalone server does not serve while it starts, and only shows afterwards that it is no member.
-            Err(Failure::Blind(BlindSpot::NoAddress)) => false,
-            Err(_) => self.has_answered,
-        };
-        self.steady_rounds = if is_steady {
-            self.steady_rounds.saturating_add(1)
-        } else {
-            0
-        };
-        self.answer = answer;
-
-        if self.destination == Destination::SeveralServers {
-            self.is_compared &= self.steady_rounds < STEADY_ROUNDS;
-        } else if !is_steady {
+        self.identity.record_break();
+        if !self.identity.is_balancer() {
             // The server may have restarted with other settings, or the address may lead to another one.
-            self.is_compared = false;
             self.poller = DetailsPoller::default();
-            self.reported_id.take_if(|_| self.answer.is_ok());
+            self.reported_id.take_if(|_| self.contact.is_answering());
             server.forget_refusals();
         }
     }
@@ -618,7 +695,7 @@ impl Address {
         request: DetailsRequest,
         own: Option<&OwnSession>,
     ) {
-        let Ok(statistics) = &self.answer else {
+        let Ok(statistics) = self.contact.answer() else {
             return;
         };
         self.poller
