@@ -306,6 +306,7 @@ impl Mirror {
     }
 
     /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
+    /// If the mirror differs, it reads the znode again.
     ///
     /// # Errors
     /// Those of [`Self::reader`], [`Error::NoNode`], or the error of a request.
@@ -322,7 +323,24 @@ impl Mirror {
         let reader = self.reader()?;
         let session = reader.handle()?;
         let acl = session.acl(path).await.ok();
-        let (data, stat, readable) = match session.data(path).await {
+        let answer = session.data(path).await;
+
+        // The search for hidden changes may take an hour to get here.
+        let mirrored = self
+            .current()
+            .tree
+            .get(path)
+            .map(|znode| znode.readable().then(|| *znode.stat()));
+        let is_mirrored = match &answer {
+            Ok((_, stat)) => mirrored == Some(Some(*stat)),
+            Err(Error::NoAuth) => mirrored == Some(None),
+            Err(_) => mirrored.is_none(),
+        };
+        if !is_mirrored {
+            reader.callers.suspect(vec![path.clone()]);
+        }
+
+        let (data, stat, readable) = match answer {
             Ok((data, stat)) => (data, stat, true),
             Err(Error::NoAuth) => (
                 Some(Vec::new()),
@@ -351,10 +369,6 @@ impl Mirror {
     /// The stat of a znode that the console may not read. Returns only when the mirror has dropped its data, or after a second.
     async fn private_stat(&self, reader: &Reader, path: &ZnodePath) -> Result<Stat, Error> {
         let has_data = |revision: &Revision| revision.tree.get(path).is_some_and(Znode::readable);
-        if has_data(&self.current()) {
-            reader.callers.suspect(vec![path.clone()]);
-        }
-
         let revision = self
             .wait_for(Duration::from_secs(1), |revision| !has_data(revision))
             .await;
