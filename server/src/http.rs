@@ -127,6 +127,24 @@ fn protected_routes() -> Routes {
         // For the stream, this limits only the handshake.
         .with_timeout(REQUEST_TIMEOUT)
         .merge(slow_routes().with_timeout(SLOW_REQUEST_TIMEOUT))
+        .merge(export_routes())
+}
+
+/// These have no timeout, because they first read each znode within the read budget.
+fn export_routes() -> Routes {
+    Routes::default()
+        .get(
+            request::ExportRequest::PATH,
+            export::export,
+            "Export a subtree",
+        )
+        .returns_media(StatusCode::OK, &["application/gzip"])
+        .post(
+            request::ExportRequest::PATH,
+            export::export_selection,
+            "Export several subtrees",
+        )
+        .returns_media(StatusCode::OK, &["application/gzip"])
 }
 
 /// These may transfer a large file, or send a request to ZooKeeper for each znode of a subtree.
@@ -143,12 +161,6 @@ fn slow_routes() -> Routes {
             "Upload an export",
         )
         .accepts_file()
-        .post(
-            request::ExportRequest::PATH,
-            export::export_selection,
-            "Export several subtrees",
-        )
-        .returns_media(StatusCode::OK, &["application/gzip"])
         .read::<request::CompareRequest>("Compare a subtree or an upload with a subtree")
         .get(
             request::SavedZnodesRequest::PATH,
@@ -209,12 +221,6 @@ fn znode_routes() -> Routes {
         .returns_media(StatusCode::OK, &["application/octet-stream"])
         .returns_media(StatusCode::NOT_MODIFIED, &[])
         .read::<request::ChildrenRequest>("List the children of a znode")
-        .get(
-            request::ExportRequest::PATH,
-            export::export,
-            "Export a subtree",
-        )
-        .returns_media(StatusCode::OK, &["application/gzip"])
         .read::<request::CompareZnodeRequest>("Get both sides of a compared znode")
         .read::<request::SearchRequest>("Search znodes")
 }

@@ -349,3 +349,31 @@ async fn download_has_exact_data() {
         assert_eq!(node.truncated, length < stored.len(), "{query}");
     }
 }
+
+#[tokio::test]
+async fn export_and_opened_znode_see_hidden_changes_of_leaves() {
+    const LEAVES: usize = 30_000;
+
+    let server = zookeeper::start(zookeeper::long_session_options()).await;
+    let owner = harness::private::client(&server.connect()).await;
+    zookeeper::create_children(&owner, "/large", "n", LEAVES, b"").await;
+    let console = harness::Console::start_live(&server.connect()).await;
+
+    // The search needs 100 seconds to get to these.
+    let [opened, exported] = [1, 2].map(|back| format!("/large/n{:06}", LEAVES - back));
+    let private = harness::private::options(CreateMode::Persistent);
+    for leaf in [&opened, &exported] {
+        owner
+            .create(&format!("{leaf}/hidden"), b"", &private)
+            .await
+            .unwrap();
+    }
+
+    console.node(&opened).await.unwrap();
+    wait_for_children(&console, &opened, 1).await;
+
+    let export = console.request("GET", "/clusters/test/export?path=/large&acl=false");
+    let lines = read_lines(export.send().await.unwrap()).await;
+    let hidden = format!("{exported}/hidden");
+    assert!(lines.iter().any(|line| line.contains(&hidden)));
+}

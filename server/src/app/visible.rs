@@ -82,20 +82,29 @@ impl VisibleCluster {
         &self,
         subtree: &ZnodePath,
     ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
-        self.current_revision_of(std::slice::from_ref(subtree))
+        self.refreshed(std::slice::from_ref(subtree), |tops| Reread::Subtrees(tops))
             .await
     }
 
-    /// Like [`Self::current_revision`], for several subtrees.
-    pub async fn current_revision_of(
+    /// Like [`Self::current_revision`], for several subtrees. It reads all their leaves again, however long that takes.
+    pub async fn revision_for_export(
         &self,
         subtrees: &[ZnodePath],
+    ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
+        self.refreshed(subtrees, |tops| Reread::WholeSubtrees(tops))
+            .await
+    }
+
+    async fn refreshed(
+        &self,
+        subtrees: &[ZnodePath],
+        reread: fn(&[ZnodePath]) -> Reread<'_>,
     ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
         // Otherwise the time that it takes would show whether a hidden znode exists.
         let mut visible = subtrees.to_vec();
         visible.retain(|top| self.visibility.can_see(top));
 
-        let reread = Reread::Subtrees(&visible);
+        let reread = reread(&visible);
         if !self.cluster.unredacted.mirror().refresh(reread).await {
             return Err(ReadRefusal::MirrorOutdated);
         }

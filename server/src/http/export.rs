@@ -1,6 +1,6 @@
 //! Exports of subtrees as [files](crate::tree_file).
 //!
-//! The znodes come from one revision of the mirror. Only long data and ACLs are read from ZooKeeper.
+//! The znodes come from one revision of the mirror, which first compares each with ZooKeeper. Long data and ACLs are read later.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -77,7 +77,7 @@ async fn export_trees(
     with_acls: Option<bool>,
     permit: SharedPermit,
 ) -> Result<Response, HttpError> {
-    let revision = cluster.current_revision_of(tops).await?;
+    let revision = cluster.revision_for_export(tops).await?;
     let tree = revision.get(&TreeQuery);
 
     let mut pending = VecDeque::new();

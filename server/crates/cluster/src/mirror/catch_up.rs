@@ -18,7 +18,10 @@ pub enum Reread<'a> {
     Nothing,
     /// A znode and its parent, if the server has no recursive watch.
     Znode(&'a ZnodePath),
+    /// From 10,000 znodes on, a subtree's leaves are left to the recursive watch.
     Subtrees(&'a [ZnodePath]),
+    /// With all their leaves.
+    WholeSubtrees(&'a [ZnodePath]),
 }
 
 impl<'a> Reread<'a> {
@@ -74,6 +77,7 @@ impl Mirror {
                 Goal::Znodes(path.parent().into_iter().chain([path.clone()]).collect())
             }
             Reread::Subtrees(tops) => Goal::Subtrees(tops.to_vec()),
+            Reread::WholeSubtrees(tops) => Goal::WholeSubtrees(tops.to_vec()),
         };
 
         let reader = self.reader()?;

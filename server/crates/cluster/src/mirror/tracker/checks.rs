@@ -6,7 +6,7 @@
 use std::collections::VecDeque;
 use std::time::Duration;
 
-use zooscope_model::Znode;
+use zooscope_model::{Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
 use super::messages::{Lane, Request};
@@ -24,6 +24,8 @@ pub(super) enum Detail {
     Children,
     /// Also a new version of its ACL, unless its data is large.
     Stat,
+    /// Any change, unless its data is too large for the tree. An export reads such data itself.
+    Data,
 }
 
 /// A request that is being filled.
@@ -82,6 +84,7 @@ impl Checks {
         let needs_stat = match self.detail {
             Detail::Children => false,
             Detail::Stat => znode.stat().data_length <= MAX_DATA_BYTES,
+            Detail::Data => znode.stat().data_length as usize <= Tree::DATA_BYTES,
         };
         if is_leaf && !needs_stat && step.setup.has_recursive_watch {
             Read::Children(path)

@@ -79,7 +79,9 @@ pub(in crate::mirror) enum Goal {
     Events,
     /// With the names of their children.
     Znodes(Vec<ZnodePath>),
+    /// Large ones without their leaves.
     Subtrees(Vec<ZnodePath>),
+    WholeSubtrees(Vec<ZnodePath>),
 }
 
 #[derive(Debug)]

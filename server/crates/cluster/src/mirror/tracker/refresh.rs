@@ -53,7 +53,7 @@ impl Refresh {
             // The server sends the events of earlier writes before this reply.
             Goal::Events => step.send(Lane::Refresh(id), Request::Sync),
             Goal::Znodes(paths) => backlog.mark_all(paths.iter().cloned(), step),
-            Goal::Subtrees(tops) => {
+            Goal::Subtrees(tops) | Goal::WholeSubtrees(tops) => {
                 let missing = tops.iter().filter(|top| step.tree.get(top).is_none());
                 let with_ancestors = missing.flat_map(|top| {
                     step.tree
@@ -79,7 +79,11 @@ impl Refresh {
             match &mut self.stage {
                 Stage::Checking(None) => self.stage = Stage::Waiting(step.now),
                 Stage::Checking(cursor) => {
-                    let mut checks = Checks::new(Detail::Stat, step);
+                    let detail = match self.goal {
+                        Goal::WholeSubtrees(_) => Detail::Data,
+                        _ => Detail::Stat,
+                    };
+                    let mut checks = Checks::new(detail, step);
                     while let Some(added) =
                         cursor.take_if(|cursor| checks.try_add(&cursor.path, step))
                     {
@@ -111,13 +115,15 @@ impl Refresh {
 
 impl Cursor {
     fn at_subtree(subtree: usize, goal: &Goal, step: &Step<'_>) -> Option<Self> {
-        let Goal::Subtrees(tops) = goal else {
+        let (Goal::Subtrees(tops) | Goal::WholeSubtrees(tops)) = goal else {
             return None;
         };
         let top = tops.get(subtree)?;
 
         let size = step.tree.get(top).map_or(0, |znode| znode.descendants());
-        let with_leaves = !step.setup.has_recursive_watch || size < MAX_VERIFIED_ZNODES;
+        let with_leaves = matches!(goal, Goal::WholeSubtrees(_))
+            || !step.setup.has_recursive_watch
+            || size < MAX_VERIFIED_ZNODES;
         Some(Self {
             subtree,
             top: top.clone(),
@@ -144,6 +150,8 @@ fn includes(goal: &Goal, directory: &ZnodePath) -> bool {
     match goal {
         Goal::Events => false,
         Goal::Znodes(paths) => paths.contains(directory),
-        Goal::Subtrees(tops) => tops.iter().any(|top| directory.is_within(top)),
+        Goal::Subtrees(tops) | Goal::WholeSubtrees(tops) => {
+            tops.iter().any(|top| directory.is_within(top))
+        }
     }
 }
