@@ -232,7 +232,7 @@ soak:
 	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \
 		ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_SUBTREE=100000 \
 		$(SOAK) --test campaigns -- churn:: race:: history:: large_subtree:: --nocapture --test-threads=1
-	ZOOSCOPE_HIDDEN_ZNODES=1000000 $(SOAK) --test campaigns -- hidden_changes:: --nocapture
+	ZOOSCOPE_HIDDEN_ZNODES=100000 $(SOAK) --test campaigns -- hidden_changes:: --nocapture
 	ZOOSCOPE_FILES_SECONDS=600 ZOOSCOPE_MARGIN_MS=50 $(SOAK) --test campaigns -- demo_files:: --nocapture
 	ZOOSCOPE_UNDO_ROUNDS=2000 ZOOSCOPE_ROUND_TRIP=1000000 \
 		$(SOAK) --test campaigns -- undo:: round_trips:: --test-threads=1

@@ -1,13 +1,13 @@
 //! Decides when and how fast the tree is searched for changes without an event. While the zxid stands still, it is not read.
 //!
-//! The zxids and the server's count of znodes raise [doubts](Doubt), and a [`Pass`] over the whole tree clears them. Meanwhile a short
-//! search of the likeliest places usually finds the change first.
+//! The zxids and the server's count of znodes raise [doubts](Doubt). A quick sweep then checks the likeliest places, and a slow [`Pass`]
+//! the whole tree.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
 
 use tokio::time::Instant;
-use zooscope_model::Record;
+use zooscope_model::{Record, Znode, has_unique_name};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 use super::backlog::Backlog;
@@ -18,7 +18,9 @@ use super::step::Step;
 use super::transactions::Transactions;
 use crate::zookeeper::{Progress, ZnodeEvent};
 
-/// In znodes per second. At the slow rate, a million take 13 minutes and 20 seconds.
+/// In znodes per second: a million take 56 minutes. Each new session is an unexplained zxid, so on a real ensemble the pass never ends.
+const LEAF_RATE: f64 = 300.0;
+/// For sweeps, and for the pass if there is no recursive watch.
 const FAST_RATE: f64 = 5_000.0;
 const SLOW_RATE: f64 = 1_250.0;
 /// With more transactions per second, the ensemble is busy. Some of them are then always unexplained, and the fast rate would never end.
@@ -88,8 +90,7 @@ struct Sweep {
 struct Laps {
     pass: Pass,
     last: Option<Lap>,
-    fast: Pace,
-    slow: Pace,
+    pace: Pace,
     /// The last published time before which all changes have been found.
     searched: Option<Instant>,
 }
@@ -175,7 +176,7 @@ impl Search {
         self.assess_activity(backlog.has_private_znodes(), step);
 
         let is_busy = self.activity.is_busy;
-        self.sweeps.advance(step);
+        self.sweeps.advance(full_rate(is_busy), backlog, step);
         self.laps.advance(is_busy, self.unassessed.is_none(), step);
     }
 
@@ -263,24 +264,44 @@ fn is_tree_small(step: &Step<'_>) -> bool {
     step.setup.has_multi_read && time_for(step.tree.len() as usize, SLOW_RATE) <= LAP_INTERVAL
 }
 
+fn full_rate(is_busy: bool) -> f64 {
+    if is_busy { SLOW_RATE } else { FAST_RATE }
+}
+
+/// A private znode looks like a leaf, but may hide a whole application. Without a recursive watch, the pass is fast enough.
+fn possible_directories(backlog: &Backlog, step: &Step<'_>) -> Vec<ZnodePath> {
+    let mut paths = Vec::new();
+    for parent in backlog
+        .private_parents
+        .iter()
+        .filter(|_| step.setup.has_recursive_watch)
+    {
+        let children = step.tree.get(parent).into_iter().flat_map(Znode::children);
+        let private =
+            children.filter(|(_, child)| !child.readable() && child.stat().owner().is_none());
+
+        let private = private.filter_map(|(name, _)| parent.child(name).ok());
+        paths.extend(private.filter(|path| !has_unique_name(path)));
+    }
+    paths
+}
+
 fn push_recent(paths: &mut VecDeque<ZnodePath>, path: &ZnodePath) {
     paths.push_front(path.clone());
     paths.truncate(MAX_RECENT_PATHS);
 }
 
 impl Sweeps {
-    fn advance(&mut self, step: &mut Step<'_>) {
-        if self.is_due(step) {
-            let recent: BTreeSet<_> = self
-                .recent_events
-                .iter()
-                .chain(&self.recent_finds)
-                .collect();
+    fn advance(&mut self, rate: f64, backlog: &Backlog, step: &mut Step<'_>) {
+        if self.is_due(rate, step) {
+            let recent = self.recent_events.iter().chain(&self.recent_finds).cloned();
+            let recent: BTreeSet<_> = recent.chain(possible_directories(backlog, step)).collect();
+
             self.doubt = None;
             self.last = Some(Sweep {
                 started: step.now,
                 duration: Duration::ZERO,
-                recent: recent.into_iter().cloned().collect(),
+                recent: recent.into_iter().collect(),
                 directory: Some(ZnodePath::root()),
             });
         }
@@ -296,21 +317,33 @@ impl Sweeps {
                 sweep.directory = next_directory(&step.tree, &added);
             }
 
-            let count = checks.send_paced(Lane::Directories, SLOW_RATE, step);
+            let count = checks.send_paced(Lane::Directories, rate, step);
             sweep.duration =
                 sweep.duration.max(step.now - sweep.started) + time_for(count, SLOW_RATE);
         }
     }
 
-    fn is_due(&self, step: &mut Step<'_>) -> bool {
-        if self.doubt <= Some(Doubt::Written) || is_tree_small(step) {
+    fn is_due(&self, rate: f64, step: &mut Step<'_>) -> bool {
+        let has_fast_pass = !step.setup.has_recursive_watch;
+        let Some(doubt) = self
+            .doubt
+            .filter(|_| !(has_fast_pass && is_tree_small(step)))
+        else {
             return false;
-        }
+        };
+        let Some(last) = &self.last else {
+            return true;
+        };
 
-        self.last.as_ref().is_none_or(|last| {
-            let interval = LAP_INTERVAL.max(last.duration * SWEEP_INTERVAL_FACTOR);
-            last.directory.is_none() && step.is_due(last.started + interval)
-        })
+        // However many directories there are, none waits longer than a fast pass over the whole tree would take.
+        let znodes = step.tree.len() as usize;
+        let usual = last.duration * SWEEP_INTERVAL_FACTOR;
+        let interval = match doubt {
+            _ if has_fast_pass => usual,
+            Doubt::Written => time_for(znodes, SLOW_RATE),
+            Doubt::Children | Doubt::Stats => usual.min(time_for(znodes, rate)),
+        };
+        last.directory.is_none() && step.is_due(last.started + interval.max(LAP_INTERVAL))
     }
 }
 
@@ -337,10 +370,12 @@ impl Laps {
         }
 
         let count = self.next_checks(doubt, step).send(Lane::Pass, step);
-        let mut due = self.fast.add(step.now, count, FAST_RATE);
-        if is_busy || doubt == Doubt::Written {
-            due = due.max(self.slow.add(step.now, count, SLOW_RATE));
-        }
+        let rate = if step.setup.has_recursive_watch {
+            LEAF_RATE
+        } else {
+            full_rate(is_busy)
+        };
+        let due = self.pace.add(step.now, count, rate);
         step.connection.space(Lane::Pass, due - step.now);
     }
 
@@ -431,6 +466,9 @@ mod tests {
 
     #[test]
     fn rates_keep_the_promised_times() {
+        let leaves = duration_of_pass(1_000_000, LEAF_RATE);
+        assert!((55 * 60..60 * 60).contains(&leaves.as_secs()), "{leaves:?}");
+
         let slow = duration_of_pass(1_100_000, SLOW_RATE);
         assert!((14 * 60..15 * 60).contains(&slow.as_secs()), "{slow:?}");
 
