@@ -27,6 +27,7 @@ const MIN_LOAD_SHARE: f64 = 0.97;
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 const LIMIT_ORIGIN: &str =
     "Derived from a measurement of 7b7cad76, so that a run without that console has a target.";
+const REPLIES_LIMIT_ORIGIN: &str = "Derived from 303c44e0: a tenth of its replies when quiet, four fifths with churn, and no more when busy.";
 const PROCESSOR_LIMIT_ORIGIN: &str =
     "It stands in for the goal against 7b7cad76, because processor time depends on the machine.";
 
@@ -83,6 +84,8 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
         busy.processor_row(),
         busy.limit_row(RECORDING, 640),
         churn.limit_row(SENT, 2_466),
+        busy.replies_row(415),
+        churn.replies_row(833),
         memory_row(churn.costs.peak_bytes),
     ];
     rows.extend(rewind_rows(rewind));
@@ -101,6 +104,17 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     ];
     rows.extend(comparisons.into_iter().flatten());
     Ok(rows)
+}
+
+/// It has a console of its own, because the search that a visit starts would last through the other periods.
+pub(super) async fn quiet() -> Result<Vec<Row>, Box<dyn Error>> {
+    let measure = async |fleet: Fleet<'_>| fleet.measure_quiet().await;
+    let costs = with_fleet(&binary(), DEFAULT_VERSION, measure).await?;
+    print_costs(&binary(), "quiet", &costs);
+
+    Ok(vec![
+        Phase::new(DEFAULT_VERSION, "quiet", costs, None).replies_row(145),
+    ])
 }
 
 /// Shorter, and without the recording, which needs three minutes and does not depend on the server.
@@ -280,6 +294,11 @@ impl Phase {
             flaw(&self.costs).is_none() && (quantity.value)(&self.costs) <= limit as f64,
         )
         .into_limit(LIMIT_ORIGIN)
+    }
+
+    fn replies_row(&self, limit: usize) -> Row {
+        self.limit_row(REPLIES, limit)
+            .into_limit(REPLIES_LIMIT_ORIGIN)
     }
 
     fn processor_row(&self) -> Row {

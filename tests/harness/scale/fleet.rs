@@ -15,6 +15,7 @@ use serde_json::Value;
 use tokio::time::{sleep, timeout};
 
 use self::load::JOBS_PER_SECOND;
+use self::session::Session;
 use super::memory::read_peak_kib;
 use crate::console::{CLUSTER, cpu_time};
 use crate::{Console, eventually, print_line};
@@ -24,6 +25,7 @@ pub use self::server::Server;
 pub use self::waiters::time_waiters;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
+const VISIT_INTERVAL: Duration = Duration::from_secs(10);
 const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
@@ -82,6 +84,21 @@ impl Fleet<'_> {
     pub async fn measure_idle(self, period: Duration) -> Result<Costs, Box<dyn Error>> {
         sleep(self.span / 3).await;
         self.measure(period).await
+    }
+
+    /// One short session comes and goes every ten seconds, like that of a health check.
+    pub async fn measure_quiet(self) -> Result<Costs, Box<dyn Error>> {
+        let visits = async {
+            loop {
+                Session::open(&self.server.connect()).await?.close().await?;
+                sleep(VISIT_INTERVAL).await;
+            }
+        };
+
+        tokio::select! {
+            failed = visits => failed,
+            costs = self.measure_idle(self.span) => costs,
+        }
     }
 
     /// Dropping the returned load stops it.
