@@ -265,32 +265,35 @@ impl Reader {
             ReadResult::Failed(Error::NoNode) | ReadResult::Children(_) | ReadResult::Stat(_) => {
                 Ok(None)
             }
-            ReadResult::Failed(Error::NoAuth) => Box::pin(self.private_record(path)).await,
+            ReadResult::Failed(Error::NoAuth) => {
+                Box::pin(self.private_record(path)).await.map(Some)
+            }
             ReadResult::Failed(error) => Err(error),
         }
     }
 
     /// Servers before 3.8.4 and 3.9.2 return the stat of a znode without checking its ACL.
-    async fn private_record(&self, path: &ZnodePath) -> Result<Option<Record>, Error> {
+    async fn private_record(&self, path: &ZnodePath) -> Result<Record, Error> {
         if !self.withholds_stats.load(Ordering::Relaxed) {
             match self
                 .send(1, || self.session.stat(path), |_| STAT_BYTES)
                 .await
             {
                 Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
-                stat => {
-                    return Ok(stat?.map(|stat| Record {
+                Err(error) => return Err(error),
+                // Its siblings were read while it still existed. Without it, one of them could seem to hold a lock.
+                Ok(None) => {}
+                Ok(Some(stat)) => {
+                    return Ok(Record {
                         stat,
-                        data: Arc::from([]),
-                        is_null: false,
                         readable: false,
-                        coverage: Coverage::Full,
-                    }));
+                        ..Record::default()
+                    });
                 }
             }
         }
 
-        Ok(Some(Record::private(path, None, self.clock.now())))
+        Ok(Record::private(path, None, self.clock.now()))
     }
 }
 
