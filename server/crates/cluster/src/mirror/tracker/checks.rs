@@ -70,9 +70,16 @@ impl Checks {
             Read::Stat(_) | Read::Children(_) => 0,
         };
 
-        let fits = self.batch.try_add_stat(path, data_bytes);
-        self.reads.extend(fits.then_some(read));
-        fits
+        if !self.batch.try_add_stat(path, data_bytes) {
+            return false;
+        }
+
+        // Old servers return a stat whatever the ACL says, so only the data shows that a znode has become readable.
+        if matches!(read, Read::Stat(_)) && !znode.readable() {
+            self.reads.push(Read::Data(path.clone()));
+        }
+        self.reads.push(read);
+        true
     }
 
     fn cheapest_read(&self, path: ZnodePath, znode: &Znode, step: &Step<'_>) -> Read {
