@@ -9,6 +9,7 @@
 mod conformance;
 mod network;
 mod properties;
+mod scenarios;
 mod schedule;
 mod server;
 

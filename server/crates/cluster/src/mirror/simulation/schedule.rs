@@ -190,7 +190,7 @@ impl Schedule {
 
     fn any_child(&mut self, parent: &ZnodePath) -> ZnodePath {
         parent
-            .child(self.random.choice(["a", "b", "c"]).unwrap())
+            .child(self.random.choice(["a", "b", "c-0000000001"]).unwrap())
             .unwrap()
     }
 

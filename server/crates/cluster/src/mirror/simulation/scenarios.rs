@@ -1,0 +1,264 @@
+//! Chosen scripts, for the cases that random ones rarely reach, and for the promises about time and load.
+
+use std::time::Duration;
+
+use fastrand::Rng;
+use tokio::time::sleep;
+use zooscope_protocol::ZnodePath;
+
+use super::network::Step;
+use super::schedule::{Setting, Version, create, lock, member, path};
+use super::server::{Transaction, Write};
+use super::{Simulation, run_seed};
+
+const SECOND: Duration = Duration::from_secs(1);
+
+impl Simulation {
+    async fn start_settled(setting: Setting) -> Self {
+        let simulation = Self::start(setting, Rng::with_seed(0));
+        simulation.settle().await.unwrap();
+        sleep(2 * SECOND).await;
+        simulation
+    }
+
+    fn commit(&self, writes: impl IntoIterator<Item = Write>) {
+        self.network
+            .commit(Transaction::Multi(writes.into_iter().collect()));
+    }
+
+    async fn shows_within(&self, path: &ZnodePath, limit: Duration) -> bool {
+        let revision = self
+            .mirror
+            .wait_for(limit, |revision| revision.tree.get(path).is_some());
+        revision.await.tree.get(path).is_some()
+    }
+
+    /// The number of znodes that were read or listed since the last call.
+    fn take_read_count(&self) -> usize {
+        let count = |(_, step)| match step {
+            Step::Read(reads) => reads.len(),
+            Step::List(_) => 1,
+            Step::Commit(..) | Step::Cut => 0,
+        };
+        self.network.0.lock().trace.drain(..).map(count).sum()
+    }
+}
+
+fn leaf(number: usize) -> ZnodePath {
+    path(&format!("/app/a/n{number:05}"))
+}
+
+#[test]
+fn seed_repeats_exactly() {
+    for seed in 0..5 {
+        let trace = || format!("{:?}", run_seed(seed).1.0.lock().trace);
+        assert!(trace() == trace(), "seed {seed}");
+    }
+}
+
+/// The waiter has the name of a member of the old directory, so it does not look new.
+#[tokio::test(start_paused = true)]
+async fn waiter_in_a_recreated_directory_never_holds() {
+    let simulation = Simulation::start_settled(Setting::PLAIN).await;
+    let [holder, waiter] = [0, 1].map(|number| member(&lock(0), number));
+    simulation.commit([create(waiter.clone(), false), Write::Delete(holder.clone())]);
+    simulation.settle().await.unwrap();
+
+    simulation.commit([
+        Write::Delete(waiter.clone()),
+        Write::Delete(lock(0)),
+        create(lock(0), false),
+        create(holder, true),
+        create(waiter, false),
+    ]);
+    simulation.check(async { Ok(()) }).await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn age_is_true_while_each_request_takes_half_a_second() {
+    let simulation = Simulation::start_settled(Setting {
+        delay_ms: (250, 250),
+        ..Setting::PLAIN
+    })
+    .await;
+
+    for number in 0..5 {
+        simulation.commit([
+            Write::Delete(member(&lock(0), number)),
+            create(member(&lock(0), number + 1), true),
+        ]);
+        simulation.check(async { Ok(()) }).await.unwrap();
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn busy_private_lock_stays_live_and_young() {
+    for version in [Version::Current, Version::Old] {
+        let simulation = Simulation::start_settled(Setting {
+            version,
+            delay_ms: (5, 20),
+            ..Setting::PLAIN
+        })
+        .await;
+
+        for number in 0..500 {
+            simulation.commit([
+                create(member(&lock(0), number + 1), true),
+                Write::Delete(member(&lock(0), number)),
+            ]);
+            sleep(Duration::from_millis(10)).await;
+
+            let stats = simulation.mirror.stats();
+            assert!(stats.is_live && stats.stale_ms < Some(3_000), "{stats:?}");
+            simulation.check_lock(&lock(0)).unwrap();
+        }
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn watched_lock_follows_after_a_silent_recreation() {
+    let simulation = Simulation::start_settled(Setting {
+        idle_locks: 100,
+        ..Setting::PLAIN
+    })
+    .await;
+    assert!(
+        simulation
+            .network
+            .0
+            .lock()
+            .server
+            .child_watches
+            .contains(&lock(0))
+    );
+
+    let first = member(&lock(0), 0);
+    simulation.network.commit(Transaction::SetAcl {
+        path: lock(0),
+        is_private: true,
+    });
+    simulation.commit([
+        Write::Delete(first.clone()),
+        Write::Delete(lock(0)),
+        create(lock(0), false),
+        create(first, false),
+    ]);
+    sleep(2 * SECOND).await;
+
+    // The event explains the zxid, so nothing suggests a new ACL.
+    let second = member(&lock(0), 1);
+    simulation.commit([
+        Write::SetData(path("/app/a"), 1),
+        create(second.clone(), true),
+    ]);
+    assert!(simulation.shows_within(&second, SECOND).await);
+}
+
+#[tokio::test(start_paused = true)]
+async fn refresh_sees_a_large_directory_whose_listing_pauses() {
+    let simulation = Simulation::start_settled(Setting::PLAIN).await;
+    let long_name = |number| path(&format!("/app/a/{number:x<200}"));
+    simulation.commit((0..1_100).map(|number| create(long_name(number), false)));
+
+    for number in 0..3 {
+        simulation.commit([create(leaf(number), true)]);
+        assert!(
+            simulation
+                .mirror
+                .refresh(super::Reread::subtree(&path("/app/a")))
+                .await
+        );
+        assert!(
+            simulation
+                .mirror
+                .current()
+                .tree
+                .get(&leaf(number))
+                .is_some()
+        );
+    }
+}
+
+#[tokio::test(start_paused = true)]
+async fn directory_that_is_recreated_during_its_pause_is_listed() {
+    let simulation = Simulation::start_settled(Setting::PLAIN).await;
+    let directory = path("/app/a");
+    let long_name = |number| path(&format!("/app/a/{number:x<200}"));
+    simulation.commit((0..1_100).map(|number| create(long_name(number), number == 0)));
+    assert!(simulation.shows_within(&long_name(0), SECOND).await);
+
+    let subtree = simulation.network.0.lock().server.subtree(&directory);
+    simulation.commit(subtree.into_iter().map(Write::Delete));
+    simulation
+        .mirror
+        .wait_for(SECOND, |revision| revision.tree.get(&directory).is_none())
+        .await;
+
+    simulation.commit([
+        create(directory, false),
+        create(leaf(0), true),
+        create(leaf(1), false),
+    ]);
+    simulation.settle().await.unwrap();
+}
+
+#[tokio::test(start_paused = true)]
+async fn constantly_recreated_lock_blocks_no_other_change() {
+    let simulation = Simulation::start_settled(Setting {
+        delay_ms: (20, 20),
+        ..Setting::PLAIN
+    })
+    .await;
+    let holder = member(&lock(0), 0);
+
+    for round in 0..200 {
+        simulation.commit([
+            Write::Delete(holder.clone()),
+            Write::Delete(lock(0)),
+            create(lock(0), false),
+            create(holder.clone(), true),
+        ]);
+        if round == 100 {
+            simulation.commit([create(leaf(0), false)]);
+        }
+        sleep(Duration::from_millis(10)).await;
+    }
+    assert!(simulation.mirror.current().tree.get(&leaf(0)).is_some());
+}
+
+#[tokio::test(start_paused = true)]
+async fn leaves_are_searched_slowly_and_only_after_writes() {
+    const LEAVES: usize = 9_000;
+    /// An hour for each million.
+    const LAP: Duration = Duration::from_millis(LEAVES as u64 * 3_600 / 1_000);
+
+    let simulation = Simulation::start(Setting::PLAIN, Rng::with_seed(0));
+    simulation.commit((0..LEAVES).map(|number| create(leaf(number), false)));
+    simulation.commit([
+        create(path("/private"), true),
+        create(path("/private/a"), true),
+    ]);
+    sleep(10 * SECOND).await;
+    simulation.take_read_count();
+
+    let [of_directory, of_leaf] =
+        [path("/app"), leaf(LEAVES - 1)].map(|parent| parent.child("hidden").unwrap());
+    let of_lock = member(&lock(0), 1);
+    simulation.commit([&of_lock, &of_directory, &of_leaf].map(|path| create(path.clone(), true)));
+    simulation.network.commit(Transaction::SetAcl {
+        path: path("/private"),
+        is_private: false,
+    });
+
+    assert!(simulation.shows_within(&of_lock, SECOND).await);
+    assert!(simulation.shows_within(&of_directory, 4 * SECOND).await);
+    assert!(simulation.shows_within(&path("/private/a"), SECOND).await);
+    sleep(5 * SECOND).await;
+    assert!(simulation.take_read_count() < LEAVES / 2);
+    assert!(simulation.shows_within(&of_leaf, LAP - 7 * SECOND).await);
+
+    sleep(LAP).await;
+    simulation.take_read_count();
+    sleep(LAP).await;
+    assert_eq!(simulation.take_read_count(), 0);
+}
