@@ -18,7 +18,7 @@ mod guard;
 mod mirror;
 mod problem;
 mod problem_steps;
-pub(crate) mod rules;
+mod rules;
 mod servers;
 mod session;
 mod startup;

@@ -3,27 +3,29 @@
 use crate::Role;
 use crate::protection::{MissingRules, RulePath};
 
-pub(crate) fn advice(
-    rules: &[MissingRules],
-    role: Role,
-    has_config_file: bool,
-    needs_edit_clusters: bool,
-) -> String {
-    let tables: Vec<_> = rules.iter().map(|rules| tables(rules, role)).collect();
-    let next_step = if has_config_file && needs_edit_clusters {
-        "To keep the clusters that were saved in the browser, begin the file with `edit_clusters = true`. Then restart the console"
-    } else if has_config_file {
-        "Then reload or restart the console"
-    } else {
-        // Without that key, a policy would disconnect the clusters that were saved in the browser.
-        "This console has no configuration file: create one that begins with `edit_clusters = true`, and restart the console with \
+impl MissingRules {
+    pub(crate) fn advice(
+        rules: &[Self],
+        role: Role,
+        has_config_file: bool,
+        needs_edit_clusters: bool,
+    ) -> String {
+        let tables: Vec<_> = rules.iter().map(|rules| tables(rules, role)).collect();
+        let next_step = if has_config_file && needs_edit_clusters {
+            "To keep the clusters that were saved in the browser, begin the file with `edit_clusters = true`. Then restart the console"
+        } else if has_config_file {
+            "Then reload or restart the console"
+        } else {
+            // Without that key, a policy would disconnect the clusters that were saved in the browser.
+            "This console has no configuration file: create one that begins with `edit_clusters = true`, and restart the console with \
          `--config FILE`"
-    };
+        };
 
-    format!(
-        "To allow this anyway, add {}. Such a rule forbids all other actions there. {next_step}",
-        tables.join(", and ")
-    )
+        format!(
+            "To allow this anyway, add {}. Such a rule forbids all other actions there. {next_step}",
+            tables.join(", and ")
+        )
+    }
 }
 
 fn tables(rules: &MissingRules, role: Role) -> String {

@@ -3,7 +3,6 @@
 use super::GET_ACCESS;
 use crate::fact::{FactPath, Verbatim};
 use crate::protection::{MissingRules, Protection};
-use crate::wording::rules::advice;
 use crate::{Permission, Role, Timestamp};
 
 reasons! {
@@ -26,7 +25,7 @@ reasons! {
         RulesDiffer,
 
         /// The plan changes znodes of another application, which only a rule that names the permission allows.
-        #[refusal(NotAllowed, "{} {}", protection.sentence(), advice(&rules, *role, *has_config_file, *needs_edit_clusters))]
+        #[refusal(NotAllowed, "{} {}", protection.sentence(), MissingRules::advice(&rules, *role, *has_config_file, *needs_edit_clusters))]
         NotAllowedByName { protection: Protection, rules: Vec<MissingRules>, role: Role, has_config_file: bool, needs_edit_clusters: bool },
 
         #[refusal(
