@@ -591,18 +591,6 @@ async fn certificate_authenticates_mirror_and_actor() {
     let authority = CertificateAuthority::generate();
     let (options, port) = certificate_server(&authority);
     let server = zookeeper::start(options).await;
-    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
-    let app = connector
-        .with_auth("digest", b"app:app")
-        .connect(&server.connect())
-        .await
-        .unwrap();
-    create_shared_lock(
-        &app,
-        AuthId::new("x509", "CN=mirror"),
-        AuthId::new("x509", "CN=actor"),
-    )
-    .await;
 
     let secure = format!("[[cluster]]\nname = 'test'\nzookeeper = 'tcp+tls://localhost:{port}'\n");
     let ca = tls_config(&authority);
@@ -623,6 +611,21 @@ async fn certificate_authenticates_mirror_and_actor() {
         files.key.display(),
         stores.keys("keystore", "keys.p12")
     );
+
+    // Only now, because `keytool` blocks this thread, and the session would expire.
+    let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
+    let app = connector
+        .with_auth("digest", b"app:app")
+        .connect(&server.connect())
+        .await
+        .unwrap();
+    create_shared_lock(
+        &app,
+        AuthId::new("x509", "CN=mirror"),
+        AuthId::new("x509", "CN=actor"),
+    )
+    .await;
+
     let console = Console::start_configured(&config).await;
     release_lock(&console, &app).await;
 
