@@ -312,12 +312,13 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
 
     // The names of ephemeral znodes are recorded, and random ones do not compress.
     let noisy = seeded_zookeeper::client(&zookeeper.connect()).await;
+    zookeeper::put(&noisy, "/noisy", b"").await;
     let random = RandomState::new();
     for number in 0..700 {
         let part = |index| format!("{:016x}", random.hash_one((number, index)));
         let name: String = (0..500).map(part).collect();
         noisy
-            .create(&format!("/{name}"), b"", &EPHEMERAL)
+            .create(&format!("/noisy/{name}"), b"", &EPHEMERAL)
             .await
             .unwrap();
     }
@@ -344,7 +345,7 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     assert_eq!(period(&console).await.thinned, []);
 
     drop(noisy);
-    wait_for_children(&client, "/", 3).await;
+    wait_for_children(&client, "/noisy", 0).await;
     console.write_config("[history]\nmax_mib = 2\n");
     console.restart().await;
     let thinned = eventually("the recording is thinned out", TIMEOUT, async || {
