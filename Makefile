@@ -227,6 +227,7 @@ soak:
 	PROPTEST_CASES=2000 cargo test --locked --test it
 	PROPTEST_CASES=20000 cargo test --locked --test properties
 	ZOOSCOPE_FUZZ_SECONDS=600 cargo test --locked --test replay
+	ZOOSCOPE_SIMULATION_SECONDS=840 cargo test --locked --release --package zooscope-cluster --lib -- mirror_keeps_its_promises --nocapture
 	ZOOSCOPE_FORTNIGHT=1 cargo test --locked --release --package zooscope-cluster --lib -- fortnight:: --nocapture
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \
