@@ -119,7 +119,7 @@ impl Simulation {
                     0 => self.network.cut(),
                     1..20 => refreshes.push(self.refresh(schedule.any_znode()).boxed_local()),
                     20..50 if self.setting.idle_locks == 0 => {
-                        refreshes.push(self.refresh(path("/app")).boxed_local())
+                        refreshes.push(self.refresh(path("/app")).boxed_local());
                     }
                     _ => {}
                 }

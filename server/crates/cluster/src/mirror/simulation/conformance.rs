@@ -110,7 +110,7 @@ impl Comparison {
         for notification in self.simulated.commit(transaction) {
             match notification {
                 Notification::Event(kind, path) => {
-                    expected_events.push((kind, path, Some(self.simulated.zxid)))
+                    expected_events.push((kind, path, Some(self.simulated.zxid)));
                 }
                 Notification::ChildWatchFired(path) => drop(expected_watches.insert(path)),
             }

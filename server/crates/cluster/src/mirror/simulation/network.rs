@@ -61,9 +61,9 @@ struct Connection {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Wire {
-    ToServer,
-    ToRelay,
-    ToWatch,
+    Uplink,
+    Downlink,
+    EventQueue,
 }
 
 #[derive(Debug)]
@@ -110,7 +110,7 @@ impl Connector for Network {
         state.server.child_watches.clear();
         let closed = state.connection.closed.clone();
 
-        for wire in [Wire::ToServer, Wire::ToRelay, Wire::ToWatch] {
+        for wire in [Wire::Uplink, Wire::Downlink, Wire::EventQueue] {
             let (sender, messages) = mpsc::unbounded();
             state.connection.wires.insert(wire, sender);
             tokio::spawn(deliver(messages, self.clone(), closed.clone()));
@@ -155,8 +155,8 @@ impl State {
 
     fn send(&mut self, wire: Wire, message: impl FnOnce(&mut Self) + Send + 'static) {
         let (min, max) = match wire {
-            Wire::ToServer | Wire::ToRelay => self.setting.delay_ms,
-            Wire::ToWatch => (0, 3),
+            Wire::Uplink | Wire::Downlink => self.setting.delay_ms,
+            Wire::EventQueue => (0, 3),
         };
 
         let arrival = Instant::now() + Duration::from_millis(self.random.u64(min..=max));
@@ -171,7 +171,7 @@ impl State {
         match (notification, self.connection.events.clone()) {
             (Notification::Event(..), None) => {}
             (Notification::Event(kind, path), Some(events)) => {
-                self.send(Wire::ToRelay, move |state| {
+                self.send(Wire::Downlink, move |state| {
                     state.connection.event_count += 1;
                     let previous_zxid = state.connection.progress.zxid;
                     let event = WatchEvent::Znode(ZnodeEvent {
@@ -180,12 +180,14 @@ impl State {
                         zxid,
                         previous_zxid,
                     });
-                    state.send(Wire::ToWatch, move |_| drop(events.unbounded_send(event)));
-                })
+                    state.send(Wire::EventQueue, move |_| {
+                        events.unbounded_send(event).ok();
+                    });
+                });
             }
             (Notification::ChildWatchFired(path), _) => {
                 let watches = self.connection.child_watches.remove(&path);
-                self.send(Wire::ToRelay, move |_| {
+                self.send(Wire::Downlink, move |_| {
                     for watch in watches.into_iter().flatten() {
                         watch.send(()).ok();
                     }
@@ -222,7 +224,7 @@ impl SimulatedSession {
             let result = execute(state);
             let zxid = state.server.zxid;
 
-            state.send(Wire::ToRelay, move |state| {
+            state.send(Wire::Downlink, move |state| {
                 state.connection.progress.zxid = zxid;
                 sender.send(result).ok();
             });
@@ -232,7 +234,7 @@ impl SimulatedSession {
             if self.closed.is_cancelled() {
                 return Err(Error::ConnectionLost);
             }
-            self.state.lock().send(Wire::ToServer, message);
+            self.state.lock().send(Wire::Uplink, message);
             reply.await.unwrap_or(Err(Error::ConnectionLost))
         })
     }
