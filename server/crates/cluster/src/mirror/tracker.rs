@@ -212,7 +212,7 @@ impl Parts {
                 .lock_polls
                 .start_round(self.updates.synced_at(step), backlog, step),
             Reply::Count(count) => self.search.compare_count(count, step),
-            // Its refresh goes on, because its lane is free again.
+            // The refresh that sent this sync continues in `advance`.
             Reply::Synced => {}
         }
         Ok(())
