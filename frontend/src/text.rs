@@ -167,6 +167,10 @@ pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
             "Declared in the configuration or under Settings.",
         ),
         Confidence::Certain => ("certain", "Only this recipe creates such znodes."),
+        Confidence::Observed => (
+            "observed",
+            "The console does not know this client's code, but has seen how it behaves.",
+        ),
         Confidence::Likely => ("likely", UNCERTAIN_LOCK),
     }
 }

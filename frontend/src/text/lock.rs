@@ -176,6 +176,7 @@ pub fn kind_reason(lock: &Lock) -> Option<&'static str> {
             return None;
         }
         (_, KindEvidence::Name) => "Detected as an election from its path.",
+        (_, KindEvidence::Handovers) => "Detected as a lock because its clients take turns.",
         (_, KindEvidence::ShortHolds) => {
             "Detected as a lock because most of its recent holds were short."
         }

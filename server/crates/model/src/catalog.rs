@@ -5,9 +5,11 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid};
 
+use crate::family_patterns::family_pattern;
 use crate::members::{
     Declarations, Directory, INNER_LOCK_SUFFIX, MemberIndex, MemberIndexes, WatchEvidence,
     classify_child,
@@ -19,6 +21,7 @@ use crate::recipes::{
 };
 use crate::set_entry;
 use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
+use crate::usual_holds::{Role, Roles};
 
 mod directories;
 mod ephemerals;
@@ -37,6 +40,7 @@ pub struct Catalog {
     pub(crate) declarations: Arc<Declarations>,
     /// By directory, with the transaction that created it. It outlasts the directory's index, which has a copy.
     evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
+    pub(crate) roles: Roles,
     pub(crate) member_indexes: MemberIndexes,
     pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
@@ -165,7 +169,9 @@ impl Catalog {
         differences: &[Difference],
     ) -> BTreeSet<ZnodePath> {
         if Self::is_first_scan(before, after) {
+            let roles = self.roles.clone();
             *self = Self::of(after, self.declarations.clone());
+            self.set_roles(after, &roles);
             return self
                 .locks
                 .keys()
@@ -256,6 +262,47 @@ impl Catalog {
         self.declarations = declarations;
         self.detect_at(tree, &changed);
         changed
+    }
+
+    /// Examines only the families whose role has changed, and their parents. Returns those paths.
+    pub(crate) fn set_roles(&mut self, tree: &Tree, roles: &Roles) -> BTreeSet<ZnodePath> {
+        let earlier = std::mem::replace(&mut self.roles, roles.clone());
+        let patterns = earlier.diff(roles).map(|change| match change {
+            DiffItem::Add(pattern, _)
+            | DiffItem::Remove(pattern, _)
+            | DiffItem::Update {
+                new: (pattern, _), ..
+            } => pattern.clone(),
+        });
+        let patterns: BTreeSet<ZnodePath> = patterns.collect();
+
+        let families = patterns
+            .iter()
+            .filter(|pattern| pattern.name().contains('*'));
+        let parents: BTreeSet<ZnodePath> = families.filter_map(ZnodePath::parent).collect();
+        let siblings = parents.iter().flat_map(|parent| {
+            let children = tree.get(parent).into_iter().flat_map(Znode::children);
+            children.filter_map(|(name, _)| parent.child(name).ok())
+        });
+
+        let mut changed: BTreeSet<ZnodePath> = siblings
+            .filter(|path| patterns.contains(&family_pattern(path)))
+            .collect();
+        changed.extend(patterns.iter().filter_map(ZnodePath::parent));
+        changed.extend(patterns);
+
+        self.detect_at(tree, &changed);
+        changed
+    }
+
+    /// Whether a path is known as a lock of one znode, which is free while it does not exist.
+    pub(crate) fn is_single_lock(&self, path: &ZnodePath) -> bool {
+        let role = self.roles.get(&family_pattern(path));
+        matches!(role, Some(Role::EphemeralLock | Role::PersistentLock))
+            || self
+                .declarations
+                .of(path)
+                .is_some_and(|declared| declared.is_single_znode())
     }
 
     /// Stores what the servers' watches have shown about directories. Returns the paths that were examined again.
@@ -373,7 +420,7 @@ impl Catalog {
         for path in directories {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let detected = directory.and_then(|directory| {
-                let detection = detect(&directory, &self.applications)?;
+                let detection = detect(&directory, &self.applications, &self.roles)?;
                 Some((detection, directory))
             });
 

@@ -277,8 +277,10 @@ impl<'a> ClientNames<'a> {
             };
 
             let name = self.own_name(&lock_path, lock, &member);
-            let is_guess =
-                lock.recipe.confidence == Confidence::Likely && lock.recipe.application.is_none();
+            let is_guess = matches!(
+                lock.recipe.confidence,
+                Confidence::Likely | Confidence::Observed
+            ) && lock.recipe.application.is_none();
             let is_likely_group = is_guess && lock.kind == LockKind::Group;
 
             if is_likely_group {

@@ -7,6 +7,7 @@ mod compare;
 mod directory_findings;
 mod estimated_holds;
 mod families;
+mod family_patterns;
 mod findings;
 mod footprint;
 mod holders;
@@ -36,7 +37,7 @@ mod watch_analysis;
 
 pub use catalog::Catalog;
 pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
-pub use families::family_pattern;
+pub use family_patterns::family_pattern;
 pub use findings::left_over_locks;
 pub use footprint::Footprint;
 pub use limits::{HardQuota, RequestLimit};
@@ -67,7 +68,7 @@ pub use tree::{
     Coverage, Difference, DifferenceKind, LeaveOut, LeaveOutError, OpenDirectory, Place, PutResult,
     Record, Tree, TreeBuilder, TreeRules, TreeSlot, Znode, diff,
 };
-pub use usual_holds::{RecentHolds, UsualHolds};
+pub use usual_holds::{RecentHolds, Role, UsualHolds};
 
 fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)

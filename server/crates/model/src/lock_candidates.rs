@@ -146,7 +146,7 @@ fn follow_watched_znodes(
             if is_single_candidate(catalog, directory, path) {
                 evidence.watched_znodes.insert(Name::from(path.name()));
             }
-        } else if !others.is_empty() && !has_lock_word(directory) {
+        } else if !others.is_empty() && !has_lock_word(directory.path) {
             // A lock need not have a waiter, and the threads of one session may wait for several locks.
             evidence.watched_znodes.remove(path.name());
         }

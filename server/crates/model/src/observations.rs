@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{
-    Confidence, DeadLetterOrigin, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
+    Confidence, DeadLetterOrigin, LockKind, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::catalog::Catalog;
@@ -13,9 +13,11 @@ use crate::families::Families;
 use crate::holders::HolderRule;
 use crate::members::Directory;
 use crate::queue_items::QueueItems;
-use crate::recipes::{DetectedLock, DetectedQueue, OrphanedClaim, Symptom, outer_directory};
+use crate::recipes::{
+    DetectedLock, DetectedQueue, OrphanedClaim, Symptom, outer_directory, within,
+};
 use crate::thresholds::Thresholds;
-use crate::tree::{Difference, Name, Tree, names_by_parent};
+use crate::tree::{Difference, DifferenceKind, Name, Tree, names_by_parent};
 use crate::usual_holds::UsualHolds;
 use crate::{saturating_u32, set_entry};
 
@@ -23,14 +25,17 @@ mod acquisitions;
 mod change_counts;
 mod downgrades;
 mod failed_attempts;
+mod handovers;
 mod holds;
 mod missing_sessions;
 mod queue_growth;
+mod recent;
 mod returning_items;
 
 use acquisitions::Acquisitions;
 pub(crate) use change_counts::ChangeCounts;
 pub(crate) use failed_attempts::FailedAttempts;
+use handovers::Handovers;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 use queue_growth::QueueGrowth;
@@ -41,6 +46,7 @@ pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) usual_holds: UsualHolds,
+    pub(crate) handovers: Handovers,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
     /// The locks that their counters have told from an election, each with the czxid of its holder then.
@@ -155,7 +161,18 @@ impl Observations {
         let Change {
             catalog, changed, ..
         } = *change;
-        for path in changed {
+        // A free lock of one znode is in no difference when its parent is deleted.
+        let deleted = change
+            .differences
+            .iter()
+            .filter(|difference| difference.kind == DifferenceKind::Deleted);
+        let orphans = deleted.flat_map(|difference| within(&self.idle_locks, &difference.path));
+        let orphans = orphans
+            .map(|(path, _)| path)
+            .filter(|path| !changed.contains(*path));
+        let orphans: BTreeSet<ZnodePath> = orphans.cloned().collect();
+
+        for path in changed.iter().chain(&orphans) {
             let was_followed =
                 change.old_catalog.locks.contains_key(path) || self.idle_locks.contains_key(path);
 
@@ -186,6 +203,7 @@ impl Observations {
             }
         }
 
+        self.handovers.update(change, &mut self.usual_holds);
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
@@ -295,13 +313,20 @@ impl Observations {
             .filter(|lock| lock.recipe.declared.is_none());
         // A single znode that still exists is not a free lock. Its watches no longer show that it is one.
         let lock = lock.filter(|lock| {
-            lock.recipe.confidence != Confidence::Likely
-                || !matches!(lock.rule, HolderRule::Znode { .. })
+            !matches!(
+                lock.recipe.confidence,
+                Confidence::Likely | Confidence::Observed
+            ) || !matches!(lock.rule, HolderRule::Znode { .. })
         });
         let lock = lock
-            .or_else(|| self.idle_locks.get(path))
+            .or_else(|| {
+                self.idle_locks
+                    .get(path)
+                    .filter(|lock| lock.rule.shows_waiters() || change.old_tree.get(path).is_some())
+            })
             .map(|lock| lock.idle());
         let lock = lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode)));
+        let lock = lock.or_else(|| self.free_single_lock(path, change));
         set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
 
         if znode.is_none_or(|znode| znode.child_count() != 0) {
@@ -314,6 +339,23 @@ impl Observations {
             self.idle_queues
                 .insert(path.clone(), Arc::new(queue.idle()));
         }
+    }
+
+    /// A lock of one znode stays listed between two holders. In a large family its name may never be used again.
+    fn free_single_lock(&self, path: &ZnodePath, change: &Change<'_>) -> Option<DetectedLock> {
+        let lock = change
+            .old_catalog
+            .locks
+            .get(path)
+            .or_else(|| self.idle_locks.get(path))?;
+        let is_single =
+            lock.kind == LockKind::Mutex && matches!(lock.rule, HolderRule::Znode { .. });
+        let parent = change.tree.get(&is_single.then(|| path.parent())??)?;
+
+        let is_free = parent.shows_children() && parent.child(path.name()).is_none();
+        let is_listed = change.catalog.is_single_lock(path)
+            && self.families.folded_at(path, change.at).is_none();
+        (is_free && is_listed).then(|| lock.idle())
     }
 
     fn observe_orphans(&mut self, path: &ZnodePath, queue: Option<&DetectedQueue>, at: Timestamp) {

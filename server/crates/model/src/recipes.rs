@@ -16,6 +16,7 @@ use crate::members::{
     is_symfony_token, request_kind,
 };
 use crate::tree::{Tree, Znode};
+use crate::usual_holds::Roles;
 
 mod aiozk;
 mod applications;
@@ -25,6 +26,7 @@ mod declared;
 mod detected;
 mod kazoo;
 mod lock_or_election;
+mod observed;
 mod release;
 mod shapes;
 mod software;
@@ -41,6 +43,7 @@ pub(crate) use detected::{
     DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedClaim, TakenItems,
     item_lock_holder,
 };
+pub(crate) use observed::{contender_kind, possible_role, possible_single_role};
 pub(crate) use release::{IdentityPin, OldHolder, ReleaseRule};
 pub(crate) use shapes::{is_lease_directory, is_lease_name, is_presence_name, may_be_watched_lock};
 pub use software::{Capability, RecipeAction, Software, Subject, known_software};
@@ -378,6 +381,10 @@ pub(crate) fn lock_by_recipe(
         };
     }
 
+    if let Some(lock) = observed::by_names(directory, names) {
+        return Some(lock);
+    }
+
     let named = all_recipes().filter_map(|(application, recipe)| match recipe.structure {
         Structure::Lock(kind, rule) if recipe.names.iter().eq(&names.0) => {
             Some((application, recipe, kind, rule))
@@ -390,6 +397,10 @@ pub(crate) fn lock_by_recipe(
         (!rule.applies_to(directory), recipe.confidence != confidence)
     })?;
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
+    if confidence == Confidence::Observed {
+        return Some(lock.confirmed());
+    }
+
     lock.recipe.confidence = confidence;
     lock.recipe.assign_to(application);
     if application.is_some() {
@@ -401,10 +412,11 @@ pub(crate) fn lock_by_recipe(
 pub(crate) fn detect(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
+    roles: &Roles,
 ) -> Option<Detection> {
     let declared = declared::detect(directory).map(|detected| (None, detected));
     let (application, mut detected) =
-        declared.or_else(|| detect_built_in(directory, applications))?;
+        declared.or_else(|| detect_built_in(directory, applications, roles))?;
     if detected.is_left_out(directory) {
         return None;
     }
@@ -425,6 +437,7 @@ pub(crate) fn detect(
 fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
+    roles: &Roles,
 ) -> Option<(Option<&'static KnownApplication>, Detection)> {
     if is_part(directory) {
         return None;
@@ -439,14 +452,23 @@ fn detect_built_in(
     applications
         .recipes_at(directory.path)
         .find_map(|(application, recipe)| Some((Some(application), apply(recipe)?)))
-        .or_else(|| Some((None, RECIPES.iter().find_map(|recipe| apply(recipe))?)))
         .or_else(|| {
-            let shape = SHAPES.iter().find_map(|recipe| apply(recipe))?;
-            let may_have_owner = applications.owner(directory.path).is_some()
-                || applications
-                    .possible_owner(directory.tree, directory.path)
-                    .is_some();
-            (!may_have_owner).then_some((None, shape))
+            let is_unowned = || !applications.may_own(directory.tree, directory.path);
+            let shape = || {
+                SHAPES
+                    .iter()
+                    .find_map(|recipe| apply(recipe))
+                    .filter(|_| is_unowned())
+            };
+
+            let mut found = RECIPES
+                .iter()
+                .find_map(|recipe| apply(recipe))
+                .or_else(shape);
+            if !roles.is_empty() && is_unowned() {
+                found = observed::detect(directory, roles, found);
+            }
+            Some((None, found?))
         })
         .filter(|(_, detected)| detected.is_visible(directory))
 }

@@ -169,6 +169,34 @@ impl Revision {
         if changed.iter().any(is_lock) || !old.is_wait_analysis_final() {
             self.wait_analysis.take();
         }
+
+        self.apply_roles();
+    }
+
+    /// Recognises the paths whose roles have been learned or withdrawn.
+    fn apply_roles(&mut self) {
+        if self.catalog.roles.ptr_eq(self.usual_holds().roles()) {
+            return;
+        }
+
+        let old = self.state.clone();
+        let changed = self
+            .state
+            .catalog
+            .set_roles(&old.tree, old.usual_holds().roles());
+        self.observe_recognition(&old, changed);
+    }
+
+    /// Follows a change of the catalogue in an unchanged tree. Free locks of one znode are not in the tree, so all are checked.
+    fn observe_recognition(&mut self, old: &ClusterState, mut changed: BTreeSet<ZnodePath>) {
+        let idle = old.observations.idle_locks.iter();
+        changed.extend(
+            idle.filter(|(_, lock)| !lock.rule.shows_waiters())
+                .map(|(path, _)| path.clone()),
+        );
+
+        self.update_observations(old, &changed, &[], false);
+        self.wait_analysis.take();
     }
 
     /// The next revision one second later without a change of the tree. `None` if no finding depends on the time: for example, nobody waits or
@@ -265,8 +293,7 @@ impl Revision {
             .state
             .catalog
             .set_declarations(&self.tree, declarations);
-        next.update_observations(self, &changed, &[], false);
-        next.wait_analysis.take();
+        next.observe_recognition(self, changed);
         next
     }
 
@@ -274,6 +301,7 @@ impl Revision {
     pub fn with_usual_holds(&self, holds: UsualHolds, at: Timestamp) -> Self {
         let mut next = self.successor(at);
         next.state.observations.usual_holds = holds;
+        next.apply_roles();
         next.wait_analysis.take();
         next
     }
@@ -440,8 +468,12 @@ impl Revision {
 
         state.catalog.locks = visible_entries(&state, earlier, |state| &state.catalog.locks);
         state.catalog.queues = visible_entries(&state, earlier, |state| &state.catalog.queues);
-        state.observations.idle_locks =
-            visible_entries(&state, earlier, |state| &state.observations.idle_locks);
+        state.observations.idle_locks = restricted_entries(
+            &state,
+            earlier,
+            |state| &state.observations.idle_locks,
+            |path, lock| (!hides(rules, path.segments())).then(|| Arc::clone(lock)),
+        );
         state.observations.idle_queues =
             visible_entries(&state, earlier, |state| &state.observations.idle_queues);
 

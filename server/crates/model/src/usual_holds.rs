@@ -6,15 +6,37 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
+use serde::{Deserialize, Serialize};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::families::family_pattern;
+use crate::family_patterns::family_pattern;
+use crate::set_entry;
+use crate::thresholds::Thresholds;
 
 /// The last holds of at most [`UsualHolds::MAX_FAMILIES`] families of locks. A clone costs a pointer.
 ///
 /// They are stored by [`family_pattern`], however few locks a family has.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
-pub struct UsualHolds(OrdMap<ZnodePath, Arc<RecentHolds>>);
+pub struct UsualHolds {
+    families: OrdMap<ZnodePath, Arc<RecentHolds>>,
+    /// A copy of their roles, which rarely change.
+    roles: Roles,
+}
+
+/// By [`family_pattern`].
+pub(crate) type Roles = OrdMap<ZnodePath, Role>;
+
+/// What the clients use a path for, as their behaviour has shown.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Role {
+    /// A directory whose lowest number holds.
+    NumberedLock,
+    /// An ephemeral znode whose creator holds.
+    EphemeralLock,
+    /// The same with a persistent znode.
+    PersistentLock,
+}
 
 /// The last holds in one family of locks.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
@@ -23,6 +45,10 @@ pub struct RecentHolds {
     pub at: Timestamp,
     /// At most 15, the oldest first.
     pub durations_ms: Vec<u32>,
+    /// The longest hold that was not overdue: in the week of `at`, and in the last week with holds before it.
+    pub longest_ms: [u32; 2],
+    /// `None` unless the holds have shown more than the tree does.
+    pub role: Option<Role>,
 }
 
 /// How long a lock is usually held.
@@ -41,46 +67,107 @@ const MIN_SHORT_HOLDS: usize = 10;
 /// Holds that end closer than this may have the same cause.
 const SAME_END_MS: u64 = 2_000;
 
+/// A hold is overdue after this many times the longest ordinary one.
+const OVERDUE_FACTOR: u64 = 3;
+
+const WEEK_MS: i64 = 7 * 24 * 3_600_000;
+
+impl RecentHolds {
+    fn median_ms(&self) -> Option<u32> {
+        let mut durations = self.durations_ms.clone();
+        durations.sort_unstable();
+        (durations.len() >= MIN_HOLDS).then(|| durations[durations.len() / 2])
+    }
+
+    /// The longest ordinary hold. If most holds have become overdue, they are the new normal.
+    pub(crate) fn longest_ordinary_ms(&self) -> Option<u32> {
+        let [current, earlier] = self.longest_ms;
+        Some(self.median_ms()?.max(current).max(earlier))
+    }
+
+    /// When a hold is overdue. `None` while too few are known.
+    pub(crate) fn limit_ms(&self, thresholds: &Thresholds) -> Option<u64> {
+        let longest_ms = u64::from(self.longest_ordinary_ms()?);
+        Some((OVERDUE_FACTOR * longest_ms).max(thresholds.waiting.warn.saturating_mul(1_000)))
+    }
+
+    /// Holds of siblings that overlap and end together count as one: a process that leads many shards ends all its terms when it stops.
+    pub(crate) fn add(&mut self, duration_ms: u64, at: Timestamp, thresholds: &Thresholds) {
+        let is_same_end = !self.durations_ms.is_empty()
+            && self.at.millis_until(at) < duration_ms.min(SAME_END_MS);
+        let is_overdue = self
+            .limit_ms(thresholds)
+            .is_some_and(|limit_ms| duration_ms >= limit_ms);
+        let duration_ms = u32::try_from(duration_ms).unwrap_or(u32::MAX);
+
+        if !is_same_end {
+            if self.at.0 / WEEK_MS != at.0 / WEEK_MS {
+                self.longest_ms = [0, self.longest_ms[0]];
+            }
+            self.at = at;
+            self.durations_ms
+                .drain(..self.durations_ms.len().saturating_sub(MAX_HOLDS - 1));
+            self.durations_ms.push(duration_ms);
+        }
+
+        if !is_overdue {
+            self.longest_ms[0] = self.longest_ms[0].max(duration_ms);
+        }
+    }
+}
+
 impl UsualHolds {
     /// Beyond this number, the half with the fewest and oldest holds is forgotten.
     pub const MAX_FAMILIES: usize = 10_000;
 
+    /// The holds of a lock and its siblings.
+    pub(crate) fn of(&self, lock: &ZnodePath) -> Option<&RecentHolds> {
+        self.families.get(&family_pattern(lock)).map(Arc::as_ref)
+    }
+
+    pub(crate) fn roles(&self) -> &Roles {
+        &self.roles
+    }
+
     /// How many holds of a lock and its siblings are remembered: at most 15.
     pub fn count(&self, lock: &ZnodePath) -> usize {
-        let recent = self.0.get(&family_pattern(lock));
-        recent.map_or(0, |recent| recent.durations_ms.len())
+        self.of(lock).map_or(0, |recent| recent.durations_ms.len())
     }
 
     /// The median of the last holds.
     pub(crate) fn usual_ms(&self, lock: &ZnodePath) -> Option<u32> {
-        let mut durations = self.0.get(&family_pattern(lock))?.durations_ms.clone();
-        durations.sort_unstable();
-
-        (durations.len() >= MIN_HOLDS).then(|| durations[durations.len() / 2])
+        self.of(lock)?.median_ms()
     }
 
     /// Whether most of the last holds were shorter than a limit.
     pub(crate) fn are_short(&self, lock: &ZnodePath, limit_ms: u64) -> bool {
-        self.0.get(&family_pattern(lock)).is_some_and(|recent| {
+        self.of(lock).is_some_and(|recent| {
             let durations = recent.durations_ms.iter();
             durations.filter(|ms| u64::from(**ms) < limit_ms).count() >= MIN_SHORT_HOLDS
         })
     }
 
-    /// Takes logarithmic time, amortised. Holds of siblings that overlap and end together count as one: a process that leads many
-    /// shards ends all its terms when it stops.
-    pub(crate) fn add(&mut self, lock: &ZnodePath, duration_ms: u64, at: Timestamp) {
-        let family = family_pattern(lock);
-        let earlier = self.0.get(&family);
-        let since_last_ms = earlier.map(|recent| recent.at.millis_until(at));
-        if since_last_ms.is_some_and(|ms| ms < duration_ms.min(SAME_END_MS)) {
-            return;
-        }
+    /// Takes logarithmic time, amortised.
+    pub(crate) fn add(
+        &mut self,
+        lock: &ZnodePath,
+        duration_ms: u64,
+        at: Timestamp,
+        thresholds: &Thresholds,
+    ) {
+        self.update(family_pattern(lock), |recent| {
+            recent.add(duration_ms, at, thresholds)
+        });
+    }
 
-        let earlier = earlier.map_or(&[][..], |recent| &recent.durations_ms);
-        let kept = &earlier[earlier.len().saturating_sub(MAX_HOLDS - 1)..];
-        let durations_ms = [kept, &[u32::try_from(duration_ms).unwrap_or(u32::MAX)]].concat();
-        self.insert(family, RecentHolds { at, durations_ms });
+    pub(crate) fn update(&mut self, family: ZnodePath, change: impl FnOnce(&mut RecentHolds)) {
+        let earlier = self.families.get(&family).map(Arc::as_ref);
+        let mut recent = earlier.cloned().unwrap_or_default();
+
+        change(&mut recent);
+        if earlier != Some(&recent) {
+            self.insert(family, recent);
+        }
     }
 
     /// The families that differ from an earlier state. `None` stands for a forgotten one. Linear in the size of the difference.
@@ -88,26 +175,36 @@ impl UsualHolds {
         &'a self,
         earlier: &'a Self,
     ) -> impl Iterator<Item = (&'a ZnodePath, Option<&'a RecentHolds>)> {
-        earlier.0.diff(&self.0).map(|change| match change {
-            DiffItem::Remove(family, _) => (family, None),
-            DiffItem::Add(family, recent)
-            | DiffItem::Update {
-                new: (family, recent),
-                ..
-            } => (family, Some(recent.as_ref())),
-        })
+        earlier
+            .families
+            .diff(&self.families)
+            .map(|change| match change {
+                DiffItem::Remove(family, _) => (family, None),
+                DiffItem::Add(family, recent)
+                | DiffItem::Update {
+                    new: (family, recent),
+                    ..
+                } => (family, Some(recent.as_ref())),
+            })
     }
 
     fn insert(&mut self, family: ZnodePath, recent: RecentHolds) {
-        self.0.insert(family, Arc::new(recent));
-        if self.0.len() <= Self::MAX_FAMILIES {
+        if self.roles.get(&family) != recent.role.as_ref() {
+            set_entry(&mut self.roles, &family, recent.role.clone());
+        }
+        self.families.insert(family, Arc::new(recent));
+        if self.families.len() <= Self::MAX_FAMILIES {
             return;
         }
 
-        let mut families: Vec<_> = std::mem::take(&mut self.0).into_iter().collect();
-        families.sort_by_key(|(_, recent)| Reverse((recent.durations_ms.len(), recent.at)));
-        families.truncate(Self::MAX_FAMILIES / 2);
-        self.0 = families.into_iter().collect();
+        let mut families: Vec<_> = std::mem::take(&mut self.families).into_iter().collect();
+        families.sort_by_key(|(_, recent)| {
+            Reverse((recent.role.is_some(), recent.durations_ms.len(), recent.at))
+        });
+        for (forgotten, _) in families.split_off(Self::MAX_FAMILIES / 2) {
+            set_entry(&mut self.roles, &forgotten, None);
+        }
+        self.families = families.into_iter().collect();
     }
 }
 

@@ -74,6 +74,8 @@ pub enum Confidence {
     /// Other applications may create the same layout. Actions are disabled unless the configuration declares it.
     #[default]
     Likely,
+    /// The layout proves nothing, but the console has seen its clients use it this way. Actions come with a warning.
+    Observed,
 }
 
 /// The libraries and classes that create a layout, such as `kazoo.Lock`. In JSON a string, or a list if several share one layout.

@@ -83,6 +83,8 @@ pub enum KindEvidence {
     Layout,
     /// The whole name of its directory or of the parent says election.
     Name,
+    /// It has changed hands ten times between clients that came back for another turn, so it is a lock.
+    Handovers,
     /// Most of its last holds were short, so it is a lock.
     ShortHolds,
     /// The age and the counters of its directory show that it used to change hands quickly, so it is a lock.

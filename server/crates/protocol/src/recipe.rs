@@ -17,6 +17,8 @@ fact!(
             /// The recipe's description of its znodes.
             layout: RecipeText,
         },
+        /// It has changed hands like a lock.
+        Handovers,
         /// A declared recipe matches it.
         Declared {
             recipe: Verbatim,

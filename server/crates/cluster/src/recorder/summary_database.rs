@@ -20,7 +20,14 @@ pub(super) const FILE: &str = "summary.db";
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, SERVER_TABLES, COVERAGE, SERVER_COUNT, FAMILIES],
+    steps: &[
+        TABLES,
+        SERVER_TABLES,
+        COVERAGE,
+        SERVER_COUNT,
+        FAMILIES,
+        ROLES,
+    ],
 };
 
 /// `wait` has one row for each column of the contention map, lock and session. Columns start at multiples of their width.
@@ -83,6 +90,13 @@ CREATE TABLE family (
     width INTEGER NOT NULL, start INTEGER NOT NULL, pattern TEXT NOT NULL, acquisitions INTEGER NOT NULL, held BLOB NOT NULL,
     waited BLOB NOT NULL, PRIMARY KEY (width, start, pattern)
 ) STRICT, WITHOUT ROWID;
+";
+
+/// `role` is JSON. `longest_ms` is `NULL` in the rows of earlier versions.
+const ROLES: &str = "
+ALTER TABLE hold ADD COLUMN longest_ms INTEGER;
+ALTER TABLE hold ADD COLUMN earlier_longest_ms INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE hold ADD COLUMN role TEXT;
 ";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.

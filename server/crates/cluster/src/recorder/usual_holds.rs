@@ -14,11 +14,17 @@ pub(crate) fn save(
     retention_time: Timestamp,
 ) -> rusqlite::Result<()> {
     let mut insert = transaction
-        .prepare("INSERT OR REPLACE INTO hold (family, at, durations) VALUES (?, ?, ?)")?;
+        .prepare("INSERT OR REPLACE INTO hold (family, at, durations, longest_ms, earlier_longest_ms, role) VALUES (?, ?, ?, ?, ?, ?)")?;
     let mut delete = transaction.prepare("DELETE FROM hold WHERE family = ?")?;
 
     for (family, recent) in holds.changes_since(saved) {
-        let Some(RecentHolds { at, durations_ms }) = recent else {
+        let Some(RecentHolds {
+            at,
+            durations_ms,
+            longest_ms: [longest_ms, earlier_ms],
+            role,
+        }) = recent
+        else {
             delete.execute([family.as_str()])?;
             continue;
         };
@@ -27,7 +33,17 @@ pub(crate) fn save(
             .iter()
             .flat_map(|ms| ms.to_be_bytes())
             .collect();
-        insert.execute(params![family.as_str(), at.0, durations])?;
+        let role = role
+            .as_ref()
+            .and_then(|role| serde_json::to_string(role).ok());
+        insert.execute(params![
+            family.as_str(),
+            at.0,
+            durations,
+            longest_ms,
+            earlier_ms,
+            role
+        ])?;
     }
 
     let oldest = retention_time.0.saturating_sub(KEEP_MS);
@@ -36,15 +52,24 @@ pub(crate) fn save(
 }
 
 pub(crate) fn read(connection: &Connection) -> rusqlite::Result<UsualHolds> {
-    let mut select = connection.prepare("SELECT family, at, durations FROM hold")?;
+    let mut select = connection
+        .prepare("SELECT family, at, durations, longest_ms, earlier_longest_ms, role FROM hold")?;
     let rows = select.query_map([], |row| {
         let family: String = row.get(0)?;
         let durations: Vec<u8> = row.get(2)?;
 
         let (durations, _) = durations.as_chunks();
+        let durations_ms: Vec<u32> = durations.iter().copied().map(u32::from_be_bytes).collect();
+
+        let longest_ms: Option<u32> = row.get(3)?;
+        let longest_ms = longest_ms.or(durations_ms.iter().copied().max());
+        let role: Option<String> = row.get(5)?;
+
         let recent = RecentHolds {
             at: Timestamp(row.get(1)?),
-            durations_ms: durations.iter().copied().map(u32::from_be_bytes).collect(),
+            durations_ms,
+            longest_ms: [longest_ms.unwrap_or_default(), row.get(4)?],
+            role: role.and_then(|role| serde_json::from_str(&role).ok()),
         };
         Ok(ZnodePath::parse(&family)
             .ok()

@@ -94,7 +94,7 @@ impl Observations {
     pub(super) fn observe_missed_holds(&mut self, change: &Change<'_>) {
         for Difference { path, kind } in change.differences {
             if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
-                self.usual_holds.add(path, 0, change.at);
+                self.usual_holds.add(path, 0, change.at, change.thresholds);
             }
         }
     }
@@ -109,7 +109,8 @@ impl Observations {
         let znode = change.tree.get(&ended.holder);
         let has_left = znode.is_none_or(|znode| znode.stat().czxid != ended.czxid);
         if ended.seen && change.is_complete && has_left && (is_long || !was_standby) {
-            self.usual_holds.add(path, duration_ms, change.at);
+            self.usual_holds
+                .add(path, duration_ms, change.at, change.thresholds);
             self.count_term(path, ended, change);
         }
 

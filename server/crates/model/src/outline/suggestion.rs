@@ -7,7 +7,7 @@ use zooscope_protocol::memory::{SubtreeSize, SuggestedPattern};
 use zooscope_protocol::path_pattern::glob_matches;
 
 use super::{Directory, Outline};
-use crate::families::without_ids;
+use crate::family_patterns::without_ids;
 use crate::tree::{ALWAYS_MIRRORED, LeaveOut};
 
 const MAX_PATTERNS: usize = 10;

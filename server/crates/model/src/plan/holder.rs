@@ -182,7 +182,7 @@ impl<'a> LockMember<'a> {
         };
 
         Ok(match self.lock.release.pin {
-            IdentityPin::UniqueName => vec![delete],
+            IdentityPin::UniqueName | IdentityPin::Reread => vec![delete],
             IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
             IdentityPin::Parent => {
                 let parent = path
@@ -206,6 +206,7 @@ impl<'a> LockMember<'a> {
             IdentityPin::Touch | IdentityPin::Never => Guard::StatVerified {
                 znode: TouchedZnode::Holder,
             },
+            IdentityPin::Reread => Guard::ReadAgain,
             IdentityPin::Parent => Guard::ParentPinned,
         };
 

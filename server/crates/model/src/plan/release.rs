@@ -4,12 +4,13 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::{Effect, IrreversibleChange, Warning};
 use zooscope_protocol::fact::RecipeText;
-use zooscope_protocol::{Refusal, Target, ZnodePath};
+use zooscope_protocol::{Confidence, Refusal, Target, ZnodePath};
 
 use super::checks::current_znode;
 use super::draft::Draft;
 use super::fix::fix_first;
 use super::holder::LockMember;
+use crate::holders::HolderRule;
 use crate::plan::handover::lock_effects;
 use crate::recipes::OldHolder;
 use crate::saturating_u32;
@@ -64,16 +65,35 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         _ => None,
     };
 
-    [old_holder, lifetime].into_iter().chain(doubt).collect()
+    let observed =
+        (holder.lock.recipe.confidence == Confidence::Observed).then(|| Warning::ObservedLock {
+            lock: (&holder.lock_path).into(),
+            usual_ms: state.usual_holds().usual_ms(&holder.lock_path),
+        });
+
+    // A recipe that was tried says itself what a late release does.
+    let shares_path = matches!(holder.lock.rule, HolderRule::Znode { .. });
+    let successor = (shares_path && holder.lock.release.late_release.is_none())
+        .then_some(Warning::MayDeleteSuccessor);
+
+    [Some(old_holder), observed, successor, Some(lifetime), doubt]
+        .into_iter()
+        .flatten()
+        .collect()
 }
 
 /// The library does not tell what its application does when it finds a lock free. Locks of known applications are never released.
 pub(super) fn application_warnings<'a>(
     holders: impl IntoIterator<Item = &'a LockMember<'a>>,
 ) -> Vec<Warning> {
-    let uncontended = holders
+    // `Warning::ObservedLock` covers the others.
+    let holders = holders
         .into_iter()
-        .filter(|holder| holder.lock.counts.waiter_count == 0);
+        .filter(|holder| holder.lock.recipe.confidence != Confidence::Observed);
+    let mut holders = holders.peekable();
+    let unknown = holders.peek().map(|_| Warning::UnknownApplication);
+
+    let uncontended = holders.filter(|holder| holder.lock.counts.waiter_count == 0);
     let locks: BTreeSet<&ZnodePath> = uncontended.map(|holder| &holder.lock_path).collect();
 
     let no_waiters = locks.first().map(|lock| Warning::NoWaiters {
@@ -81,8 +101,5 @@ pub(super) fn application_warnings<'a>(
         more: saturating_u32(locks.len() - 1),
     });
 
-    [Warning::UnknownApplication]
-        .into_iter()
-        .chain(no_waiters)
-        .collect()
+    unknown.into_iter().chain(no_waiters).collect()
 }

@@ -65,7 +65,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         pin: if unique_names {
             IdentityPin::UniqueName
         } else if declared.is_single_znode() {
-            IdentityPin::Touch
+            IdentityPin::Reread
         } else {
             IdentityPin::Parent
         },

@@ -181,6 +181,7 @@ impl DetectedRecipe {
 
     pub(crate) fn detection_reason(&self) -> DetectionReason {
         match self.declared.as_deref().map(DeclaredRecipe::declaration) {
+            None if self.confidence == Confidence::Observed => DetectionReason::Handovers,
             None => DetectionReason::Layout {
                 libraries: self.names.iter().copied().map(Verbatim::new).collect(),
                 layout: RecipeText::new(Guidance::Description(self.layout)),

@@ -41,7 +41,10 @@ impl DetectedLock {
         declarations: &Declarations,
         directory: &Directory<'_>,
     ) -> (LockKind, KindEvidence) {
-        if self.recipe.confidence == Confidence::Declared {
+        // A declaration of one znode does not say whether its owner holds or leads.
+        if self.recipe.confidence == Confidence::Declared
+            && (self.rule.shows_waiters() || declarations.marked_kind(directory.path).is_none())
+        {
             return (self.kind, KindEvidence::Declaration);
         }
         if let Some(kind) = declarations.marked_kind(directory.path) {
@@ -73,7 +76,7 @@ impl DetectedLock {
 }
 
 /// Whether a whole name says election, in any case and with any separators. `leader-board` does not.
-fn says_election(name: &str) -> bool {
+pub(super) fn says_election(name: &str) -> bool {
     const NAMES: [&str; 11] = [
         "elect",
         "election",

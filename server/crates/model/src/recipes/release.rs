@@ -35,6 +35,9 @@ pub(crate) enum IdentityPin {
     Parent,
     /// Its name may be reused: write its own data back and compare the stat.
     Touch,
+    /// Its name may be reused, but clients may watch it. A write would use up their watches, so that they miss the deletion. It is only
+    /// read again right before.
+    Reread,
     /// It is never deleted, because the consequences are unknown or harmful.
     Never,
 }

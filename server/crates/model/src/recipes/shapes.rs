@@ -1,4 +1,4 @@
-//! Layouts of unknown applications, recognised by their shape. They are never more than likely, so actions need a declaration.
+//! Layouts of unknown applications, recognised by their shape. The shape alone is never more than likely.
 
 use std::collections::BTreeSet;
 

@@ -1,7 +1,7 @@
 //! ZooKeeper's own recipes in Java (`zookeeper-recipes-*`) and C, 3.8, and those of its documentation (Recipes and Solutions).
 
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::{Confidence, LockKind, QueueKind};
+use zooscope_protocol::{Confidence, LockKind, QueueKind, ZnodePath};
 
 use super::release::ReleaseRule;
 use super::{Evidence, QueueLayout, Recipe, Structure};
@@ -210,17 +210,16 @@ pub(super) fn is_list_of_members(directory: &Directory<'_>, members: MemberKind)
 
 fn is_named_as_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
     first_label(directory, members).and_then(kind_of_label) == Some(LockKind::Mutex)
-        || has_lock_word(directory)
+        || has_lock_word(directory.path)
 }
 
-/// Whether the name of a directory, or else that of its parent, has a word for a lock.
-pub(crate) fn has_lock_word(directory: &Directory<'_>) -> bool {
-    let names = [directory.path.name(), directory.parent_name()];
-    names.into_iter().find_map(kind_of_name) == Some(LockKind::Mutex)
+/// Whether the name of a znode, or else that of its parent, has a word for a lock.
+pub(crate) fn has_lock_word(path: &ZnodePath) -> bool {
+    path.segments().rev().take(2).find_map(kind_of_name) == Some(LockKind::Mutex)
 }
 
 /// The name of the first member without its number.
-fn first_label<'a>(directory: &Directory<'a>, members: MemberKind) -> Option<&'a str> {
+pub(super) fn first_label<'a>(directory: &Directory<'a>, members: MemberKind) -> Option<&'a str> {
     let first = directory.members(members).and_then(Members::first)?;
     sequence::split(&first.name).map(|(label, _)| label)
 }
@@ -283,7 +282,7 @@ pub(super) fn kind_of_name(name: &str) -> Option<LockKind> {
 }
 
 /// The kind of lock that the name of a member suggests. Lists of processes put a host name before the number, such as `ci-master-1`.
-fn kind_of_label(label: &str) -> Option<LockKind> {
+pub(super) fn kind_of_label(label: &str) -> Option<LockKind> {
     let kind = kind_of_name(label)?;
     let stem = label.trim_end_matches(|c: char| !c.is_alphanumeric());
     let words = words(stem);

@@ -72,7 +72,7 @@ impl Query for IsLockQuery<'_> {
     type Answer = bool;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        revision.lock(self.0).is_some() && revision.full().directory(self.0).is_some()
+        revision.lock(self.0).is_some()
     }
 }
 
@@ -95,9 +95,14 @@ pub fn lock_detection_reason(
 /// The lock at a path, with at most `max_members` holders and as many waiters.
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
     let lock = revision.lock(path)?;
-    let directory = revision.full().directory(path)?;
-    let mut holders = revision.visible_members(lock.rule.holders(&directory, max_members));
-    if lock.rule.lease_ended_at(&directory, revision.at).is_some() {
+
+    // A free lock of one znode is not in the tree.
+    let directory = revision.full().directory(path);
+    let holders = directory.map(|directory| lock.rule.holders(&directory, max_members));
+    let waiters = directory.map(|directory| lock.rule.waiters(&directory, max_members));
+
+    let mut holders = revision.visible_members(holders.unwrap_or_default());
+    if has_lease_ended(revision, path, lock) {
         // The last holder is worth showing only by its name.
         holders.retain(|holder| holder.identity.is_some());
         holders
@@ -106,7 +111,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     }
 
     let mut findings = revision.findings().at(path);
-    findings.extend(lease_finding(revision, lock, &directory));
+    findings.extend(directory.and_then(|directory| lease_finding(revision, lock, &directory)));
 
     let (kind, kind_evidence) = revision.kind_of(path, lock);
     let meter = revision.observations.acquisitions.by_lock.get(path);
@@ -125,7 +130,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),
         holders,
-        waiters: revision.visible_members(lock.rule.waiters(&directory, max_members)),
+        waiters: revision.visible_members(waiters.unwrap_or_default()),
         findings,
         ..summary(revision, path, lock)
     })

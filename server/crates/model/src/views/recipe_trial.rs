@@ -141,7 +141,11 @@ fn protection(revision: &Revision, path: &ZnodePath) -> Option<Protection> {
     }
 
     let directory = Directory::at(&revision.tree, &indexes, path)?;
-    match detect(&directory, &revision.catalog.applications)? {
+    match detect(
+        &directory,
+        &revision.catalog.applications,
+        &revision.catalog.roles,
+    )? {
         Detection::Lock(lock) => lock.recipe.protection(),
         Detection::Queue(queue) => queue.recipe.protection(),
     }
@@ -174,7 +178,11 @@ fn match_directory(
     found.members = saturating_u32(members);
     found.others = saturating_u32(directory.znode.child_count().saturating_sub(members));
 
-    match detect(&directory, &revision.catalog.applications) {
+    match detect(
+        &directory,
+        &revision.catalog.applications,
+        &revision.catalog.roles,
+    ) {
         Some(Detection::Lock(lock)) if lock.recipe.declared.is_some() => {
             found.members = lock.counts.held_by + lock.counts.waiter_count;
             found.waiting = lock.counts.waiter_count;

@@ -399,6 +399,8 @@ fn long_holds_that_the_console_saw_outrank_the_counters() {
     assert_eq!(verdicts(&first), [STUCK]);
 
     let long_holds = RecentHolds {
+        longest_ms: [0; 2],
+        role: None,
         at: first.at,
         durations_ms: vec![3_600_000; 5],
     };

@@ -227,10 +227,7 @@ fn declared_single_znode_can_be_released() {
 
     let release = Action::Release(Target::from(&lock.holders[0]));
     let plan = try_plan(&revision, &release).unwrap();
-    assert!(matches!(
-        plan.work.steps[..],
-        [Step::Touch { .. }, Step::Delete { .. }]
-    ));
+    assert!(matches!(plan.work.steps[..], [Step::Delete { .. }]));
     assert_eq!(codes(&plan.effects)[0], "waiters_unknown");
 }
 

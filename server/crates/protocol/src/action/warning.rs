@@ -30,6 +30,13 @@ fact!(
             change: IrreversibleChange,
         },
         PersistentHolder,
+        /// Only its handovers show that `lock` is a lock. `usual_ms` is the median of its last holds.
+        ObservedLock {
+            lock: FactPath,
+            usual_ms: Option<u32>,
+        },
+        /// All holders of the lock use the same path.
+        MayDeleteSuccessor,
         /// The console knows the library of a lock, but not the application that uses it.
         UnknownApplication,
         /// The tree shows no waiter of `lock`, nor of `more` other locks of the plan.

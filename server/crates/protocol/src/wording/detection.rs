@@ -15,6 +15,9 @@ impl Wording for DetectionReason {
                     layout.text()
                 )
             }
+            Self::Handovers => {
+                "The console has seen it change hands like a lock at least ten times.".to_owned()
+            }
             Self::Declared {
                 recipe,
                 path,

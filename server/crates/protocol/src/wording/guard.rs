@@ -38,6 +38,7 @@ impl Wording for Guard {
                 };
                 format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
             }
+            Self::ReadAgain => "The znode is read again right before its deletion. A client that takes the lock in the milliseconds between loses it.".into(),
             Self::ParentPinned => "The directory's own data is written back to it first, so that a recreated directory is noticed.".into(),
             Self::StillUnreadable => "The console still cannot read it.".into(),
             Self::NoSiblingDeleted { parent } => format!("No child of `{}` was deleted since this plan, so it is still the same znode.", parent.text()),

@@ -6,6 +6,7 @@ use crate::action::{
     Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
     SubtreeChange, Warning,
 };
+use crate::duration::format_duration;
 use crate::fact::{FactPath, RecipeText};
 use crate::finding::directories::QuotaUnit;
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
@@ -21,6 +22,9 @@ impl Wording for Warning {
                  Read its data first.".into(),
             Self::UnknownApplication => "The application may treat a lost lock as the holder's death. The console knows only the layout of \
                  this lock, not the application. Some applications then abort the holder's job, or give its resources to another.".into(),
+            Self::ObservedLock { lock, usual_ms } => observed_lock(lock, *usual_ms),
+            Self::MayDeleteSuccessor => "The old holder may later delete the new holder's znode. Both have the same path, so if it \
+                wakes up and unlocks, a third client gets in.".into(),
             Self::NoWaiters { lock, more } => no_waiters(lock, *more),
             Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
                  although the declared recipe says that it holds.".into(),
@@ -181,6 +185,17 @@ impl Wording for Protection {
             }
         }
     }
+}
+
+fn observed_lock(lock: &FactPath, usual_ms: Option<u32>) -> String {
+    let usual = usual_ms.map(|ms| format!(", typically after {}", format_duration(ms.into())));
+
+    format!(
+        "The console does not know this client's code. It takes `{}` for a lock because it saw it, or siblings with similar names, \
+         change hands at least ten times{}.",
+        lock.text(),
+        usual.unwrap_or_default()
+    )
 }
 
 fn no_waiters(lock: &FactPath, more: u32) -> String {

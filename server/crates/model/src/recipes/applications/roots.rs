@@ -226,6 +226,11 @@ impl ApplicationRoots {
         })
     }
 
+    /// Whether a path belongs to a known application, or may belong to one whose marks are left out.
+    pub(crate) fn may_own(&self, tree: &Tree, path: &ZnodePath) -> bool {
+        self.owner(path).is_some() || self.possible_owner(tree, path).is_some()
+    }
+
     /// The roots that are not part of another one, such as the locks in an instance of Accumulo. Parents come first.
     pub(crate) fn outermost(&self) -> Vec<(ZnodePath, &'static KnownApplication)> {
         let is_part = |root: &ZnodePath, application: &KnownApplication| {

@@ -61,6 +61,8 @@ fact!(
         StatVerified {
             znode: TouchedZnode,
         },
+        /// Only a read detects that the znode was replaced by one of the same name.
+        ReadAgain,
         ParentPinned,
         /// A znode that has become readable could be saved, and may be another one.
         StillUnreadable,

@@ -94,8 +94,9 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "`{lock}` only looks like a lock: other applications use the same layout, and may react differently if a znode is deleted. If \
-             you know the application, declare its recipe"
+            "`{lock}` only looks like a lock: other applications use the same layout, and the console has not yet seen it change hands \
+             ten times. Stop the holder's process, or have an administrator declare its recipe: on the lock's page, or as `[[recipe]]` in \
+             the configuration"
         )]
         LikelyLock { lock: FactPath },
 

@@ -59,6 +59,7 @@ fn guards() {
         Guard::StatVerified {
             znode: TouchedZnode::Claim,
         },
+        Guard::ReadAgain,
         Guard::ParentPinned,
         Guard::StillUnreadable,
         Guard::NoSiblingDeleted {

@@ -77,6 +77,11 @@ fn lock_warnings() -> Vec<Warning> {
             path: path("config"),
         }),
         Warning::PersistentHolder,
+        Warning::ObservedLock {
+            lock: path("billing/invoice"),
+            usual_ms: Some(600),
+        },
+        Warning::MayDeleteSuccessor,
         Warning::UnknownApplication,
         no_waiters(0),
         no_waiters(1),
