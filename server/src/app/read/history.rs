@@ -88,18 +88,22 @@ impl Read for LockTimelineRequest {
         let long_wait_s = source.unredacted.mirror().current().thresholds.waiting.warn;
 
         in_background(move || {
-            let revision = Arc::new(records.revision());
-            let revision = VisibleRevisions::default().get(revision, &source.visible.visibility);
-            if !revision.get(&IsLockQuery(&lock)) {
+            let visible = |revision| {
+                VisibleRevisions::default().get(Arc::new(revision), &source.visible.visibility)
+            };
+            if !visible(records.revision()).get(&IsLockQuery(&lock)) {
                 return Err(not_recorded(&source, &lock, from, to));
             }
 
             let lock = &lock;
-            let member = |member: &ZnodePath| revision.get(&MemberQuery { lock, member });
+            let members_of = |revision| {
+                let revision = visible(revision);
+                move |member: &ZnodePath| revision.get(&MemberQuery { lock, member })
+            };
             Ok(LockTimeline {
                 marks: source.unredacted.summary().marks(from, to),
                 long_wait_ms: Some(long_wait_s * 1_000),
-                ..records.timeline(limit, member)
+                ..records.timeline(limit, members_of)
             })
         })
         .await

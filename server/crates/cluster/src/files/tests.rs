@@ -116,8 +116,10 @@ async fn assert_hold(cluster: &Cluster, hold: &Value) {
         .lock_records(lock.clone(), middle, next)
         .await
         .unwrap();
-    let recorded = records.revision();
-    let timeline = records.timeline(100, |path| views::lock_member(&recorded, &lock, path));
+    let timeline = records.timeline(100, |revision| {
+        let lock = lock.clone();
+        move |path| views::lock_member(&revision, &lock, path)
+    });
     let mut contenders = timeline.contenders.iter();
     let contender =
         contenders.find(|contender| contender.session == holder && contender.acquired.is_some());

@@ -5,7 +5,7 @@ use std::path::Path;
 
 use rusqlite::Connection;
 use zooscope_host::storage::open_read_only;
-use zooscope_model::{RecordedMoment, Revision};
+use zooscope_model::Revision;
 use zooscope_protocol::event::ContenderStep;
 use zooscope_protocol::history::{Direction, LockChange};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
@@ -144,20 +144,12 @@ fn read_nearest(
     // Each contender gets a revision of its own, because successive ones may have the same path.
     let describe = |(at, step, contender): (Timestamp, ContenderStep, &ZnodeRecord)| {
         let (path, directory) = locks.get_key_value(contender.znode.lock.as_ref()?)?;
-        let mut znodes = BTreeMap::from([(path.clone(), directory.clone())]);
-        znodes.insert(contender.path.clone(), contender.znode.clone());
+        let mut moment = common.with_only(&contender.path, &contender.znode);
+        moment
+            .znodes
+            .entry(path.clone())
+            .or_insert_with(|| directory.clone());
 
-        let session = contender.znode.record.stat.owner();
-        let client = session.and_then(|id| Some((id, common.clients.get(&id)?.clone())));
-        let location = session.and_then(|id| Some((id, common.locations.get(&id)?.clone())));
-
-        let moment = RecordedMoment {
-            declarations: common.declarations.clone(),
-            clients: client.into_iter().collect(),
-            locations: location.into_iter().collect(),
-            znodes,
-            ..RecordedMoment::default()
-        };
         let revision = Revision::recorded(ClusterInfo::default(), at, moment);
         let (lock, note) = revision.lock_note(&contender.path, step)?;
 

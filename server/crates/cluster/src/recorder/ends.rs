@@ -83,9 +83,16 @@ enum Verdict {
 }
 
 impl EndedHold {
-    /// `None` unless the change is a deletion.
+    /// `None` unless the znode was deleted, or replaced by another.
     pub(super) fn of(change: &ZnodeChange, at: Timestamp) -> Option<Self> {
-        let before = change.before.as_ref().filter(|_| change.after.is_none())?;
+        let successor = change
+            .after
+            .as_ref()
+            .map(|znode| znode.record.stat.creation());
+        let before = change
+            .before
+            .as_ref()
+            .filter(|znode| successor != Some(znode.record.stat.creation()))?;
         Some(Self {
             znode: change.path.clone(),
             czxid: before.record.stat.czxid,

@@ -272,6 +272,9 @@ impl RecordingFile {
 
         let creation = znode.record.stat.creation();
         let ended = self.end(path, at);
+        let replaced = ended
+            .filter(|row| row.record.stat.creation() != creation)
+            .map(|row| row.id);
         let earlier = ended.filter(|row| row.record.stat.creation() == creation);
         let row = ZnodeRow {
             since: at,
@@ -279,7 +282,7 @@ impl RecordingFile {
             is_observed: earlier.map_or(is_observed, |row| row.is_observed),
         };
         self.insert(path, znode, row)?;
-        Ok(None)
+        Ok(replaced)
     }
 
     pub(super) fn insert(

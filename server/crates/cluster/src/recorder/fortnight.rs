@@ -338,8 +338,10 @@ impl Simulation {
             .lock_records(lock.clone(), Timestamp(from), Timestamp(to));
         let records = records.await.unwrap();
 
-        let revision = records.revision();
-        records.timeline(10, |member| views::lock_member(&revision, lock, member))
+        records.timeline(10, |revision| {
+            let lock = lock.clone();
+            move |path| views::lock_member(&revision, &lock, path)
+        })
     }
 
     async fn assert_incidents(&self) {

@@ -382,8 +382,10 @@ fn timeline_continues_in_the_next_file() {
         records.add(read_lock(file, &lock, range).unwrap(), Timestamp(until));
     }
 
-    let revision = records.revision();
-    let timeline = records.timeline(10, |path| views::lock_member(&revision, &lock, path));
+    let timeline = records.timeline(10, |revision| {
+        let lock = lock.clone();
+        move |path| views::lock_member(&revision, &lock, path)
+    });
 
     let times = |contender: &RecordedContender| {
         let ms = |time: Option<Timestamp>| time.map(|time| time.0);

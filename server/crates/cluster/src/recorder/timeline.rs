@@ -134,12 +134,13 @@ impl LockRecords {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
 
-    /// The timeline with at most `limit` contenders. `member` finds those that the caller may see.
-    pub fn timeline(
+    /// The timeline with at most `limit` contenders. `members_of` returns a look-up of the members that the caller may see in a revision.
+    pub fn timeline<F: Fn(&ZnodePath) -> Option<Member>>(
         self,
         limit: usize,
-        member: impl Fn(&ZnodePath) -> Option<Member>,
+        members_of: impl Fn(Revision) -> F,
     ) -> LockTimeline {
+        let member = members_of(self.revision());
         let Self {
             lock,
             from,
@@ -150,7 +151,7 @@ impl LockRecords {
             contenders,
             superseded,
             mut missed,
-            ..
+            moment,
         } = self;
 
         // The holds that remain in a thinned period are the longest, and would distort the statistics.
@@ -164,11 +165,30 @@ impl LockRecords {
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
         let missed = missed.as_deref().filter(|_| !is_single_znode);
 
+        // All holders of a single znode have the same path, so each client needs a revision of its own.
+        let mut clients = BTreeMap::new();
+        let mut single_holder = |record: &ZnodeRecord| {
+            let znode = &record.znode.record;
+            let holder = clients
+                .entry((znode.stat.owner(), znode.data.clone()))
+                .or_insert_with(|| {
+                    let alone = moment.with_only(&lock, &record.znode);
+                    members_of(Revision::recorded(ClusterInfo::default(), to, alone))(&lock)
+                });
+            holder.clone().map(|holder| Member {
+                created: znode.stat.ctime,
+                ..holder
+            })
+        };
+
         let visible = superseded
             .into_iter()
             .chain(contenders.into_values())
             .filter_map(|contender| {
-                let member = member(&contender.path)?;
+                let member = match contender.path == lock {
+                    true => single_holder(&contender)?,
+                    false => member(&contender.path)?,
+                };
                 Some((contender, member))
             });
 

@@ -78,6 +78,23 @@ pub struct RecordedMoment {
     pub usual_holds: UsualHolds,
 }
 
+impl RecordedMoment {
+    /// A moment with one znode, and with what this one knows about its client.
+    pub fn with_only(&self, path: &ZnodePath, znode: &RecordedZnode) -> Self {
+        let session = znode.record.stat.owner();
+        let client = session.and_then(|id| Some((id, self.clients.get(&id)?.clone())));
+        let location = session.and_then(|id| Some((id, self.locations.get(&id)?.clone())));
+
+        Self {
+            declarations: self.declarations.clone(),
+            znodes: BTreeMap::from([(path.clone(), znode.clone())]),
+            clients: client.into_iter().collect(),
+            locations: location.into_iter().collect(),
+            ..Self::default()
+        }
+    }
+}
+
 impl RecordedChanges {
     /// All znodes of locks and sessions in a revision, as if they had just joined.
     pub fn all(revision: &Revision) -> Self {
