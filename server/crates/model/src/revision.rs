@@ -220,6 +220,7 @@ impl Revision {
             || self.observations.missing_sessions.depends_on_time(self.at)
             || locks.any(|(path, lock)| {
                 lock.counts.waiter_count > 0
+                    || lock.may_have_unseen_waiters()
                     || lock.rule == HolderRule::KazooSemaphore
                     || self.lease_ends_by(path, lock, at)
             });

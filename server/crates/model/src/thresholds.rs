@@ -163,6 +163,8 @@ mod tests {
             (FindingCode::LeftOverDirectories, days(default.left_over)),
             (FindingCode::NeverPurged, days(default.unpurged)),
             (FindingCode::NoConsumer, minutes(default.queue)),
+            (FindingCode::OverdueHold, seconds(default.waiting.warn)),
+            (FindingCode::OverdueHold, minutes(default.held.warn)),
             (FindingCode::NoLeader, seconds(default.waiting.warn)),
             (
                 FindingCode::PoisonLoop,

@@ -4,7 +4,7 @@ use zooscope_protocol::fact::Excerpt;
 use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::holds::{
-    ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
+    ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, OverdueHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
 use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
@@ -18,6 +18,7 @@ use crate::state::ClusterState;
 
 pub(super) const CHECKS: &[Check] = &[
     held_long,
+    overdue_hold,
     waiting_long,
     possibly_abandoned,
     holder_disconnected,
@@ -76,22 +77,8 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         }
 
-        let holder = state
-            .directory(path)
-            .and_then(|directory| lock.rule.holders(&directory, 1).pop());
-        let Some(holder) = holder else { continue };
-
-        // Where holds overlap, it only measures how long the first holder stays the first.
-        let usual = usual.filter(|_| !lock.kind.has_shared_holds());
-        let hold = LongHold {
-            lock: path.into(),
-            holder: state.client(&holder),
-            other_holders: lock.counts.held_by.saturating_sub(1),
-            since: tenure.since,
-            start: HoldStart::of_first(lock.kind, tenure.seen, holder.has_stat()),
-            usual_ms: usual.map(|usual| usual.ms),
-            is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
-            waiter_count: lock.counts.waiter_count,
+        let Some((hold, holder)) = long_hold(state, path, lock) else {
+            continue;
         };
 
         // A wait has lower thresholds, but the blocker must never look better than its victim.
@@ -103,7 +90,52 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 severity.min(Severity::Warn),
             ),
         };
-        found.push(lock_finding(path, fact, severity, vec![holder.path]));
+        found.push(lock_finding(path, fact, severity, vec![holder]));
+    }
+}
+
+/// The present hold, and the znode of its first holder.
+fn long_hold(
+    state: &ClusterState,
+    path: &ZnodePath,
+    lock: &DetectedLock,
+) -> Option<(LongHold, ZnodePath)> {
+    let tenure = state.observations.tenures.get(path)?;
+    let holder = lock.rule.holders(&state.directory(path)?, 1).pop()?;
+
+    // Where holds overlap, it only measures how long the first holder stays the first.
+    let usual = state
+        .usual_hold(path, lock)
+        .filter(|_| !lock.kind.has_shared_holds());
+    let hold = LongHold {
+        lock: path.into(),
+        holder: state.client(&holder),
+        other_holders: lock.counts.held_by.saturating_sub(1),
+        since: tenure.since,
+        start: HoldStart::of_first(lock.kind, tenure.seen, holder.has_stat()),
+        usual_ms: usual.map(|usual| usual.ms),
+        is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
+        waiter_count: lock.counts.waiter_count,
+    };
+    Some((hold, holder.path))
+}
+
+fn overdue_hold(state: &ClusterState, found: &mut Vec<Finding>) {
+    let locks = state.catalog.locks.iter();
+
+    for (path, lock) in locks.filter(|(_, lock)| lock.may_have_unseen_waiters()) {
+        let recent = state.usual_holds().of(path);
+        let limit_ms = recent.and_then(|recent| recent.limit_ms(&state.thresholds));
+        let limit_ms = limit_ms.unwrap_or(state.thresholds.held.warn.saturating_mul(1_000));
+
+        let tenure = state.observations.tenures.get(path);
+        if tenure.is_some_and(|tenure| tenure.since.millis_until(state.at) >= limit_ms)
+            && let Some((hold, holder)) = long_hold(state, path, lock)
+        {
+            let longest_ms = recent.and_then(|recent| recent.longest_ordinary_ms());
+            let fact = OverdueHold { hold, longest_ms };
+            found.push(lock_finding(path, fact, Severity::Warn, vec![holder]));
+        }
     }
 }
 

@@ -249,6 +249,15 @@ impl DetectedLock {
         }
     }
 
+    /// Whether it is known to be a mutex, but its waiters create no znodes.
+    pub(crate) fn may_have_unseen_waiters(&self) -> bool {
+        let is_known = matches!(
+            self.kind_evidence,
+            KindEvidence::Handovers | KindEvidence::Declaration
+        );
+        is_known && self.kind == LockKind::Mutex && !self.rule.shows_waiters()
+    }
+
     /// The same lock without contenders.
     pub(crate) fn idle(&self) -> Self {
         Self {

@@ -7,7 +7,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, client, path};
 use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
 use crate::Timestamp;
-use crate::duration::{Bound, Elapsed, format_usual_hold};
+use crate::duration::{Bound, Elapsed, format_duration, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
 use crate::kind::LockKind;
 use crate::redact::nothing_to_redact;
@@ -73,23 +73,7 @@ impl FindingType for HeldLong {
             Phrase::WaiterCount(hold.waiter_count),
             clients.into(),
         ];
-        let path = Phrase::Path(hold.lock.text().to_owned());
-        let detail = match hold.start.time_held(hold.since) {
-            Some(held) => vec![
-                "Held ".into(),
-                path,
-                " for ".into(),
-                Phrase::TimeHeld(held),
-                hold.usual_remark().into(),
-            ],
-            None => vec![
-                "Held ".into(),
-                path,
-                " for an unknown time".into(),
-                hold.usual_remark().into(),
-            ],
-        };
-
+        let detail = hold.detail();
         Summary { headline, detail }
     }
 
@@ -211,6 +195,87 @@ impl FindingType for HeldLongOrElection {
     }
 }
 
+fact!(
+    /// A lock whose waiters create no znodes has had one holder for much longer than usual.
+    pub struct OverdueHold {
+        pub hold: LongHold,
+        /// The longest ordinary hold. `null` if too few were recorded.
+        pub longest_ms: Option<u32>,
+    }
+);
+
+impl FindingType for OverdueHold {
+    const PROFILE: Profile = HeldLong::PROFILE;
+
+    const NAMES: Names = Names {
+        singular: "lock held unusually long",
+        plural: "locks held unusually long",
+        label: "held unusually long",
+    };
+
+    const MEANING: &str = "\
+        A lock that is one znode has been held for at least 30 seconds (by default), and three \
+        times as long as its longest ordinary hold. If the console has seen too few holds of a \
+        declared lock, the limit is 5 minutes. Clients that wait for such a lock leave no trace, so \
+        nobody may be waiting, and this problem is never critical. To change the limits, set \
+        `thresholds.waiting_s` and `thresholds.held_s`.";
+
+    const FIX: &str = HeldLong::FIX;
+
+    fn sentence(&self) -> String {
+        let hold = &self.hold;
+        let longest = self.longest_ms.map(|ms| {
+            format!(
+                " The longest ordinary one took {}.",
+                format_duration(ms.into())
+            )
+        });
+
+        format!(
+            "{} is holding {} unusually long. {}{} Its waiters cannot be seen, so nobody may be waiting.",
+            hold.holder.label(),
+            hold.lock.text(),
+            hold.start_sentences(),
+            longest.unwrap_or_default()
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        let headline = vec![
+            Phrase::Blocker(self.hold.holder.label()),
+            " is holding a lock unusually long".into(),
+        ];
+
+        let mut detail = self.hold.detail();
+        detail.push(" Nobody may be waiting.".into());
+        Summary { headline, detail }
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} held this lock unusually long.",
+            self.hold.holder.label()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.hold.holder.label())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.hold.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |longest_ms: Option<u32>| Self {
+            hold: LongHold::example(HoldStart::Acquired, longest_ms.and(Some(400)), 0),
+            longest_ms,
+        };
+        vec![example(Some(4_000)), example(None)]
+    }
+}
+
 /// What the console knows about the start of a hold.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -279,6 +344,25 @@ fact!(
 );
 
 impl LongHold {
+    fn detail(&self) -> Vec<Phrase> {
+        let path = Phrase::Path(self.lock.text().to_owned());
+        match self.start.time_held(self.since) {
+            Some(held) => vec![
+                "Held ".into(),
+                path,
+                " for ".into(),
+                Phrase::TimeHeld(held),
+                self.usual_remark().into(),
+            ],
+            None => vec![
+                "Held ".into(),
+                path,
+                " for an unknown time".into(),
+                self.usual_remark().into(),
+            ],
+        }
+    }
+
     /// The start of the hold and its usual length.
     fn start_sentences(&self) -> String {
         let since = self.since;

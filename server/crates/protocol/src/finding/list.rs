@@ -146,6 +146,7 @@ findings! {
     application_members::NoProvider,
     items::OrphanedClaim,
     ensemble::OutdatedConnectString,
+    holds::OverdueHold,
     application_members::PartWithoutLeader,
     holders::PersistentContender,
     application_members::PersistentRegistration,
