@@ -34,7 +34,7 @@ mod returning_items;
 
 use acquisitions::Acquisitions;
 pub(crate) use change_counts::ChangeCounts;
-pub(crate) use failed_attempts::FailedAttempts;
+pub(crate) use failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
 use handovers::Handovers;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
@@ -61,6 +61,8 @@ pub(crate) struct Observations {
     pub(crate) stalled_waiters: OrdMap<ZnodePath, StalledWaiter>,
     /// By lock.
     pub(crate) failed_attempts: OrdMap<ZnodePath, FailedAttempts>,
+    /// By lock: since when it has had waiters, if the console saw the first one arrive.
+    pub(crate) contended_since: OrdMap<ZnodePath, Timestamp>,
     /// By lock: the readers that may hold it behind a writer.
     pub(crate) possible_downgrades: OrdMap<ZnodePath, OrdSet<Name>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
@@ -194,6 +196,7 @@ impl Observations {
             self.observe_stall(path, change);
             self.observe_holder(path, change, was_followed);
             self.observe_attempts(path, change, old_holder);
+            self.observe_contention(path, change);
             self.observe_downgrades(path, change);
             self.observe_orphans(path, catalog.queues.get(path).map(Arc::as_ref), change.at);
 
@@ -392,10 +395,34 @@ impl Observations {
             .tenures
             .get(path)
             .filter(|tenure| Some(tenure.czxid) == old_holder);
-        let attempts = tenure.and_then(|tenure| FailedAttempts::after(known, path, tenure, change));
+        let contended_ms = self.contended_ms(path, change.at);
+        let attempts = tenure
+            .and_then(|tenure| FailedAttempts::after(known, path, tenure, contended_ms, change));
         if attempts.as_ref() != known {
             set_entry(&mut self.failed_attempts, path, attempts);
         }
+    }
+
+    fn observe_contention(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let has_waiters = |catalog: &Catalog| {
+            catalog
+                .locks
+                .get(path)
+                .is_some_and(|lock| lock.counts.waiter_count > 0)
+        };
+
+        if !has_waiters(change.catalog) {
+            set_entry(&mut self.contended_since, path, None);
+        } else if change.is_complete && !has_waiters(change.old_catalog) {
+            self.contended_since.insert(path.clone(), change.at);
+        }
+    }
+
+    /// An upper bound for the present waits at a lock.
+    pub(crate) fn contended_ms(&self, lock: &ZnodePath, now: Timestamp) -> u64 {
+        self.contended_since
+            .get(lock)
+            .map_or(u64::MAX, |since| since.millis_until(now))
     }
 
     fn observe_stall(&mut self, path: &ZnodePath, change: &Change<'_>) {
@@ -499,7 +526,7 @@ impl Observations {
 
         for (path, attempts) in &self.failed_attempts.clone() {
             if attempts.have_stopped(at) {
-                self.failed_attempts.remove(path);
+                set_entry(&mut self.failed_attempts, path, attempts.after_pause(at));
             }
         }
 

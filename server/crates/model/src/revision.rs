@@ -546,6 +546,13 @@ impl Revision {
             .get_or_init(|| Arc::new(Waits::of(full, |path| self.shows(path))))
     }
 
+    /// The number of clients that a lock blocks, directly or through others. It does not fall between their attempts.
+    pub(crate) fn blocked_by_lock(&self, lock: &ZnodePath) -> u32 {
+        self.waits()
+            .blocked_by_lock(lock)
+            .max(self.timed_out_count(lock))
+    }
+
     /// The number of a lock's waiters without the hidden ones.
     pub(crate) fn waiter_count(&self, path: &ZnodePath, lock: &DetectedLock) -> u32 {
         let all = lock.counts.waiter_count;

@@ -20,7 +20,7 @@ use crate::estimated_holds::{estimated_hold_ms, may_have_estimate};
 use crate::holders::HolderRule;
 use crate::lock_candidates::lock_candidates;
 use crate::members::{Declarations, Directory};
-use crate::observations::{Observations, ReturningItem, StalledWaiter, ZnodeId};
+use crate::observations::{Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
 use crate::queue_items::QueueItems;
 use crate::rate_meter::RateMeter;
 use crate::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
@@ -169,11 +169,38 @@ impl ClusterState {
 
         if is_weak && self.usual_holds().are_short(path, short_ms) {
             (LockKind::Mutex, KindEvidence::ShortHolds)
-        } else if is_weak && self.estimated_hold_ms(path, lock).is_some() {
+        } else if is_weak
+            && (self.estimated_hold_ms(path, lock).is_some()
+                || self.had_estimate_before_timeout(path))
+        {
             (LockKind::Mutex, KindEvidence::Counters)
         } else {
             (lock.kind, lock.kind_evidence)
         }
+    }
+
+    /// An estimate needs a waiter, so there is none between two attempts.
+    fn had_estimate_before_timeout(&self, path: &ZnodePath) -> bool {
+        let observations = &self.observations;
+        let attempts = observations.failed_attempts.get(path);
+
+        attempts.is_some_and(|attempts| attempts.timeouts.is_some())
+            && observations.estimated_tenures.get(path)
+                == observations.tenures.get(path).map(|tenure| &tenure.czxid)
+    }
+
+    /// The clients that have waited for the present holder and given up. In a possible election they may be standbys, and do not count.
+    pub(crate) fn timeouts(&self, lock: &ZnodePath) -> Option<&Timeouts> {
+        let attempts = self.observations.failed_attempts.get(lock)?;
+        attempts
+            .timeouts
+            .as_ref()
+            .filter(|_| !self.may_be_election(lock))
+    }
+
+    pub(crate) fn timed_out_count(&self, lock: &ZnodePath) -> u32 {
+        self.timeouts(lock)
+            .map_or(0, |timeouts| timeouts.client_count)
     }
 
     /// The median of the holds that the console has seen, or else an estimate from the tree.

@@ -8,6 +8,7 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::Evidence;
+use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
@@ -671,6 +672,12 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
 /// `None` if none of its findings rests on changes that a restarted console must see again.
 fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
     let time = |finding: &Finding| {
+        if let Some(FindingFact::HeldLong(fact)) = finding.statement.fact()
+            && fact.hold.has_timeouts
+        {
+            return Some(thresholds.time_to_detect(Threshold::Held));
+        }
+
         let Evidence::Changes(threshold) = finding.profile().evidence else {
             return None;
         };

@@ -20,6 +20,9 @@ use self::texts::{TextReader, TextWriter};
 pub(super) const MAX_ROWS: usize = 4_096;
 
 const NUMBER_COLUMNS: usize = 20;
+/// The higher bits of that column have `Row::timed_out`, which is nearly always 0.
+const FLAG_BITS: u32 = 16;
+
 /// The first columns rise slowly, so they store the difference from the row before.
 const RISING_COLUMNS: usize = 4;
 /// A shorter column does not pay for a Huffman code of its own.
@@ -45,6 +48,7 @@ pub(super) struct Row {
     pub(super) acquired: Option<Timestamp>,
     pub(super) held_since: Option<Timestamp>,
     pub(super) stalled_since: Option<Timestamp>,
+    pub(super) timed_out: u32,
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
     pub(super) end: Option<ContenderEnd>,
@@ -85,7 +89,7 @@ impl Row {
             stat.czxid.0,
             stat.ctime.0,
             self.since.0,
-            flags,
+            flags | i64::from(self.timed_out) << FLAG_BITS,
             offset(self.until),
             offset(self.acquired),
             offset(self.held_since),
@@ -167,6 +171,7 @@ impl Row {
             acquired: time(3, acquired),
             held_since: time(4, held_since),
             stalled_since: time(5, stalled_since),
+            timed_out: (flags >> FLAG_BITS).try_into().ok()?,
             end: end_of(end, deleter),
             missed: missed.try_into().ok()?,
         })

@@ -301,6 +301,7 @@ impl RecordingFile {
             acquired: row.acquired,
             held_since: znode.held_since,
             stalled_since: znode.stalled_since,
+            timed_out: znode.timed_out,
             is_observed: row.is_observed,
             ..Row::default()
         };
@@ -552,6 +553,7 @@ fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     is_same_znode
         && !has_recovered
         && !has_stopped_holding
+        && before.timed_out == after.timed_out
         && before.recipe == after.recipe
         && (keeps_data
             || (old.stat.version, &old.data, old.readable)

@@ -383,6 +383,7 @@ impl<'a> RecordBuilder<'a> {
             lock: row.lock,
             held_since: row.held_since,
             stalled_since: row.stalled_since,
+            timed_out: row.timed_out,
             name: read_value(self.file, row.name, &mut self.names)?,
         };
 

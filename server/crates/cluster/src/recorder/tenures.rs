@@ -166,6 +166,7 @@ mod tests {
             lock: Some(path("/l-7")),
             held_since: None,
             stalled_since: None,
+            timed_out: 0,
             name: None,
         };
 

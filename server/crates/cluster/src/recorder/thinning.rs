@@ -209,6 +209,7 @@ mod tests {
                 lock: path.parent(),
                 held_since: None,
                 stalled_since: None,
+                timed_out: 0,
                 name: None,
             },
             path,

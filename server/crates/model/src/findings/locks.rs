@@ -7,12 +7,13 @@ use zooscope_protocol::finding::holds::{
     ContendersGiveUp, HeldLong, HeldLongOrElection, LongHold, OverdueHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
-use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingFact, LockKind, Member, Severity, Timestamp, ZnodePath};
 
 use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::holders::HolderRule;
 use crate::members::MemberKind;
+use crate::observations::MIN_WAIT_MS;
 use crate::recipes::DetectedLock;
 use crate::state::ClusterState;
 
@@ -50,20 +51,46 @@ pub(crate) fn changes_hands(state: &ClusterState, path: &ZnodePath, lock: &Detec
     }
 }
 
+/// When the first client began to wait that is still in line or has timed out. An attempt that does not wait is in line for a moment, too.
+fn blocked_since(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> Option<Timestamp> {
+    let observations = &state.observations;
+    let is_wait = |since: &Timestamp| {
+        let attempts = observations.failed_attempts.get(path);
+        let min_wait_ms = match attempts.and_then(|attempts| attempts.repeated_since()) {
+            None => 0,
+            Some(_) if state.may_be_election(path) => {
+                state.thresholds.waiting.warn.saturating_mul(1_000)
+            }
+            Some(_) => MIN_WAIT_MS,
+        };
+        since.millis_until(state.at) >= min_wait_ms
+            && observations.contended_ms(path, state.at) >= MIN_WAIT_MS
+    };
+
+    let in_line = lock.counts.waiting_since.filter(is_wait);
+    let timed_out = state.timeouts(path).map(|timeouts| timeouts.since);
+    in_line.into_iter().chain(timed_out).min()
+}
+
 fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
     let thresholds = &state.thresholds;
 
-    for (path, lock) in contended_locks(state) {
-        let Some(tenure) = state.observations.tenures.get(path) else {
+    let tried = state
+        .observations
+        .failed_attempts
+        .keys()
+        .filter_map(|path| Some((path, state.lock(path)?)));
+    let between_attempts = tried.filter(|(_, lock)| lock.counts.waiter_count == 0);
+
+    for (path, lock) in contended_locks(state).chain(between_attempts) {
+        let tenure = state.observations.tenures.get(path);
+        let Some((tenure, blocked_since)) = tenure.zip(blocked_since(state, path, lock)) else {
             continue;
         };
 
         // A holder that has kept a client waiting for long is named at once, even before its own threshold.
         let held_s = state.seconds_since(tenure.since);
-        let waited_s = lock
-            .counts
-            .waiting_since
-            .map_or(0, |since| state.seconds_since(since));
+        let waited_s = state.seconds_since(blocked_since);
         let has_blocked = held_s.min(waited_s) >= thresholds.waiting.warn;
         let severity = thresholds.held.severity(held_s);
         let Some(severity) = severity.or(has_blocked.then_some(Severity::Info)) else {
@@ -115,7 +142,8 @@ fn long_hold(
         start: HoldStart::of_first(lock.kind, tenure.seen, holder.has_stat()),
         usual_ms: usual.map(|usual| usual.ms),
         is_usual_estimated: usual.is_some_and(|usual| usual.is_estimate),
-        waiter_count: lock.counts.waiter_count,
+        waiter_count: lock.counts.waiter_count.max(state.timed_out_count(path)),
+        has_timeouts: state.timeouts(path).is_some(),
     };
     Some((hold, holder.path))
 }
@@ -305,7 +333,11 @@ fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
     const OVERDUE_HOLDS: u64 = 10;
 
     for (path, attempts) in &state.observations.failed_attempts {
-        let Some(since) = attempts.repeated_since() else {
+        // `held_long` reports the clients that wait before they give up.
+        let Some(since) = attempts
+            .repeated_since()
+            .filter(|_| state.timeouts(path).is_none())
+        else {
             continue;
         };
 

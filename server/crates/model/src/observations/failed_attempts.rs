@@ -1,13 +1,17 @@
 //! Clients that try to acquire a lock and give up. Their znodes may be too short-lived to be seen, but the directory counts each deletion.
 
+use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::{LockKind, LockMode, MemberState, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
 
 use super::{Change, Tenure};
 use crate::catalog::Catalog;
 use crate::holders::HolderRule;
 use crate::members::{MemberKind, inner_lock_path};
 use crate::recipes::DetectedLock;
+use crate::saturating_u32;
 use crate::tree::Tree;
 
 const MIN_ATTEMPTS: u32 = 3;
@@ -19,6 +23,12 @@ const MIN_STANDBY_MS: u64 = 120_000;
 const MIN_LEASE_WAIT_MS: u64 = 500;
 /// The holders of a semaphore are compared in each change.
 const MAX_HOLDERS: usize = 100;
+
+/// A client that stays for a second has waited. Its timeout starts before its znode exists, and the mirror reads that a little later.
+pub(crate) const MIN_WAIT_MS: u64 = 800;
+
+/// The longest pause after which a client is expected to try again.
+const MAX_PAUSE_MS: u64 = 3_600_000;
 
 /// What proves that an attempt has failed.
 enum Evidence {
@@ -36,24 +46,59 @@ pub(crate) struct FailedAttempts {
     count: u32,
     first: Timestamp,
     last: Timestamp,
+    pub(crate) timeouts: Option<Timeouts>,
+}
+
+/// Those of the contenders that waited before they gave up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Timeouts {
+    /// When the first of them began to wait.
+    pub(crate) since: Timestamp,
+    /// At least 1.
+    pub(crate) client_count: u32,
+    sessions: OrdSet<Option<SessionId>>,
+}
+
+impl Timeouts {
+    const MAX_SESSIONS: usize = 1_000;
+
+    fn new(since: Timestamp, client_count: u32) -> Self {
+        Self {
+            since,
+            client_count,
+            sessions: OrdSet::new(),
+        }
+    }
+
+    fn add(&mut self, waiter: &Member) {
+        self.since = self.since.min(waiter.created);
+        if self.sessions.len() < Self::MAX_SESSIONS {
+            self.sessions.insert(waiter.session);
+            self.client_count = saturating_u32(self.sessions.len());
+        }
+    }
 }
 
 impl FailedAttempts {
-    pub(crate) fn recorded(tenure: &Tenure, since: Timestamp) -> Self {
+    pub(crate) fn recorded(tenure: &Tenure, since: Timestamp, timed_out: u32) -> Self {
         Self {
             holder: tenure.holder.clone(),
             czxid: tenure.czxid,
             count: MIN_ATTEMPTS,
             first: since,
             last: since,
+            timeouts: (timed_out > 0).then(|| Timeouts::new(since, timed_out)),
         }
     }
 
     /// The attempts at the lock at `path` after a change that has kept its first holder.
+    ///
+    /// `contended_ms` is how long the lock has had waiters by the console's clock, which may differ from ZooKeeper's.
     pub(super) fn after(
         known: Option<&Self>,
         path: &ZnodePath,
         tenure: &Tenure,
+        contended_ms: u64,
         change: &Change<'_>,
     ) -> Option<Self> {
         let known =
@@ -61,27 +106,59 @@ impl FailedAttempts {
         let lock = change.catalog.locks.get(path)?;
         let evidence = evidence(path, lock, change)?;
 
-        let waits = ended_waits_ms(path, change);
-        if waits.iter().any(|wait| *wait >= MIN_STANDBY_MS) {
-            return None;
+        let gone = ended_waiters(path, change);
+        let waited_ms = |waiter: &Member| waiter.created.millis_until(change.at).min(contended_ms);
+        let longest_wait_ms = gone.iter().map(waited_ms).max();
+
+        let mut attempts = known.cloned().unwrap_or_else(|| Self {
+            holder: tenure.holder.clone(),
+            czxid: tenure.czxid,
+            count: 0,
+            first: change.at,
+            last: change.at,
+            timeouts: None,
+        });
+        for waiter in gone
+            .iter()
+            .filter(|waiter| waited_ms(waiter) >= MIN_WAIT_MS)
+        {
+            attempts
+                .timeouts
+                .get_or_insert_with(|| Timeouts::new(waiter.created, 1))
+                .add(waiter);
         }
 
         let has_failed = match evidence {
             Evidence::Deletions(directory) => deletions(&directory, change) > 0,
-            Evidence::SeenWaiters { min_wait_ms } => waits.iter().any(|wait| *wait >= min_wait_ms),
+            Evidence::SeenWaiters { min_wait_ms } => longest_wait_ms >= Some(min_wait_ms),
         };
-        let is_too_close =
-            known.is_some_and(|known| known.last.millis_until(change.at) < MIN_INTERVAL_MS);
-        if !has_failed || is_too_close {
-            return known.cloned();
+        if longest_wait_ms >= Some(MIN_STANDBY_MS) {
+            attempts.count = 0;
+            attempts.last = change.at;
+        } else if has_failed {
+            attempts.add(change.at);
         }
 
-        Some(Self {
-            holder: tenure.holder.clone(),
-            czxid: tenure.czxid,
-            count: known.map_or(0, |known| known.count).saturating_add(1),
-            first: known.map_or(change.at, |known| known.first),
-            last: change.at,
+        (attempts.count > 0 || attempts.timeouts.is_some()).then_some(attempts)
+    }
+
+    fn add(&mut self, at: Timestamp) {
+        if self.count == 0 {
+            self.first = at;
+        } else if self.last.millis_until(at) < MIN_INTERVAL_MS {
+            return;
+        }
+
+        self.count = self.count.saturating_add(1);
+        self.last = at;
+    }
+
+    /// What is left when the attempts [have stopped](Self::have_stopped). Clients with a timeout may back off for much longer.
+    pub(super) fn after_pause(&self, now: Timestamp) -> Option<Self> {
+        let may_return = self.timeouts.is_some() && self.last.millis_until(now) <= MAX_PAUSE_MS;
+        may_return.then(|| Self {
+            count: 0,
+            ..self.clone()
         })
     }
 
@@ -93,7 +170,6 @@ impl FailedAttempts {
     /// Whether three attempts are overdue at their usual interval.
     pub(super) fn have_stopped(&self, now: Timestamp) -> bool {
         const MIN_PAUSE_MS: u64 = 120_000;
-        const MAX_PAUSE_MS: u64 = 3_600_000;
 
         let pause_ms = match self.repeated_since() {
             Some(first) => first.millis_until(self.last) / u64::from(self.count - 1) * 3,
@@ -178,8 +254,8 @@ fn has_same_holders(path: &ZnodePath, change: &Change<'_>) -> bool {
         .is_some_and(|before| Some(before) == holders(change.catalog, change.tree))
 }
 
-/// How long each waiter had waited whose znode was deleted in this change.
-fn ended_waits_ms(path: &ZnodePath, change: &Change<'_>) -> Vec<u64> {
+/// The waiters whose znodes were deleted in this change.
+fn ended_waiters(path: &ZnodePath, change: &Change<'_>) -> Vec<Member> {
     let lock = change.old_catalog.locks.get(path);
     let Some(lock) = lock.filter(|lock| lock.counts.waiter_count > 0) else {
         return Vec::new();
@@ -192,9 +268,7 @@ fn ended_waits_ms(path: &ZnodePath, change: &Change<'_>) -> Vec<u64> {
     let deleted = parts.iter().flat_map(|part| deleted_children(part, change));
     let members = deleted.filter_map(|znode| lock.rule.member(&directory, &znode));
     let waiters = members.filter(|member| member.state != MemberState::Holding);
-    waiters
-        .map(|waiter| waiter.created.millis_until(change.at))
-        .collect()
+    waiters.collect()
 }
 
 fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath> {

@@ -108,7 +108,7 @@ impl Group {
         let worst = symptoms.first().map(|index| findings[*index].severity);
         let severity = finding.severity.max(worst.unwrap_or(Severity::Info));
         let locks = finding.locks().into_iter();
-        let blocked = locks.map(|lock| revision.waits().blocked_by_lock(lock));
+        let blocked = locks.map(|lock| revision.blocked_by_lock(lock));
 
         Self {
             cause,

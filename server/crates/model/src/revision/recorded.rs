@@ -38,6 +38,8 @@ pub struct RecordedZnode {
     pub held_since: Option<Timestamp>,
     /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
     pub stalled_since: Option<Timestamp>,
+    /// For a holder: how many of those clients have waited before they gave up.
+    pub timed_out: u32,
     pub name: Option<RecordedName>,
 }
 
@@ -214,13 +216,17 @@ impl RecordedZnode {
         let stalled = stalled.filter(|stalled| stalled.znode == *path);
         let attempts = lock.and_then(|lock| state.observations.failed_attempts.get(lock));
         let attempts = attempts.filter(|attempts| attempts.holder == *path);
-        let turns_away_since = attempts.and_then(FailedAttempts::repeated_since);
+        let timeouts = attempts.and(lock).and_then(|lock| state.timeouts(lock));
+        let turns_away_since = timeouts
+            .map(|timeouts| timeouts.since)
+            .or(attempts.and_then(FailedAttempts::repeated_since));
 
         Some(Self {
             record: recorded_part(znode.record(), is_directory, is_in_lock),
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
             held_since: out_of_turn_since.or(tenure.map(|tenure| tenure.since)),
             stalled_since: stalled.map(|stalled| stalled.since).or(turns_away_since),
+            timed_out: timeouts.map_or(0, |timeouts| timeouts.client_count),
             name: contender
                 .as_ref()
                 .and_then(|(.., member)| recorded_name(state, member)),
@@ -382,14 +388,17 @@ fn recorded_observations(
                 standbys_until: None,
             };
 
-            if let Some(since) = znodes
-                .get(&tenure.holder)
-                .and_then(|znode| znode.stalled_since)
+            if let Some(znode) = znodes.get(&tenure.holder)
+                && let Some(since) = znode.stalled_since
             {
-                let attempts = FailedAttempts::recorded(&tenure, since);
+                let attempts = FailedAttempts::recorded(&tenure, since, znode.timed_out);
                 observations.failed_attempts.insert(path.clone(), attempts);
             }
             observations.tenures.insert(path.clone(), tenure);
+        }
+
+        if let Some(since) = lock.counts.waiting_since {
+            observations.contended_since.insert(path.clone(), since);
         }
 
         let first = lock.rule.waiters(&directory, 1).pop();

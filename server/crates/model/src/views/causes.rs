@@ -171,7 +171,7 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
         let start = HoldStart::of_first(kind, is_first && tenure.seen, holder.has_stat());
         let blocked = match holder.session {
             Some(session) if is_deadlock => revision.waits().blocked_by_session(session),
-            _ => revision.waits().blocked_by_lock(path),
+            _ => revision.blocked_by_lock(path),
         };
 
         Some(Blocker {

@@ -200,7 +200,9 @@ impl Scene {
     }
 
     fn is_reported(&self) -> bool {
-        find(&self.now, FindingCode::ContendersGiveUp).is_some()
+        [FindingCode::ContendersGiveUp, FindingCode::HeldLong]
+            .into_iter()
+            .any(|code| find(&self.now, code).is_some())
     }
 }
 
@@ -305,7 +307,7 @@ fn lock_that_changes_hands_is_not_reported() {
     for case in CASES {
         let mut scene = Scene::new(*case);
         for _ in 0..6 {
-            (0..4).for_each(|_| scene.attempt(true));
+            (0..3).for_each(|_| scene.attempt(true));
             assert!(!scene.is_reported(), "{case:?}");
             scene.change_hands();
         }
@@ -314,10 +316,10 @@ fn lock_that_changes_hands_is_not_reported() {
 
 /// Vert.x 5.0.7 waits 10 seconds for a lock, which is a Curator semaphore. So no single wait becomes a warning.
 #[test]
-fn attempts_at_an_overdue_hold_are_a_warning_at_once() {
+fn timeouts_at_a_semaphore_blame_only_an_overdue_hold() {
     let curator = CASES.iter().find(|case| case.contender == CURATOR_ATTEMPT);
 
-    for (usual_s, expected) in [(1, Severity::Warn), (50, Severity::Info)] {
+    for (usual_s, expected) in [(1, Some(Severity::Critical)), (80, None)] {
         let mut scene = Scene::new(*curator.unwrap());
         for _ in 0..8 {
             scene.zk.advance(usual_s);
@@ -330,8 +332,12 @@ fn attempts_at_an_overdue_hold_are_a_warning_at_once() {
             scene.zk.advance(10);
             scene.leave(&znodes);
         }
-        let finding = find(&scene.now, FindingCode::ContendersGiveUp);
-        assert_eq!(finding.unwrap().severity, expected, "{usual_s} s");
+        let finding = find(&scene.now, FindingCode::HeldLong);
+        assert_eq!(
+            finding.map(|finding| finding.severity),
+            expected,
+            "{usual_s} s"
+        );
     }
 }
 

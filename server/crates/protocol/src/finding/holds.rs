@@ -37,7 +37,8 @@ impl FindingType for HeldLong {
         minute or blocked another client for at least 30 seconds (by default). If the lock has a \
         typical hold time, this hold is at least twice as long. The holder is hung or slow, or \
         has forgotten to release the lock. The hold is at least as severe as the longest wait \
-        behind it. To change the limits, set `thresholds.held_s` and \
+        behind it. Clients that wait for a second or more and then give up count as waiters \
+        until the hold ends, or until none has tried for an hour. To change the limits, set `thresholds.held_s` and \
         `thresholds.waiting_s`.";
     const FIX: &str = "\
         Check the holder's process, and stop it if it is hung. Release the lock only if you cannot \
@@ -45,8 +46,13 @@ impl FindingType for HeldLong {
 
     fn sentence(&self) -> String {
         let hold = &self.hold;
+        let timeouts = match hold.has_timeouts {
+            true => " Clients have waited and given up, so the line may be empty.",
+            false => "",
+        };
+
         format!(
-            "{} {} blocking {} on {}. {}",
+            "{} {} blocking {} on {}. {}{timeouts}",
             hold.holders(),
             hold.verb(),
             hold.waiters(),
@@ -105,6 +111,7 @@ impl FindingType for HeldLong {
             },
             LongHold {
                 other_holders: 2,
+                has_timeouts: true,
                 ..LongHold::example(HoldStart::Acquired, None, 19)
             },
         ];
@@ -339,7 +346,11 @@ fact!(
         /// Whether `usual_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
         #[serde(default)]
         pub is_usual_estimated: bool,
+        /// The clients in line, or those that have timed out if they are more.
         pub waiter_count: u32,
+        /// Whether clients have waited for this holder and given up.
+        #[serde(default)]
+        pub has_timeouts: bool,
     }
 );
 
@@ -418,6 +429,7 @@ impl LongHold {
             usual_ms,
             is_usual_estimated: false,
             waiter_count,
+            has_timeouts: false,
         }
     }
 }

@@ -77,6 +77,7 @@ fn znode(czxid: i64, created: i64, session: i64, data: &str) -> RecordedZnode {
         lock: None,
         held_since: None,
         stalled_since: None,
+        timed_out: 0,
         name: None,
     }
 }
