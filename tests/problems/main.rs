@@ -5,6 +5,7 @@ mod demo;
 mod families;
 mod files;
 mod findings;
+mod handovers;
 mod history;
 mod hold_ends;
 mod incidents;

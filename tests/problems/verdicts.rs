@@ -13,10 +13,10 @@ use zooscope_protocol::{FindingCode, Severity};
 use crate::problems::wait_for_report;
 
 /// Even on a busy machine, the holds of these tests are short.
-const THRESHOLDS: &str = "[thresholds]\nheld_s = [60, 60, 60]\nwaiting_s = [1, 1, 2]\n";
+pub(crate) const THRESHOLDS: &str = "[thresholds]\nheld_s = [60, 60, 60]\nwaiting_s = [1, 1, 2]\n";
 
 /// Waits until the open problems have exactly these keys and verdicts.
-async fn wait_for_problems(
+pub(crate) async fn wait_for_problems(
     console: &Console,
     expected: &[(&str, FindingCode, Severity)],
 ) -> Vec<ProblemRow> {
@@ -55,7 +55,7 @@ async fn problems_without_console(fixture: &Fixture) -> (Option<i32>, String) {
 }
 
 /// Where a sentence wraps depends on its durations and addresses.
-fn unwrapped(output: &str) -> String {
+pub(crate) fn unwrapped(output: &str) -> String {
     let lines: Vec<&str> = output.lines().map(str::trim).collect();
     lines.join(" ")
 }

@@ -17,6 +17,7 @@ mod families;
 mod findings;
 mod fixture;
 mod foreign_children;
+mod handovers;
 mod held_locks;
 mod holder_check;
 mod hostile_input;

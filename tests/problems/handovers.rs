@@ -1,0 +1,128 @@
+//! Locks that are written by hand, beside a server that answers only `srvr`.
+
+use std::collections::BTreeSet;
+
+use harness::console::run_command;
+use harness::zookeeper::{EPHEMERAL, Options, create_sequential, options, put};
+use harness::{Fixture, TIMEOUT};
+use zookeeper_client::{Acls, Client, CreateMode, EventType};
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::{FindingCode, Severity};
+
+use crate::verdicts::{THRESHOLDS, unwrapped, wait_for_problems};
+
+const NUMBERED: &str = "/billing/invoice";
+const SINGLE: &str = "/billing/export";
+
+async fn join(client: &Client, directory: &str) -> String {
+    let mode = CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
+    create_sequential(client, &mode, &format!("{directory}/seq-"), b"").await
+}
+
+#[tokio::test]
+async fn handwritten_locks_are_found_and_released() {
+    let silent = Options {
+        admin_server: false,
+        extra: vec!["4lw.commands.whitelist=srvr".into()],
+        ..options()
+    };
+    let mut fixture = Fixture::start_with(silent, THRESHOLDS).await;
+    let workers = [
+        ("ann", fixture.client().await),
+        ("bob", fixture.client().await),
+    ];
+    let [(_, ann), (_, bob)] = &workers;
+    put(ann, NUMBERED, b"").await;
+    put(ann, "/billing/gateway", b"").await;
+
+    // The healthy twin has the same znodes, but a new session each time.
+    let start_service = async || {
+        let service = fixture.client().await;
+        service
+            .create("/billing/scheduler", b"", &EPHEMERAL)
+            .await
+            .unwrap();
+        let member = join(&service, "/billing/gateway").await;
+        (service, member)
+    };
+
+    for (name, client) in workers.iter().cycle().take(15) {
+        let (service, member) = start_service().await;
+        client
+            .create(SINGLE, name.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
+        let own = join(client, NUMBERED).await;
+        fixture.console.wait_for_znode(&own).await;
+
+        client.delete(SINGLE, None).await.unwrap();
+        client.delete(&own, None).await.unwrap();
+        service.delete("/billing/scheduler", None).await.unwrap();
+        service.delete(&member, None).await.unwrap();
+    }
+
+    fixture
+        .console
+        .wait_for_lock(SINGLE, |lock| lock.is_free())
+        .await;
+    let has_both = |timeline: &LockTimeline| {
+        let names = timeline
+            .contenders
+            .iter()
+            .filter_map(|holder| holder.identity.as_deref());
+        BTreeSet::from_iter(names) == BTreeSet::from(["ann", "bob"])
+    };
+    let timeline = format!("/clusters/test/history/lock?path={SINGLE}");
+    fixture.console.wait_for_json(&timeline, has_both).await;
+
+    let _service = start_service().await;
+    join(bob, "/billing/gateway").await;
+    ann.create(SINGLE, b"ann", &EPHEMERAL).await.unwrap();
+    let holder = join(ann, NUMBERED).await;
+    join(bob, NUMBERED).await;
+
+    let expected = [
+        (
+            "lock:/billing/invoice",
+            FindingCode::HeldLong,
+            Severity::Critical,
+        ),
+        (
+            "lock:/billing/export",
+            FindingCode::OverdueHold,
+            Severity::Warn,
+        ),
+    ];
+    wait_for_problems(&fixture.console, &expected).await;
+
+    fixture.console.stop().await;
+    fixture.console.restart().await;
+    fixture.console.wait_until_live(TIMEOUT).await;
+
+    // Many tutorials wake up only for the deletion, and do not renew their watch.
+    for (lock, znode, name) in [
+        (NUMBERED, holder.as_str(), "invoice"),
+        (SINGLE, SINGLE, "export"),
+    ] {
+        let (_, watcher) = bob.check_and_watch_stat(znode).await.unwrap();
+        let url = fixture.console.url("");
+        let (code, output) = run_command(&[
+            "release",
+            lock,
+            "--confirm",
+            name,
+            "--reason",
+            "hung",
+            "--url",
+            &url,
+        ])
+        .await;
+
+        assert_eq!(code, Some(0), "{output}");
+        assert!(
+            unwrapped(&output).contains("does not know this client's code"),
+            "{output}"
+        );
+        assert_eq!(watcher.changed().await.event_type, EventType::NodeDeleted);
+    }
+}
