@@ -239,8 +239,8 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
     };
 
     for (name, path, workers) in [
+        ("index", lock("index"), vec![2]),
         ("billing", lock("billing"), vec![1, 2, 3, 4, 5, 6]),
-        ("index", lock("index"), vec![2, 1]),
         ("migrations", lock("migrations"), vec![5]),
         ("leader", "/app/leader".to_owned(), vec![4, 6]),
     ] {
@@ -253,6 +253,9 @@ async fn create_sample_data(connect: &str, kazoo: &Peer) -> (String, String) {
             )
             .await;
     }
+
+    kazoo.start_acquiring("worker-1 index").await;
+    zookeeper::wait_for_children(&observer, &lock("index"), 2).await;
 
     for object in objects("pool", &[1, 2]) {
         kazoo.hold(&object).await;

@@ -236,7 +236,10 @@ impl Revision {
             .observations
             .tick(&self.catalog, &self.tree, at, self.thresholds.growing);
         next.state.observations.estimated_tenures = next.estimated_tenures();
-        if !self.is_wait_analysis_final() {
+        // An estimate tells a lock from an election, and deadlocks depend on that.
+        let has_new_estimates =
+            next.observations.estimated_tenures != self.observations.estimated_tenures;
+        if has_new_estimates || !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }
         Some(next)

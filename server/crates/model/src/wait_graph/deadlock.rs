@@ -8,7 +8,7 @@ use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
 use zooscope_protocol::finding::deadlocks::{self, DeadlockAdvice, DeadlockWait};
 use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
-use zooscope_protocol::{Action, Finding, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{Action, Finding, FindingScope, Severity, Timestamp, Zxid};
 
 use super::KnownDeadlocks;
 use super::input::{ContendedLock, Contender, DeadlockLink, Shown, WaitInput};
@@ -86,7 +86,75 @@ pub(super) fn find(
     input: &WaitInput,
     known: &KnownDeadlocks,
 ) -> Vec<TrackedDeadlock> {
-    let stuck = StuckSessions::of(input);
+    let mut stuck = StuckSessions::of(input, BTreeSet::new());
+    let mut components = find_components(input, &stuck);
+
+    let standbys: BTreeSet<_> = components
+        .iter()
+        .flat_map(|component| component.standbys(state, input))
+        .collect();
+    if !standbys.is_empty() {
+        stuck = StuckSessions::of(input, standbys);
+        components = find_components(input, &stuck);
+    }
+
+    let deadlocks = components
+        .into_iter()
+        .filter_map(|component| describe(state, input, &stuck, component.sessions, known));
+    let mut deadlocks: Vec<TrackedDeadlock> = deadlocks.collect();
+    deadlocks.sort_by(|a, b| a.links.cmp(&b.links));
+    deadlocks
+}
+
+/// Sessions that wait for each other, and the locks between them, as indexes.
+struct Component {
+    /// Sorted by id.
+    sessions: Vec<usize>,
+    locks: Vec<usize>,
+}
+
+impl Component {
+    /// The waits that block nothing, each as a lock and a session. A session that asked for its lock after it began to wait in a possible
+    /// election has gone on working, as a standby does.
+    fn standbys(&self, state: &ClusterState, input: &WaitInput) -> Vec<(usize, usize)> {
+        let holders = self
+            .locks
+            .iter()
+            .flat_map(|lock| &input.locks[*lock].holders);
+        let holds = newest_by_session(holders);
+
+        let mut standbys = Vec::new();
+        for &index in &self.locks {
+            let lock = &input.locks[index];
+            if !state.may_be_election(&lock.path) {
+                continue;
+            }
+
+            for (session, queued) in newest_by_session(&lock.waiters) {
+                // A private znode may have no czxid.
+                if queued > Zxid(0) && holds.get(&session).is_some_and(|asked| *asked > queued) {
+                    standbys.push((index, session));
+                }
+            }
+        }
+        standbys
+    }
+}
+
+fn newest_by_session<'a>(
+    contenders: impl IntoIterator<Item = &'a Contender>,
+) -> BTreeMap<usize, Zxid> {
+    let mut newest = BTreeMap::new();
+    for contender in contenders {
+        if let Some(session) = contender.session {
+            let czxid = newest.entry(session).or_default();
+            *czxid = contender.czxid.max(*czxid);
+        }
+    }
+    newest
+}
+
+fn find_components(input: &WaitInput, stuck: &StuckSessions) -> Vec<Component> {
     let sessions = input.sessions.len();
 
     // The edges lead from a session to the locks that block it, and from a lock to the stuck sessions that hold it.
@@ -108,16 +176,19 @@ pub(super) fn find(
     }
 
     let graph = DiGraph::<(), (), usize>::from_edges(edges);
-    let deadlocks = kosaraju_scc(&graph).into_iter().filter_map(|component| {
-        let mut members: Vec<usize> = component.iter().map(|node| node.index()).collect();
-        members.retain(|node| *node < sessions);
+    let components = kosaraju_scc(&graph).into_iter().filter_map(|nodes| {
+        let nodes = nodes.iter().map(|node| node.index());
+        let mut members: Vec<usize> = nodes.clone().filter(|node| *node < sessions).collect();
         members.sort_by_key(|session| input.sessions[*session].id);
-        (members.len() > 1).then(|| describe(state, input, &stuck, members, known))?
-    });
 
-    let mut deadlocks: Vec<TrackedDeadlock> = deadlocks.collect();
-    deadlocks.sort_by(|a, b| a.links.cmp(&b.links));
-    deadlocks
+        (members.len() > 1).then(|| Component {
+            sessions: members,
+            locks: nodes
+                .filter_map(|node| node.checked_sub(sessions))
+                .collect(),
+        })
+    });
+    components.collect()
 }
 
 /// The sessions that remain after graph reduction, in which every unblocked session releases its locks.
@@ -126,6 +197,8 @@ struct StuckSessions {
     sessions: Vec<bool>,
     /// By the index of the lock.
     holders: Vec<LockHolders>,
+    /// See [`Component::standbys`].
+    standbys: BTreeSet<(usize, usize)>,
 }
 
 struct LockHolders {
@@ -138,7 +211,7 @@ struct LockHolders {
 
 impl StuckSessions {
     /// Linear: each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
-    fn of(input: &WaitInput) -> Self {
+    fn of(input: &WaitInput, standbys: BTreeSet<(usize, usize)>) -> Self {
         let sessions: Vec<bool> = input
             .sessions
             .iter()
@@ -161,6 +234,7 @@ impl StuckSessions {
 
         let mut stuck = Self {
             holders: holders.collect(),
+            standbys,
             sessions,
         };
         let mut blocking_counts: Vec<usize> = Vec::with_capacity(input.sessions.len());
@@ -201,6 +275,10 @@ impl StuckSessions {
 
     /// Whether a lock blocks a waiting session. In a semaphore all holders must be stuck; otherwise one other stuck holder is enough.
     fn blocks(&self, input: &WaitInput, lock: usize, session: usize) -> bool {
+        if self.standbys.contains(&(lock, session)) {
+            return false;
+        }
+
         let holders = &self.holders[lock];
         let holds = holders.sessions.contains(&session);
         if input.locks[lock].any_holder {
@@ -223,7 +301,8 @@ impl StuckSessions {
         let waiters = input.locks[lock]
             .waiters
             .iter()
-            .filter_map(|waiter| waiter.session);
+            .filter_map(|waiter| waiter.session)
+            .filter(|waiter| !self.standbys.contains(&(lock, *waiter)));
         let is_other = |waiter: &usize| *waiter != session && self.sessions[*waiter];
         let waiters: BTreeSet<usize> = waiters.filter(is_other).collect();
         let is_holder = |waiter: &usize| holders.sessions.contains(waiter);
@@ -383,7 +462,7 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
 }
 
 /// The releasable holder that blocks the fewest waiters. Except in a semaphore it must be the only holder, because another reader would
-/// still block a writer.
+/// still block a writer. A certain lock comes first, because a release in an election makes two leaders.
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
 
@@ -391,6 +470,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
         .take(MAX_CANDIDATES)
         .map(|(step, held)| {
             (
+                state.may_be_election(&input.locks[held].path),
                 input.direct_waiters(step.session),
                 input.sessions[step.session].id,
                 step.session,
@@ -400,9 +480,12 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
         .collect();
 
     candidates.sort_unstable();
+    let has_possible_election = candidates
+        .iter()
+        .any(|(may_be_election, ..)| *may_be_election);
     candidates
         .into_iter()
-        .find_map(|(waiters, id, session, held)| {
+        .find_map(|(may_be_election, waiters, id, session, held)| {
             let lock = &input.locks[held];
             let is_only = lock
                 .holders
@@ -420,6 +503,7 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
             let advice = DeadlockAdvice::ReleaseLock {
                 lock: (&lock.path).into(),
                 holder: state.session_client(id, &holder.path),
+                avoids_election: has_possible_election && !may_be_election,
                 next_holder: next.and_then(|next| {
                     let session = input.sessions[next.session?].id;
                     Some(Box::new(state.session_client(session, &next.path)))

@@ -41,8 +41,7 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
     zk.kazoo("/a/standby", &[41, 42, 43]);
     zk.go("/b/billing", &twenty_from(11));
     zk.kazoo("/c/behind", &[3, 4]);
-    zk.kazoo("/d/x", &[1, 2, 3]);
-    zk.kazoo("/d/y", &[2, 1]);
+    zk.kazoo_locks(&[("/d/x", &[1, 2, 3]), ("/d/y", &[2, 1])]);
     let revision = after(&zk, 700);
 
     let causes = causes(&revision);

@@ -106,6 +106,11 @@ fn assert_same_views_of_lock(live: &Revision) {
 fn deadlock_uses_the_registered_names() {
     let mut zk = registered_contenders();
     zk.curator("/m", &[2, 1]);
+
+    // A session that had waited before it took its lock might be a standby.
+    let waiter = zk.nth_child("/l", 1);
+    zk.delete(&waiter);
+    zk.create(&waiter, 2, b"10.0.0.7");
     zk.advance(60);
 
     let revision = zk.revision();
@@ -121,8 +126,7 @@ fn client_without_a_name_is_called_by_its_address() {
     const ADDRESS: &str = "10.2.0.7:51234";
 
     let mut zk = TestTree::default();
-    zk.kazoo("/l", &[1, 2]);
-    zk.kazoo("/m", &[2, 1]);
+    zk.kazoo_locks(&[("/l", &[1, 2]), ("/m", &[2, 1])]);
     zk.advance(60);
     let connection = ClientInfo {
         client: Some(ADDRESS.to_owned()),

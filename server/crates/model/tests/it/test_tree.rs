@@ -100,6 +100,20 @@ impl TestTree {
         }
     }
 
+    /// Like [`Self::kazoo`] for several locks. All holders come before the first waiter, as in a real deadlock.
+    pub(crate) fn kazoo_locks(&mut self, locks: &[(&str, &[i64])]) {
+        for (lock, sessions) in locks {
+            self.kazoo(lock, &sessions[..1]);
+        }
+
+        for (lock, sessions) in locks {
+            for (number, session) in sessions.iter().enumerate().skip(1) {
+                let object = hex(self.zxid as u32 + 1);
+                self.ephemeral(&format!("{lock}/{object}__lock__{number:010}"), *session);
+            }
+        }
+    }
+
     /// Adds contenders to a Curator mutex. All have the same address.
     pub(crate) fn curator(&mut self, lock: &str, sessions: &[i64]) {
         for (number, session) in sessions.iter().enumerate() {

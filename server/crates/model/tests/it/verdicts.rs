@@ -479,6 +479,59 @@ fn stuck_holder_is_not_blamed_on_a_possible_leader() {
     assert_eq!(run.causes()[0].key().as_str(), "lock:/locks/pay");
 }
 
+#[test]
+fn standby_that_took_a_lock_later_is_not_deadlocked() {
+    let mut run = Run::new();
+    run.short_holds("/report", KAZOO, 10);
+    for (path, session) in [
+        ("/scheduler", 1),
+        ("/scheduler", 2),
+        ("/report", 2),
+        ("/report", 1),
+    ] {
+        run.join(path, KAZOO, session);
+    }
+    run.wait(20);
+    assert_eq!(run.verdicts(), []);
+
+    run.wait(50);
+    assert_eq!(run.verdicts(), [STUCK, UNSURE]);
+    assert_eq!(run.causes()[0].key().as_str(), "lock:/report");
+}
+
+#[test]
+fn wait_at_a_certain_lock_deadlocks_in_any_order() {
+    let mut zk = TestTree::default();
+    zk.go("/a", &[1, 2]);
+    zk.kazoo("/b", &[2, 1]);
+
+    assert_eq!(views::deadlocks(&zk.revision()).len(), 1);
+}
+
+#[test]
+fn later_lock_outside_the_cycle_hides_no_deadlock() {
+    let mut zk = TestTree::default();
+    zk.kazoo_locks(&[("/a", &[1, 2]), ("/b", &[2, 1])]);
+    zk.kazoo("/other", &[2, 3]);
+
+    assert_eq!(views::deadlocks(&zk.revision()).len(), 1);
+}
+
+#[test]
+fn fix_of_a_deadlock_prefers_a_certain_lock() {
+    for (holds, victim, reason) in [(10, "/a", "two leaders"), (0, "/b", "fewest waiters")] {
+        let mut run = Run::new();
+        run.short_holds("/a", KAZOO, holds);
+        for (path, session) in [("/a", 1), ("/b", 2), ("/a", 2), ("/b", 1), ("/a", 3)] {
+            run.join(path, KAZOO, session);
+        }
+        run.wait(2);
+
+        assert_eq!(run.causes().remove(0).fix.unwrap().path, at(victim));
+        assert_contains(&run.sentence(), reason);
+    }
+}
+
 const OTHER_LEADER: (FindingCode, Severity) = (FindingCode::PublishedLeaderDiffers, Severity::Warn);
 
 #[test]

@@ -77,8 +77,7 @@ fn sessions_of(deadlock: &Deadlock) -> Vec<i64> {
 
 fn abba_deadlock() -> TestTree {
     let mut zk = TestTree::default();
-    zk.kazoo("/l/a", &[1, 2]);
-    zk.kazoo("/l/b", &[2, 1]);
+    zk.kazoo_locks(&[("/l/a", &[1, 2]), ("/l/b", &[2, 1])]);
     zk
 }
 
@@ -252,7 +251,7 @@ fn readers_waiting_to_write_are_deadlocked() {
 fn semaphore_with_free_lease_blocks_nobody() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[1, 9], &[2]);
-    zk.kazoo("/m", &[2, 1]);
+    zk.go("/m", &[2, 1]);
 
     let full = zk.revision();
     assert_eq!(deadlocks(&full), [], "session 9 can return its lease");
@@ -440,8 +439,8 @@ fn victim_blocks_the_fewest_waiters() {
 #[test]
 fn deadlock_of_protected_locks_has_no_victim() {
     let mut zk = TestTree::default();
-    for (lock, sessions) in [("/a", [1, 2]), ("/b", [2, 1])] {
-        for (number, session) in sessions.into_iter().enumerate() {
+    for (number, sessions) in [(0, [1, 2]), (1, [2, 1])] {
+        for (lock, session) in ["/a", "/b"].into_iter().zip(sessions) {
             zk.ephemeral(&format!("{lock}/n-{number:010}"), session);
         }
     }
@@ -680,7 +679,7 @@ fn wait_analysis_handles_ten_thousand_locks() {
 fn deadlock_of_ten_thousand_sessions_is_found() {
     let mut zk = TestTree::default();
     for lock in 0..10_000 {
-        zk.kazoo(
+        zk.go(
             &format!("/l/{lock:05}"),
             &[lock + 1, (lock + 1) % 10_000 + 1],
         );

@@ -108,6 +108,7 @@ impl FindingType for Deadlock {
             lock: path("locks/pay"),
             holder: client(),
             next_holder: Some(Box::new(unnamed_client())),
+            avoids_election: false,
         };
 
         vec![example(2, release), example(12, DeadlockAdvice::EndProcess)]
@@ -195,6 +196,9 @@ fact!(
             lock: FactPath,
             holder: Client,
             next_holder: Option<Box<Client>>,
+            /// Whether it was preferred to another lock of the cycle, which may be an election.
+            #[serde(default)]
+            avoids_election: bool,
         },
         /// No single release resolves it.
         EndProcess,
@@ -208,6 +212,7 @@ impl Wording for DeadlockAdvice {
                 lock,
                 holder,
                 next_holder,
+                avoids_election,
             } => {
                 let next = next_holder.as_ref().map_or_else(String::new, |next| {
                     format!(
@@ -216,8 +221,14 @@ impl Wording for DeadlockAdvice {
                     )
                 });
 
+                let reason = match avoids_election {
+                    true => {
+                        "Another lock in this cycle may be an election, where a release would make two leaders."
+                    }
+                    false => "This release affects the fewest waiters.",
+                };
                 format!(
-                    "Release {}, held by {}.{next} This release affects the fewest waiters.",
+                    "Release {}, held by {}.{next} {reason}",
                     lock.text(),
                     holder.label_in_sentence(next_holder.as_deref().as_slice())
                 )

@@ -102,7 +102,7 @@ impl Redact for Vec<Deadlock> {
     }
 }
 
-/// The holder of a deadlock whose release affects the fewest waiters.
+/// The holder of a deadlock whose release affects the fewest waiters. A certain lock is preferred to a possible election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Victim {

@@ -21,6 +21,7 @@ fn release_advice(next_holder: Option<Client>) -> DeadlockAdvice {
         lock: path("locks/pay"),
         holder: client(),
         next_holder: next_holder.map(Box::new),
+        avoids_election: false,
     }
 }
 
