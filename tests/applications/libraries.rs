@@ -23,7 +23,7 @@ const FLAPPING_TERM_COUNT: usize = 14;
 const UNDECIDED: Verdict = Verdict {
     code: "held_long_or_election",
     severity: Some("warn"),
-    fix: Some("release"),
+    fix: None,
 };
 const STUCK: Verdict = Verdict {
     code: "held_long",

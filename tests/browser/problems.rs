@@ -10,7 +10,9 @@ use serde_json::json;
 use zooscope_protocol::{FindingCode, LockKind, Timestamp};
 
 use crate::appearance::check_appearance;
-use crate::helpers::{PLAN_DIALOG, close_plan, confirm_plan, open_screen, plan_text, row_paths};
+use crate::helpers::{
+    PLAN_DIALOG, RELEASE_BUTTON, close_plan, confirm_plan, open_screen, plan_text, row_paths,
+};
 
 const ROW: &str = "[data-testid=problem-row]";
 const SESSION_ROW: &str = "[data-testid=session-row]";
@@ -225,15 +227,12 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         )
         .await;
 
-    let release = format!("{BANNER} [data-testid=release-button]");
-    eventually(
-        "the banner offers the release",
-        BANNER_TIMEOUT,
-        async || {
-            let buttons = browser.count(&release).await;
-            if buttons == 1 { Ok(()) } else { Err(buttons) }
-        },
-    )
+    // It may be an election, so the banner proposes no release.
+    let open_lock = format!("{BANNER} [data-testid=problem-scope]");
+    eventually("the banner leads to the lock", BANNER_TIMEOUT, async || {
+        let buttons = browser.count(&open_lock).await;
+        if buttons == 1 { Ok(()) } else { Err(buttons) }
+    })
     .await;
     let banner = browser
         .wait_for_texts(BANNER, &["my-identifier", "/mylockpath"])
@@ -241,7 +240,9 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     assert!(!banner.contains("normal"), "{banner}");
 
     let stuck_at = Timestamp(browser.script_as("return Date.now()").await);
-    browser.click_selector(&release).await;
+    browser.click_selector(&open_lock).await;
+    browser.wait_until_enabled(RELEASE_BUTTON, true).await;
+    browser.click_selector(RELEASE_BUTTON).await;
     assert!(plan_text(&browser).await.contains("my-identifier"));
     confirm_plan(&browser, "the holder hangs", "mylockpath").await;
     kazoo.wait_for_state("waiter", ObjectState::Holding).await;

@@ -117,9 +117,10 @@ async fn short_holds_show_a_lock_also_after_a_restart() {
         rows[0].sentence
     );
     assert_eq!(
-        rows[1].fix.as_ref().map(|fix| fix.kind),
+        rows[0].fix.as_ref().map(|fix| fix.kind),
         Some(FixKind::Release)
     );
+    assert_eq!(rows[1].fix, None);
     assert_eq!(rows[1].possible_elections.len(), 1);
 
     fixture.console.stop().await;

@@ -123,6 +123,8 @@ pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
 enum MainAction {
     /// A stuck lock looks like an election, so both answers are offered.
     FixOrMark,
+    /// No action is safe until the operator knows whether it is an election.
+    OpenOrMark,
     Fix,
     OpenScope,
     CopyReport,
@@ -135,7 +137,10 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
 
         match problem.state {
             ProblemState::Open if !is_deadlock && !problem.possible_elections.is_empty() => {
-                MainAction::FixOrMark
+                match problem.fix {
+                    Some(_) => MainAction::FixOrMark,
+                    None => MainAction::OpenOrMark,
+                }
             }
             ProblemState::Open if problem.fix.is_some() => MainAction::Fix,
             ProblemState::Open => MainAction::OpenScope,
@@ -147,6 +152,7 @@ pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
 
     problem_part(problem, choose, move |action| match action {
         MainAction::FixOrMark => fix(problem),
+        MainAction::OpenOrMark => (election_marks(problem), scope_link(problem)).into_any(),
         MainAction::Fix => fix_action(problem),
         MainAction::OpenScope => scope_link(problem),
         MainAction::CopyReport => report_button(problem),

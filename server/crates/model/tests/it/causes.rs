@@ -51,7 +51,10 @@ fn problems_locks_and_overview_are_ranked_by_harm() {
     );
     let fix = |cause: &Cause| cause.fix.as_ref().map(|fix| fix.kind);
     let fixes: Vec<_> = causes.iter().map(fix).collect();
-    assert_eq!(fixes, [Some(FixKind::Release); 3]);
+    assert_eq!(
+        fixes,
+        [Some(FixKind::Release), Some(FixKind::Release), None]
+    );
 
     let deadlock = &causes[0];
     assert_eq!(deadlock.symptoms.len(), 6, "a hold and a wait at each lock");

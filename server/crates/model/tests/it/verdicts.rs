@@ -182,7 +182,7 @@ fn long_hold_is_judged_by_layout_and_name() {
 }
 
 #[test]
-fn hold_without_evidence_has_facts_and_both_fixes() {
+fn hold_without_evidence_proposes_no_release() {
     let mut run = Run::new();
     run.join("/locks/deploy", KAZOO, 1);
     run.join("/locks/deploy", KAZOO, 2);
@@ -198,7 +198,7 @@ fn hold_without_evidence_has_facts_and_both_fixes() {
         &run.sentence(),
         ", 1 waiting. api-1 holds /locks/deploy. It may be stuck",
     );
-    assert_eq!(cause.fix.map(|fix| fix.kind), Some(FixKind::Release));
+    assert_eq!(cause.fix, None);
     assert_eq!(cause.possible_elections, [at("/locks/deploy")]);
 }
 

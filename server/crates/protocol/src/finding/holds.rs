@@ -131,7 +131,7 @@ impl FindingType for HeldLongOrElection {
     const PROFILE: Profile = Profile {
         role: FindingRole::Hold,
         evidence: Evidence::Tree,
-        fix: Some(FixKind::Release),
+        fix: None,
         figure: Some(Figure::TimeHeld),
     };
     const NAMES: Names = Names {
@@ -144,8 +144,9 @@ impl FindingType for HeldLongOrElection {
         lock or a healthy leader election. The console cannot tell which, because kazoo and \
         Curator create the same znodes for both. This problem is never critical.";
     const FIX: &str = "\
-        If the clients use this path to elect a leader, mark it as an election. If it is a lock, \
-        mark it as a mutex, and stop the holder's process if it is hung.";
+        Find out which it is, from the application's code or the holder's log. If the clients use \
+        this path to elect a leader, mark it as an election: a release would make two leaders. If \
+        it is a lock, mark it as a mutex, and stop the holder's process if it is hung.";
 
     fn sentence(&self) -> String {
         // A leader does not block its standbys.
