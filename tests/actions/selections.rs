@@ -149,6 +149,7 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
     put(&client, "/locks/never-used", b"").await;
     for name in ["busy", "idle-1", "idle-2", "taken", "used"] {
         kazoo.hold_lock(name, &format!("/locks/{name}")).await;
+        console.wait_for_holder(&format!("/locks/{name}")).await;
         if name != "busy" {
             kazoo.release(name).await.unwrap();
         }
@@ -156,8 +157,6 @@ async fn left_over_locks_are_deleted_unless_used_meanwhile() {
 
     let request = deletion(&json!({"left_over_in": "/locks"}));
     let plan = eventually("four old directories", TIMEOUT, async || {
-        // The time of an idle mirror stands still.
-        put(&client, "/clock", b"").await;
         match console.plan_job(&request).await {
             Ok(plan) if plan.work.count == 4 => Ok(plan),
             other => Err(other),

@@ -15,6 +15,7 @@ use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
 use zooscope_protocol::{Finding, FindingScope, LockKind, Rollback, Severity, ZnodePath};
 
 use crate::catalog::is_left_over;
+use crate::family_patterns::family_pattern;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 use crate::wait_graph::WaitAnalysis;
@@ -197,20 +198,7 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
 
     let parents = state.catalog.directories.left_over.iter();
     for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
-        let Some(directory) = state.tree.get(path) else {
-            continue;
-        };
-
-        let mut children = directory.children().take(MAX_SCANNED);
-        let old = children.find(|(_, child)| is_old_left_over(state, child));
-        let Some((name, first)) = old else {
-            continue;
-        };
-        if !has_lock(state, path) {
-            continue;
-        }
-
-        let Ok(example) = path.child(name) else {
+        let Some((example, first)) = unused_locks(state, path, MAX_SCANNED).next() else {
             continue;
         };
 
@@ -224,64 +212,47 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// The children of `parent` that are empty directories of unused locks, and old enough to be reported.
+/// The children of `parent` that are empty directories of locks, and are known to be unchanged for the threshold.
 pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
-    let Some(directory) = state.tree.get(parent) else {
-        return Vec::new();
-    };
-    if !has_lock(state, parent) {
-        return Vec::new();
-    }
-
-    // ZooKeeper keeps no time for the last change of a directory's children, but a younger sibling dates its zxid.
-    let stats = directory.children().map(|(_, child)| child.stat());
-    let young = stats.filter(|stat| state.seconds_since(stat.ctime) < state.thresholds.left_over);
-    let first_recent_zxid = young.map(|stat| stat.czxid).min();
-
-    let is_unused = |znode: &Znode| {
-        let stat = znode.stat();
-        let was_used_recently = first_recent_zxid.is_some_and(|recent| stat.pzxid > recent);
-        // kazoo's semaphore keeps its number of leases there.
-        let has_data = stat.data_length > 0;
-
-        is_old_left_over(state, znode) && !was_used_recently && !has_data
-    };
-
-    let unused = directory.children().filter(|(_, child)| is_unused(child));
-    let paths = unused.filter_map(|(name, _)| parent.child(name).ok());
-    // An empty queue looks the same.
-    paths
-        .filter(|path| !state.catalog.queues.contains_key(path))
-        .collect()
+    let unused = unused_locks(state, parent, usize::MAX);
+    unused.map(|(path, _)| path).collect()
 }
 
-fn is_old_left_over(state: &ClusterState, znode: &Znode) -> bool {
-    is_left_over(znode) && state.seconds_since(znode.stat().ctime) >= state.thresholds.left_over
-}
+fn unused_locks<'a>(
+    state: &'a ClusterState,
+    parent: &'a ZnodePath,
+    max_scanned: usize,
+) -> impl Iterator<Item = (ZnodePath, &'a Znode)> {
+    let last_old = state.observations.zxid_ages.last_old(state.at);
+    let is_unused = move |znode: &Znode| {
+        let last_change = znode
+            .last_child_change()
+            .map(|pzxid| pzxid.max(znode.stat().mzxid));
+        let is_old = last_change
+            .zip(last_old)
+            .is_some_and(|(last, old)| last <= old);
 
-/// Whether a child of the directory is or was a lock. Otherwise its empty children are not considered unused locks.
-fn has_lock(state: &ClusterState, path: &ZnodePath) -> bool {
-    const MAX_SCANNED: usize = 64;
-
-    let Ok(first) = path.child("!") else {
-        return false;
+        // kazoo's semaphore keeps its number of leases in the data.
+        is_old && is_left_over(znode) && znode.stat().data_length == 0
     };
 
-    let known = state
-        .catalog
-        .locks
-        .range(first.clone()..)
-        .map(|(lock, _)| lock)
-        .take(MAX_SCANNED);
+    let children = state.tree.get(parent).into_iter().flat_map(Znode::children);
+    children
+        .take(max_scanned)
+        .filter(move |(_, child)| is_unused(child))
+        .filter_map(|(name, child)| Some((parent.child(name).ok()?, child)))
+        .filter(|(path, _)| is_in_family_of_locks(state, path))
+}
 
-    let idle = state
-        .observations
-        .idle_locks
-        .range(first..)
-        .map(|(lock, _)| lock)
-        .take(MAX_SCANNED);
+/// Whether the console has seen a lock at this path or in its family. An empty queue or group looks the same as an unused lock.
+fn is_in_family_of_locks(state: &ClusterState, path: &ZnodePath) -> bool {
+    let families = &state.observations.families.by_pattern;
+    let of_family = || Some(families.get(&family_pattern(path))?.example.as_ref());
+    let kind = state.lock(path).or_else(of_family).map(|lock| lock.kind);
 
-    let is_below = |lock: &&ZnodePath| lock.is_within(path);
-    let is_child = |lock: &ZnodePath| lock.parent().as_ref() == Some(path);
-    known.take_while(is_below).any(is_child) || idle.take_while(is_below).any(is_child)
+    state.queue(path).is_none()
+        && matches!(
+            kind,
+            Some(LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore)
+        )
 }

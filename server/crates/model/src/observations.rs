@@ -31,6 +31,7 @@ mod missing_sessions;
 mod queue_growth;
 mod recent;
 mod returning_items;
+mod zxid_ages;
 
 use acquisitions::Acquisitions;
 pub(crate) use change_counts::ChangeCounts;
@@ -40,6 +41,7 @@ pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 use queue_growth::QueueGrowth;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
+use zxid_ages::ZxidAges;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
@@ -73,6 +75,7 @@ pub(crate) struct Observations {
     pub(crate) change_counts: Option<ChangeCounts>,
     /// The faults of applications at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
+    pub(crate) zxid_ages: ZxidAges,
     pub(crate) has_been_live: bool,
 }
 
@@ -210,6 +213,7 @@ impl Observations {
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
+        self.zxid_ages.update(change);
 
         if change.is_complete
             && let Some(counts) = &mut self.change_counts
@@ -437,8 +441,18 @@ impl Observations {
         }
     }
 
-    /// Starts the clock of each symptom at the time that the tree shows for it. Linear in the size of the tree, so it runs only once.
-    pub(crate) fn observe_first_scan(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp) {
+    /// Starts the clocks of symptoms and empty directories at the times that the tree shows. Linear in its size, so it runs only once.
+    pub(crate) fn observe_first_scan(
+        &mut self,
+        catalog: &Catalog,
+        tree: &Tree,
+        thresholds: &Thresholds,
+        at: Timestamp,
+    ) {
+        if !catalog.directories.left_over.is_empty() {
+            self.zxid_ages = ZxidAges::of(tree, thresholds.left_over, at);
+        }
+
         let symptoms = catalog.symptoms(tree, at);
         let zxids = symptoms
             .iter()

@@ -147,9 +147,12 @@ impl Revision {
 
         let state = &mut next.state;
         if is_live && !state.observations.has_been_live {
-            state
-                .observations
-                .observe_first_scan(&state.catalog, &state.tree, at);
+            state.observations.observe_first_scan(
+                &state.catalog,
+                &state.tree,
+                &state.thresholds,
+                at,
+            );
         }
         next
     }
@@ -212,7 +215,9 @@ impl Revision {
         // The leases of a semaphore may be persistent, which matters once they are old.
         let mut locks = self.catalog.locks.iter();
         let change_counts = self.observations.change_counts.as_ref();
+        let ages = &self.observations.zxid_ages;
         let depends_on_time = self.queues().next().is_some()
+            || ages.last_old(self.at) != ages.last_old(at)
             || change_counts.is_some_and(|counts| counts.are_outdated(at))
             || self.observations.acquisitions.are_outdated(self.at, at)
             || !self.observations.failed_attempts.is_empty()

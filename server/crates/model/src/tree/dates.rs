@@ -42,6 +42,18 @@ impl Znode {
 }
 
 impl Tree {
+    /// The transactions in all stats, each with a time by which it had happened. Linear in the size of the tree.
+    pub(crate) fn transactions(&self, now: Timestamp) -> impl Iterator<Item = (Zxid, Timestamp)> {
+        let stats = self.root().with_descendants().map(Znode::stat);
+        stats.filter(|stat| stat.is_known()).flat_map(move |stat| {
+            [
+                (stat.czxid, stat.ctime),
+                (stat.mzxid, stat.mtime),
+                (stat.pzxid, now),
+            ]
+        })
+    }
+
     /// For each transaction, a time by which it had happened: that of the next write that is still in the tree, or else `now`. Linear in
     /// the size of the tree, unless there are no transactions.
     pub(crate) fn dates(

@@ -340,24 +340,66 @@ fn left_over_directories_are_counted_in_one_finding() {
     );
 }
 
-#[test]
-fn recently_used_directory_is_not_left_over() {
-    let take_and_release = |zk: &mut TestTree, lock: &str| {
-        zk.kazoo(lock, &[1]);
-        let name = zk.nth_child(lock, 0);
-        zk.delete(&name);
-    };
+fn take_and_release(zk: &mut TestTree, lock: &str) {
+    zk.kazoo(lock, &[1]);
+    zk.delete(&zk.nth_child(lock, 0));
+}
 
+#[test]
+fn late_console_cleans_up_only_old_locks_of_a_family() {
     let mut zk = TestTree::default();
-    take_and_release(&mut zk, "/locks/billing");
+    zk.dir("/locks/outbox/entry-100-0000000000");
+    zk.delete("/locks/outbox/entry-100-0000000000");
     take_and_release(&mut zk, "/locks/order-1");
+    take_and_release(&mut zk, "/locks/order-2");
+    zk.kazoo("/locks/order-3", &[2]);
 
     zk.advance(2 * 86_400);
-    zk.kazoo("/locks/order-2", &[2]);
-    take_and_release(&mut zk, "/locks/billing");
+    take_and_release(&mut zk, "/locks/order-2");
 
     let left_over = left_over_locks(&zk.revision(), &at("/locks"));
     assert_eq!(left_over, [at("/locks/order-1")]);
+}
+
+#[test]
+fn locks_are_left_over_only_a_day_after_their_last_use() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/locks/tenant-99", &[2]);
+    let mut now = zk.revision();
+
+    for _ in 0..3 {
+        for tenant in 0..52 {
+            take_and_release(&mut zk, &format!("/locks/tenant-{tenant}"));
+            now = zk.after(&now);
+        }
+
+        zk.advance(86_000);
+        now = zk.after(&now);
+        assert_eq!(left_over_locks(&now, &at("/locks")), []);
+        assert_eq!(find(&now, FindingCode::LeftOverDirectories), None);
+    }
+
+    zk.advance(3_600);
+    let now = now.tick(zk.now()).unwrap();
+    assert_eq!(left_over_locks(&now, &at("/locks")).len(), 52);
+    expect_finding(&now, FindingCode::LeftOverDirectories);
+}
+
+#[test]
+fn lock_that_is_used_after_a_rollback_is_not_left_over() {
+    let mut zk = TestTree::default();
+    take_and_release(&mut zk, "/locks/order-1");
+    take_and_release(&mut zk, "/locks/order-2");
+    zk.kazoo("/locks/order-3", &[2]);
+    let mut restored = zk.clone();
+
+    zk.advance(100);
+    zk.dir("/lost");
+    zk.advance(2 * 86_400);
+    take_and_release(&mut restored, "/locks/order-2");
+
+    let now = crate::support::with_tree(&zk.revision(), restored.tree);
+    assert_eq!(left_over_locks(&now, &at("/locks")), [at("/locks/order-1")]);
 }
 
 fn put(zk: &mut TestTree, number: u32) {

@@ -119,7 +119,7 @@ pub struct SelectedTrees {
     pub trees: Vec<ZnodePath>,
 }
 
-/// The empty directories of unused locks that are older than `thresholds.left_over_s`.
+/// The empty directories of locks that are known to be unchanged for `thresholds.left_over_s`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

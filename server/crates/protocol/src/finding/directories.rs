@@ -203,9 +203,9 @@ impl FindingType for LeftOverDirectories {
         label: "leftover directories",
     };
     const MEANING: &str = "\
-        A directory contains at least 50 empty directories left over from unused locks, and at \
-        least one is more than 1 day old (by default). Their library never deletes them, and they \
-        take up memory on every server. To change the age, set `thresholds.left_over_s`.";
+        A directory contains at least 50 empty directories, and at least one belongs to a lock that \
+        has not been used for 1 day (by default). Its library never deletes them, and they take up \
+        memory on every server. To change the time, set `thresholds.left_over_s`.";
     const FIX: &str = "\
         Delete the ones that will not be used again. To prevent this, have the application create \
         them as container znodes.";
@@ -213,9 +213,9 @@ impl FindingType for LeftOverDirectories {
     fn sentence(&self) -> String {
         let Self { count, created, .. } = *self;
         format!(
-            "Unused locks have left {count} empty directories here, such as {}, created at \
-             {created:#}. Their library never deletes them, and they take up memory on every \
-             server. Delete the ones that will not be used again, or create them as container \
+            "There are {count} empty directories here, including those of unused locks such as {}, \
+             created at {created:#}. Their library never deletes them, and they take up memory on \
+             every server. Delete the ones that will not be used again, or create them as container \
              znodes.",
             self.example.name()
         )
@@ -223,12 +223,14 @@ impl FindingType for LeftOverDirectories {
 
     fn summary(&self) -> impl Into<Summary> {
         let count = self.count;
-        format!("Unused locks have left {count} empty directories here.")
+        format!("There are {count} empty directories here, including those of unused locks.")
     }
 
     fn past(&self) -> Past {
         let count = self.count;
-        Past::brief(format!("Unused locks left {count} empty directories here."))
+        Past::brief(format!(
+            "There were {count} empty directories here, including those of unused locks."
+        ))
     }
 
     fn blocker(&self) -> Option<String> {
