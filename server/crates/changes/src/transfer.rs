@@ -7,8 +7,8 @@ use std::collections::{BTreeSet, HashSet};
 use std::sync::Arc;
 
 use zooscope_model::{
-    HardQuota, Revision, Tree, Znode, check_reserved, deletable_tree, item_claim, movable_tree,
-    recipe_directory,
+    HardQuota, Revision, Tree, Znode, check_reserved, checked_data_warning, deletable_tree,
+    item_claim, movable_tree, recipe_directory,
 };
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{
@@ -294,7 +294,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         difference: &ZnodeDifference,
     ) -> Result<Decision<Vec<Change>>, Refusal> {
         let path = &difference.path;
-        let warnings = match self.target.check_edit(path) {
+        let mut warnings = match self.target.check_edit(path) {
             Ok(warnings) => warnings,
             Err(refusal) => return Ok(Decision::LeaveOut(refusal)),
         };
@@ -304,6 +304,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
 
         let mut kinds = Vec::new();
         if difference.kind != DifferenceKind::Acl {
+            warnings.extend(checked_data_warning(self.target.side.revision, path));
             match self.source_data(path) {
                 Ok(data) => kinds.push(ChangeKind::SetData { expected, data }),
                 Err(refusal) => return Ok(Decision::LeaveOut(refusal)),

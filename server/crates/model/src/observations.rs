@@ -597,11 +597,8 @@ fn stalled_waiter(
     } else {
         // Curator creates a lease as soon as it is first. kazoo does if one is free, and counts every child as a lease.
         let leases = saturating_u32(directory.znode.child_count());
-        let has_turn = is_curator
-            || lock
-                .rule
-                .capacity(directory)
-                .is_some_and(|limit| leases < limit);
+        let has_turn =
+            is_curator || lowest_limit(directory, lock).is_some_and(|limit| leases < limit);
         has_turn && lock.recipe.confidence != Confidence::Likely
     };
 
@@ -611,6 +608,17 @@ fn stalled_waiter(
         czxid: first.czxid,
         since,
     })
+}
+
+/// The lowest limit that a client of a kazoo semaphore may have. After an edit, running clients keep the old one, which is unknown.
+fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
+    /// kazoo writes the limit right after it has created the directory.
+    const MAX_SETUP_MS: u64 = 2_000;
+
+    let limit = lock.rule.capacity(directory)?;
+    let stat = directory.znode.stat();
+    let is_edited = stat.ctime.millis_until(stat.mtime) > MAX_SETUP_MS;
+    Some(if is_edited { limit.min(1) } else { limit })
 }
 
 impl QueueFlow {

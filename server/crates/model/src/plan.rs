@@ -47,7 +47,7 @@ pub use protection::{
 pub use returning_item::{is_item_away, is_item_free};
 pub use set_acl::acl_tree;
 pub use subtree::{CheckedTree, TreeLimit, deletable_tree, movable_tree};
-pub use znodes::size_warning;
+pub use znodes::{checked_data_warning, size_warning};
 
 use draft::Draft;
 use items::TakenPolicy;

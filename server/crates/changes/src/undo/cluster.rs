@@ -3,7 +3,7 @@
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
 
-use zooscope_model::{check_mirrored, enclosing_lock};
+use zooscope_model::{check_mirrored, checked_data_warning, enclosing_lock};
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::action::{Restore, Warning};
 use zooscope_protocol::{Action, Refusal, Stat, ZnodePath};
@@ -248,6 +248,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         }
 
         draft.warn(self.builder.check_edit(&path)?);
+        draft.warn(checked_data_warning(self.builder.side.revision, &path));
         let data = Data::Known(data.map(Arc::from));
         let kind = ChangeKind::SetData { expected, data };
         self.builder.check_write(Change::new(path, kind)).map(Some)

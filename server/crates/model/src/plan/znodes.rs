@@ -12,6 +12,7 @@ use super::checks::{
 };
 use super::draft::Draft;
 use super::protection::{check_change, check_new_child, check_reserved};
+use crate::holders::HolderRule;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};
@@ -23,6 +24,7 @@ pub(super) fn set_data(state: &ClusterState, action: &SetData) -> Result<Draft, 
 
     let znode = current_znode(state, &action.target)?;
     let mut warnings = check_change(state, path)?;
+    warnings.extend(checked_data_warning(state, path));
 
     // The mirror truncates long data. For such data the executor does this check.
     if znode.data() == data && znode.has_whole_data() {
@@ -149,6 +151,14 @@ fn check_ttl(mode: CreateMode) -> Result<(), Refusal> {
         }
         _ => Ok(()),
     }
+}
+
+/// The warning for replacing data that a client library checks. The data of members has its own protection.
+pub fn checked_data_warning(state: &ClusterState, path: &ZnodePath) -> Option<Warning> {
+    let has_limit = state.lock(path)?.rule == HolderRule::KazooSemaphore;
+    has_limit.then(|| Warning::SemaphoreLimit {
+        semaphore: path.into(),
+    })
 }
 
 /// The warning for new data that a server with the default limit may refuse. `size` is in bytes.

@@ -4,18 +4,21 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{ReleasedHolder, Revision, SessionReport, views};
+use zooscope_protocol::action::SetData;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{
-    Action, ClientInfo, Declaration, FindingCode, LockKind, SessionId, Severity, Timestamp, Zxid,
+    Action, Bytes, ClientInfo, Declaration, FindingCode, LockKind, SessionId, Severity, Timestamp,
+    Zxid,
 };
 
 use crate::recorder::{assert_same_views, recorded_znodes};
 use crate::support::{
-    assert_contains, at, declarations, lock_at, overview, target, try_plan, with_report,
+    assert_contains, at, codes, declarations, find, lock_at, overview, target, try_plan,
+    with_report,
 };
 use crate::test_tree::{TestTree, guid, hex};
 
@@ -529,6 +532,50 @@ fn fix_of_a_deadlock_prefers_a_certain_lock() {
 
         assert_eq!(run.causes().remove(0).fix.unwrap().path, at(victim));
         assert_contains(&run.sentence(), reason);
+    }
+}
+
+#[test]
+fn edit_of_a_semaphore_limit_says_what_breaks() {
+    let mut zk = TestTree::default();
+    zk.semaphore("/busy", &[1], &[2]);
+    zk.semaphore("/idle", &[], &[]);
+    zk.kazoo("/mutex", &[1]);
+    zk.create("/number", 0, b"1");
+    let now = zk.revision();
+
+    for (path, is_limit) in [
+        ("/busy", true),
+        ("/idle", true),
+        ("/mutex", false),
+        ("/number", false),
+    ] {
+        let edit = Action::SetData(SetData {
+            target: target(&now, path),
+            data: Bytes(b"2".to_vec()),
+        });
+        let warnings = codes(&try_plan(&now, &edit).unwrap().warnings);
+        assert_eq!(warnings.contains(&"semaphore_limit"), is_limit, "{path}");
+    }
+}
+
+#[test]
+fn waiter_may_have_the_limit_from_before_an_edit() {
+    let is_blocked = |run: &Run| find(&run.now, FindingCode::BlockedSemaphore).is_some();
+
+    for is_edited in [false, true] {
+        let mut run = Run::new();
+        run.change(|zk| zk.semaphore("/s", &[1, 2], &[3]));
+        run.leave(&run.zk.nth_child("/s", 0));
+        if is_edited {
+            run.write("/s");
+        }
+        run.wait(130);
+        assert_eq!(is_blocked(&run), !is_edited);
+
+        run.leave(&run.zk.nth_child("/s", 0));
+        run.wait(130);
+        assert!(is_blocked(&run), "any limit allows one lease");
     }
 }
 

@@ -211,6 +211,10 @@ fact!(
         },
         /// The console cannot find out whether a new ACL names its users.
         ConsoleMayLoseAccess,
+        /// The data is the limit of a kazoo semaphore. Each `Semaphore` object compares it with its own before its first use.
+        SemaphoreLimit {
+            semaphore: FactPath,
+        },
         InvalidJson,
         TtlNeedsExtendedTypes,
     }

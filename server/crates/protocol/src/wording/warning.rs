@@ -108,6 +108,7 @@ impl Wording for Warning {
             Self::AclsNotCompared => "The ACLs of existing znodes were not compared, because there are too many. They stay as they are.".into(),
             Self::ConsoleLosesAccess { permissions } => console_loses_access(*permissions).into(),
             Self::ConsoleMayLoseAccess => "The console may lose access. It cannot confirm that this ACL lets its own users read and administer.".into(),
+            Self::SemaphoreLimit { semaphore } => semaphore_limit(semaphore),
             Self::InvalidJson => "The old data is JSON. The new data is not.".into(),
             Self::TtlNeedsExtendedTypes => "ZooKeeper refuses this unless its servers are configured with `extendedTypesEnabled`.".into(),
         }
@@ -209,6 +210,14 @@ fn no_waiters(lock: &FactPath, more: u32) -> String {
         "The application may start its cleanup while the holder still works. The console sees no client waiting for `{}`{others}, \
          and a lock like this often signals that its owner is alive.",
         lock.text()
+    )
+}
+
+fn semaphore_limit(semaphore: &FactPath) -> String {
+    format!(
+        "New clients of the semaphore `{}` fail with ValueError if this number differs from their `max_leases`. Running clients keep \
+         their old limit. To change the limit, also change it in the application, and restart all its clients.",
+        semaphore.text()
     )
 }
 

@@ -265,6 +265,9 @@ fn znode_warnings() -> Vec<Warning> {
         Warning::ConsoleLosesAccess { permissions: 16 },
         Warning::ConsoleLosesAccess { permissions: 17 },
         Warning::ConsoleMayLoseAccess,
+        Warning::SemaphoreLimit {
+            semaphore: path("exports"),
+        },
         Warning::InvalidJson,
         Warning::TtlNeedsExtendedTypes,
     ]
