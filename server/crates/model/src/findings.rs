@@ -25,6 +25,7 @@ mod leaders;
 mod libraries;
 mod locks;
 mod queues;
+mod semaphores;
 mod sizes;
 mod two_holders;
 mod watches;
@@ -40,6 +41,7 @@ const CHECKS: &[&[Check]] = &[
     libraries::CHECKS,
     locks::CHECKS,
     queues::CHECKS,
+    semaphores::CHECKS,
     sizes::CHECKS,
     two_holders::CHECKS,
     watches::CHECKS,

@@ -176,6 +176,7 @@ mod tests {
                 seconds(default.waiting.warn),
             ),
             (FindingCode::QueueGrows, minutes(default.growing)),
+            (FindingCode::SelfWait, seconds(default.waiting.warn)),
             (FindingCode::StuckHead, minutes(default.queue)),
             (FindingCode::TakenLong, minutes(default.taken)),
             (FindingCode::WaitingLong, seconds(default.waiting.info)),

@@ -95,6 +95,7 @@ fn self_wait_fact(
         client: None,
         waiter: (&waiter.path).into(),
         predecessor,
+        leases_unchanged_since: None,
     };
     (fact.into(), Severity::Warn)
 }

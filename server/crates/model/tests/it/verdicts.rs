@@ -579,6 +579,59 @@ fn waiter_may_have_the_limit_from_before_an_edit() {
     }
 }
 
+const SELF_WAIT: (FindingCode, Severity) = (FindingCode::SelfWait, Severity::Warn);
+
+#[test]
+fn semaphore_waits_for_itself_only_if_all_holders_wait() {
+    const LEASE: Prefix = |object| format!("_c_{}-lease-", guid(object));
+
+    for (waiters, is_stuck) in [([1, 2], true), ([1, 3], false)] {
+        let mut kazoo = Run::new();
+        kazoo.change(|zk| zk.semaphore("/s", &[1, 2], &waiters));
+
+        let mut curator = Run::new();
+        curator.join("/s/leases", LEASE, 1);
+        curator.join("/s/leases", LEASE, 2);
+        curator.change(|zk| zk.curator("/s/locks", &waiters));
+        curator.join("/s/leases", LEASE, 1);
+
+        for mut run in [kazoo, curator] {
+            run.wait(29);
+            assert_eq!(find(&run.now, FindingCode::SelfWait), None);
+            run.wait(1);
+            assert_eq!(run.verdicts() == [SELF_WAIT], is_stuck);
+        }
+    }
+}
+
+#[test]
+fn threads_that_pass_leases_on_are_no_self_wait() {
+    let waits = |run: &Run| find(&run.now, FindingCode::SelfWait).is_some();
+    let replace_lease = |run: &mut Run, index: usize, object: u32| {
+        run.leave(&run.zk.nth_child("/s", index));
+        run.put(&format!("/s/{}", hex(object)), 1, "");
+    };
+
+    // The first lease stays, and the second changes hands.
+    let mut run = Run::new();
+    run.change(|zk| zk.semaphore("/s", &[1, 1], &[1]));
+    for object in 100..105 {
+        replace_lease(&mut run, 1, object);
+        run.wait(20);
+        assert!(!waits(&run));
+    }
+
+    // A hold usually takes about 40 seconds.
+    for object in 105..112 {
+        replace_lease(&mut run, 0, object);
+        run.wait(40);
+    }
+    run.wait(35);
+    assert!(!waits(&run));
+    run.wait(15);
+    assert!(waits(&run));
+}
+
 const OTHER_LEADER: (FindingCode, Severity) = (FindingCode::PublishedLeaderDiffers, Severity::Warn);
 
 #[test]

@@ -252,6 +252,9 @@ fact!(
         pub waiter: FactPath,
         /// The contender of another session that is right before the waiter.
         pub predecessor: Option<OwnedZnode>,
+        /// Only for a semaphore whose holders all wait for it: since when no lease has changed hands.
+        #[serde(default)]
+        pub leases_unchanged_since: Option<Timestamp>,
     }
 );
 
@@ -269,12 +272,23 @@ impl FindingType for SelfWait {
     };
     const MEANING: &str = "\
         A session holds a lock and is also waiting for it. This is harmless if two threads share \
-        the session. But a thread that acquires a non-reentrant lock twice will wait forever.";
+        the session. But a thread that acquires a non-reentrant lock twice will wait forever. A \
+        semaphore of kazoo or Curator is reported if all its holders wait for it, and no lease has \
+        changed hands for 30 seconds (by default) and twice the typical hold time.";
     const FIX: &str = "\
         Take a thread dump of the client. If the waiting thread is also the holder, restart the \
         process and fix the application.";
 
     fn sentence(&self) -> String {
+        if let Some(since) = self.leases_unchanged_since {
+            return format!(
+                "{} holds a lease and is waiting for another, like every holder of this semaphore. No \
+                 lease has changed hands since {since:#}. Unless another thread returns one, no \
+                 client can continue. Take a thread dump of a holder, and restart it if it is stuck.",
+                Client::text_or_session(self.client.as_ref(), self.session)
+            );
+        }
+
         let consequence = match &self.predecessor {
             Some(OwnedZnode { znode, session }) => format!(
                 "It is queued behind {} of session {session}, which is also waiting for this \
@@ -319,13 +333,18 @@ impl FindingType for SelfWait {
             client: Some(client()),
             waiter: path(WAITER),
             predecessor,
+            leases_unchanged_since: None,
         };
         let predecessor = OwnedZnode {
             znode: path("locks/pay/lock-0000000008"),
             session: OTHER_SESSION,
         };
 
-        vec![example(None), example(Some(predecessor))]
+        let semaphore = Self {
+            leases_unchanged_since: Some(SINCE),
+            ..example(None)
+        };
+        vec![example(None), example(Some(predecessor)), semaphore]
     }
 }
 
