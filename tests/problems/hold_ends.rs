@@ -8,6 +8,7 @@ use serde_json::json;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 use zooscope_protocol::problem::{ProblemDetail, ProblemList, StepKind};
+use zooscope_protocol::view::FindingList;
 
 use crate::incidents::INCIDENT_TIMEOUT;
 
@@ -79,6 +80,16 @@ async fn contended_holds_say_how_they_ended() {
         wait_for_children(&observer, &lock, 2).await;
     }
 
+    // Only the candidate that expires leaves a problem behind.
+    for (peer, client) in [(&healthy, "closes-term"), (&killed, "dies-in-term")] {
+        let election = format!("/election/{client}");
+        peer.command(json!({"do": "client", "client": client, "timeout": 20}))
+            .await;
+        peer.create(client, client, "Election", &election, json!({}))
+            .await;
+        peer.hold(client).await;
+    }
+
     let expected = holds.map(|(_, name, end)| (name, end));
     for (name, _) in expected {
         let is_incident = |detail: &ProblemDetail| !detail.incidents.is_empty();
@@ -91,6 +102,9 @@ async fn contended_holds_say_how_they_ended() {
     healthy
         .command(json!({"do": "end", "client": "closes"}))
         .await;
+    healthy
+        .command(json!({"do": "end", "client": "closes-term"}))
+        .await;
     paused.pause();
     drop(killed);
 
@@ -101,6 +115,14 @@ async fn contended_holds_say_how_they_ended() {
             "{name}"
         );
     }
+
+    let url = "/clusters/test/findings?code=leader_expired";
+    let has_rows = |list: &FindingList| !list.rows.is_empty();
+    let vacant = console
+        .wait_for_json_within(url, END_TIMEOUT, has_rows)
+        .await;
+    let elections = Vec::from_iter(vacant.rows.iter().map(|row| row.about.to_string()));
+    assert_eq!(elections, ["/election/dies-in-term"]);
 
     for (name, end) in expected {
         let is_expired = end == ContenderEnd::Expired;
@@ -124,7 +146,11 @@ async fn contended_holds_say_how_they_ended() {
     }
 
     let problems: ProblemList = console.get_json("/clusters/test/problems").await;
-    let counts: Vec<u32> = problems.items.iter().map(|row| row.count).collect();
+    let locks = problems
+        .items
+        .iter()
+        .filter(|row| !row.key.as_str().contains("/election/"));
+    let counts: Vec<u32> = locks.map(|row| row.count).collect();
     assert_eq!(counts, [1; 4], "an expiry is no incident of its own");
 }
 

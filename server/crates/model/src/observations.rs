@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::fact::Client;
 use zooscope_protocol::{
     Confidence, DeadLetterOrigin, LockKind, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
 };
@@ -55,6 +56,8 @@ pub(crate) struct Observations {
     pub(crate) estimated_tenures: OrdMap<ZnodePath, Zxid>,
     /// By election.
     pub(crate) short_terms: OrdMap<ZnodePath, ShortTerms>,
+    /// By election.
+    pub(crate) vacancies: OrdMap<ZnodePath, Vacancy>,
     pub(crate) flows: OrdMap<ZnodePath, Arc<QueueFlow>>,
     /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
     pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
@@ -92,6 +95,31 @@ impl ObservedSymptom {
     /// published. In Solr 9.10.1 the next candidate queues up again 80 times a second.
     pub(crate) fn explains(&self, terms: &ShortTerms, tree: &Tree) -> bool {
         self.symptom.blocks_takeover(tree) && terms.until > self.first_seen
+    }
+}
+
+/// An election has lost its last candidate. This outlasts its directory, which may be a container.
+#[derive(Debug, Clone)]
+pub(crate) struct Vacancy {
+    pub(crate) leader: Client,
+    pub(crate) znode: ZnodePath,
+    pub(crate) czxid: Zxid,
+    pub(crate) since: Timestamp,
+    /// Whether the leader's session is known to have expired. The servers tell that only later.
+    pub(crate) has_expired: bool,
+}
+
+impl Vacancy {
+    pub(crate) fn is_outdated(&self, now: Timestamp) -> bool {
+        const MAX_REPORTED_MS: u64 = 3_600_000;
+        const MAX_UNEXPLAINED_MS: u64 = 180_000;
+
+        let max_ms = if self.has_expired {
+            MAX_REPORTED_MS
+        } else {
+            MAX_UNEXPLAINED_MS
+        };
+        self.since.millis_until(now) >= max_ms
     }
 }
 
@@ -547,6 +575,12 @@ impl Observations {
         for (path, terms) in &self.short_terms.clone() {
             if terms.have_ended(at) {
                 self.short_terms.remove(path);
+            }
+        }
+
+        for (path, vacancy) in &self.vacancies.clone() {
+            if vacancy.is_outdated(at) {
+                self.vacancies.remove(path);
             }
         }
 

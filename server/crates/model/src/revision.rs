@@ -35,6 +35,7 @@ mod followed_holds;
 mod lock_notes;
 mod missed;
 mod recorded;
+mod vacancies;
 
 use causes::Causes;
 pub(crate) use causes::Group;
@@ -166,6 +167,7 @@ impl Revision {
         let changed = self.state.catalog.update(&old.tree, &tree, &differences);
         self.state.tree = tree;
         self.update_observations(old, &changed, &differences, is_complete);
+        self.update_vacancies(old, &changed, is_complete);
 
         let is_lock =
             |path| old.catalog.locks.contains_key(path) || self.catalog.locks.contains_key(path);
@@ -222,6 +224,7 @@ impl Revision {
             || self.observations.acquisitions.are_outdated(self.at, at)
             || !self.observations.failed_attempts.is_empty()
             || !self.observations.short_terms.is_empty()
+            || !self.observations.vacancies.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)
             || locks.any(|(path, lock)| {
                 lock.counts.waiter_count > 0

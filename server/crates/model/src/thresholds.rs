@@ -156,6 +156,7 @@ mod tests {
             (FindingCode::HeldLong, seconds(default.waiting.warn)),
             (FindingCode::InactiveMember, minutes(default.abandoned)),
             (FindingCode::JobBlocked, minutes(default.queue)),
+            (FindingCode::LeaderExpired, seconds(default.waiting.warn)),
             (
                 FindingCode::LeaderFlapping,
                 format!("{} or more", default.leader_changes),

@@ -394,7 +394,18 @@ impl<'a> Replay<'a> {
             .state
             .revision
             .next(self.tree.clone(), self.state.info.clone(), at);
+
+        let before = &self.state.revision.tree;
+        let expired = ends
+            .iter()
+            .filter(|(_, end)| **end == ContenderEnd::Expired)
+            .filter_map(|(path, _)| Some((path, before.get(path)?.stat().czxid)));
+        let with_expiries = revision.with_expired_znodes(expired, at);
+
         self.set_revision(revision, ends);
+        if let Some(revision) = with_expiries {
+            self.set_revision(revision, Ends::new());
+        }
     }
 
     fn set_revision(&mut self, revision: Revision, ends: Ends) {

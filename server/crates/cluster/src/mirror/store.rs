@@ -437,6 +437,11 @@ impl Mirror {
         });
     }
 
+    /// Notes that a znode was deleted because its session expired, which may have left an election without a leader.
+    pub(crate) fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
+        self.publish(|newest| newest.with_expired_znodes([(znode, czxid)], self.clock().now()));
+    }
+
     /// Names these sessions by their pods or hosts from now on. `None` removes a location.
     pub fn set_locations(&self, changes: Vec<(SessionId, Option<Location>)>) {
         self.publish(|newest| {

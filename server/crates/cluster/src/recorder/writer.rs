@@ -371,6 +371,7 @@ impl RecordingThread {
                 recording.file.set_cause(row, end.cause)?;
             }
             if end.cause == ContenderEnd::Expired {
+                self.mirror.record_expiry(&end.hold.znode, end.hold.czxid);
                 self.recorder.expired.lock().push(end.hold);
             }
         }

@@ -1,14 +1,30 @@
-//! Leaders that change all the time, and released leaders and holders that may still be at work.
+//! Leaders that change all the time or have no successor, and released leaders and holders that may still be at work.
 
 use zooscope_protocol::fact::Client;
-use zooscope_protocol::finding::holders::{LeaderFlapping, ReleasedHolderAlive};
+use zooscope_protocol::finding::holders::{LeaderExpired, LeaderFlapping, ReleasedHolderAlive};
 use zooscope_protocol::{Finding, FindingScope, Severity};
 
 use super::Check;
 use crate::directory_findings::lock_finding;
 use crate::state::ClusterState;
 
-pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_flapping];
+pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_expired, leader_flapping];
+
+fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, vacancy) in &state.observations.vacancies {
+        let is_due = state.seconds_since(vacancy.since) >= state.thresholds.waiting.warn;
+        if !vacancy.has_expired || !is_due {
+            continue;
+        }
+
+        let fact = LeaderExpired {
+            leader: vacancy.leader.clone(),
+            since: vacancy.since,
+        };
+        let members = vec![vacancy.znode.clone()];
+        found.push(lock_finding(path, fact, Severity::Warn, members));
+    }
+}
 
 fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     let threshold = state.thresholds.leader_changes.max(1);

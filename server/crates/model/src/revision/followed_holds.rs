@@ -1,4 +1,4 @@
-//! Selects the holds whose end is worth queries to the servers: long ones, and those with waiters.
+//! Selects the holds whose end is worth queries to the servers: long ones, those with waiters, and the terms of leaders.
 
 use zooscope_protocol::{LockKind, MemberState, SessionId, Timestamp, ZnodePath};
 
@@ -36,7 +36,10 @@ impl Revision {
 
         self.lock(path).is_some_and(|lock| {
             let has_holders = !matches!(lock.kind, LockKind::Group | LockKind::Barrier);
-            has_holders && (is_long || lock.counts.waiter_count > 0)
+
+            // If all candidates expire together, the last one leads only for a moment.
+            let is_leader = lock.recipe.application.is_none() && self.is_election(path, lock);
+            has_holders && (is_long || is_leader || lock.counts.waiter_count > 0)
         })
     }
 }

@@ -632,6 +632,74 @@ fn threads_that_pass_leases_on_are_no_self_wait() {
     assert!(waits(&run));
 }
 
+const NO_LEADER: (FindingCode, Severity) = (FindingCode::LeaderExpired, Severity::Warn);
+
+/// The servers tell the cause some seconds after the deletion.
+fn expire(run: &mut Run, znode: &str) {
+    let czxid = target(&run.now, znode).czxid;
+    run.leave(znode);
+    run.wait(3);
+
+    if let Some(next) = run
+        .now
+        .with_expired_znodes([(&at(znode), czxid)], run.now.at)
+    {
+        run.now = next;
+    }
+}
+
+#[test]
+fn expired_last_candidate_is_reported_until_one_returns() {
+    let mut run = Run::new();
+    let [leader, standby] = [1, 2].map(|session| run.join("/app/latch", LATCH, session));
+    expire(&mut run, &leader);
+    assert!(run.now.is_followed_holder(&at(&standby), run.now.at));
+
+    expire(&mut run, &standby);
+    run.leave("/app/latch");
+    run.wait(25);
+    assert_eq!(run.verdicts(), []);
+    run.wait(1);
+    assert_eq!(run.verdicts(), [NO_LEADER]);
+    assert_contains(&run.sentence(), "its last candidate, api-2,");
+
+    let next = run.join("/app/latch", LATCH, 3);
+    assert_eq!(run.verdicts(), []);
+    run.leave(&next);
+    run.wait(60);
+    assert_eq!(run.verdicts(), [], "this one has not expired");
+}
+
+#[test]
+fn expired_last_candidate_is_reported_for_an_hour() {
+    let mut run = Run::new();
+    let leader = run.join("/app/election", KAZOO, 1);
+    expire(&mut run, &leader);
+
+    run.wait(3_590);
+    assert_eq!(run.verdicts(), [NO_LEADER]);
+    run.wait(10);
+    assert_eq!(run.verdicts(), []);
+}
+
+#[test]
+fn expiry_is_harmless_with_a_standby_or_at_a_lock() {
+    let mut run = Run::new();
+    run.change(|zk| zk.ephemeral("/solr/overseer_elect/leader", 9));
+    let holders = [
+        run.join("/app/latch", LATCH, 1),
+        run.join("/locks/deploy", KAZOO, 2),
+        run.join("/solr/overseer_elect/election", SOLR, 3),
+    ];
+    run.join("/app/latch", LATCH, 4);
+
+    for holder in holders {
+        expire(&mut run, &holder);
+    }
+    run.wait(60);
+    assert_eq!(find(&run.now, FindingCode::LeaderExpired), None);
+}
+
 const OTHER_LEADER: (FindingCode, Severity) = (FindingCode::PublishedLeaderDiffers, Severity::Warn);
 
 #[test]

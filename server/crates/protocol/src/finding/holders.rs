@@ -609,3 +609,72 @@ fact!(
         Unknown,
     }
 );
+
+fact!(
+    /// The session of an election's last candidate has expired, and no candidate has joined since.
+    pub struct LeaderExpired {
+        pub leader: Client,
+        pub since: Timestamp,
+    }
+);
+
+impl FindingType for LeaderExpired {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::ExplainsStall,
+        evidence: Evidence::Changes(Threshold::Waiting),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "election without a leader",
+        plural: "elections without a leader",
+        label: "no candidate left",
+    };
+    const MEANING: &str = "\
+        The session of an election's last candidate expired at least 30 seconds ago (by default), \
+        and no candidate has joined since. This is reported for at most an hour, because the \
+        application may be gone for good. To change the delay, set the second value of \
+        `thresholds.waiting_s`.";
+    const FIX: &str = "\
+        Check the candidates' processes. Restart them even if they are running, because some \
+        clients reconnect but never join the election again.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "This election has had no leader since {since:#}, when its last candidate, {}, lost its \
+             session. Restart that client: it has died, or has not joined again.",
+            self.leader.label_in_sentence(&[])
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        format!(
+            "{} lost its session, and no candidate has taken over.",
+            self.leader.label()
+        )
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "{} lost its session, which left this election without a leader.",
+            self.leader.label()
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            leader: client(),
+            since: SINCE,
+        }]
+    }
+}

@@ -132,6 +132,7 @@ findings! {
     holders::HolderWithoutSession,
     application_members::InactiveMember,
     application_work::JobBlocked,
+    holders::LeaderExpired,
     holders::LeaderFlapping,
     deadlocks::LeakedContender,
     leases::LeaseEnded,
