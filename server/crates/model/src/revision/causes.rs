@@ -7,9 +7,12 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
+use zooscope_protocol::finding::holders::Exclusion;
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Cause, ProblemKey};
-use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, FindingScope, MemberState, Severity, ZnodePath,
+};
 
 use super::Revision;
 use crate::findings::changes_hands;
@@ -144,6 +147,7 @@ impl<'a> Subjects<'a> {
 
         for indexes in by_key.values_mut() {
             indexes.sort_by_key(|index| precedence(&findings[*index]));
+            put_oddities_last(revision, indexes);
 
             // A long hold explains the wait even while it is less severe.
             let role = |index: &usize| findings[*index].profile().role;
@@ -359,6 +363,46 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
         is_wait(finding),
         !is_hold,
     )
+}
+
+/// If the holder of a lock is stuck or gone, the findings that a working lock can have too are not the cause.
+fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
+    let findings = &revision.findings().all;
+    let has = |test: fn(&Finding) -> bool| indexes.iter().any(|index| test(&findings[*index]));
+    let is_gone = has(is_holder_gone);
+    if !is_gone && !has(is_holder_stuck) {
+        return;
+    }
+
+    let is_waiter = |znode: &ZnodePath| {
+        let contender = revision.full().contender(znode);
+        contender.is_some_and(|(.., member)| member.state == MemberState::Waiting)
+    };
+    let is_oddity = |finding: &Finding| match (finding.severity, finding.statement.fact()) {
+        _ if is_wait(finding) || is_holder_gone(finding) => false,
+        (Severity::Critical, _) => false,
+        (Severity::Info, _) | (_, Some(FindingFact::Herd(_))) => true,
+        // While its client is there, it may be the reason for the long hold.
+        (_, Some(FindingFact::SelfWait(_))) => is_gone,
+        (_, Some(FindingFact::TwoLibraries(fact))) => fact.exclusion == Exclusion::Waits,
+        _ => finding.members.first().is_some_and(is_waiter),
+    };
+
+    indexes.sort_by_key(|index| is_oddity(&findings[*index]));
+}
+
+fn is_holder_gone(finding: &Finding) -> bool {
+    matches!(
+        finding.code(),
+        FindingCode::HolderDisconnected | FindingCode::HolderWithoutSession
+    )
+}
+
+/// The first member of such a finding is the holder.
+fn is_holder_stuck(finding: &Finding) -> bool {
+    let names_holder = finding.profile().role == FindingRole::Hold
+        || finding.code() == FindingCode::ContendersGiveUp;
+    names_holder && finding.severity >= Severity::Warn
 }
 
 /// Whether a finding says that a lock does not move, but not why.

@@ -9,9 +9,9 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{ClientInfo, Finding, FindingCode, FindingScope, Severity, Timestamp};
 
-use crate::support::{after_seconds, at, findings, lock_at, overview};
+use crate::support::{after_seconds, at, client_report, findings, lock_at, overview, with_report};
 use crate::test_tree::{TestTree, hex};
 
 /// Deadlocks are confirmed only after an earlier revision has had them.
@@ -153,6 +153,37 @@ fn holder_leads_with_the_severity_of_the_wait() {
         (cause.finding.code(), cause.finding.severity),
         (FindingCode::HeldLong, Severity::Critical)
     );
+}
+
+#[test]
+fn stuck_holder_outranks_a_duplicate_waiter() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1]);
+    for number in [1, 2] {
+        zk.ephemeral(&format!("/l/{}__lock__{number:010}", hex(99)), 2);
+    }
+
+    let code = |seconds| causes(&after(&zk, seconds))[0].finding.code();
+    assert_eq!(code(1), FindingCode::LeakedContender);
+    assert_eq!(code(700), FindingCode::HeldLongOrElection);
+}
+
+#[test]
+fn disconnected_holder_outranks_its_waiting_thread() {
+    let mut zk = TestTree::default();
+    zk.curator("/l", &[1, 1]);
+    zk.advance(8);
+
+    let code = |is_connected| {
+        let client = ClientInfo {
+            connected: Some(is_connected),
+            ..ClientInfo::default()
+        };
+        let revision = with_report(&zk.revision(), client_report(zk.now(), 1, client));
+        causes(&revision)[0].finding.code()
+    };
+    assert_eq!(code(true), FindingCode::SelfWait);
+    assert_eq!(code(false), FindingCode::HolderDisconnected);
 }
 
 #[test]
