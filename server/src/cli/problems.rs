@@ -1,9 +1,11 @@
 //! The output and the exit code of `problems`.
 
+use std::collections::BTreeSet;
+
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::startup::StartCheck;
-use zooscope_protocol::{Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, Severity, Timestamp, ZnodePath};
 
 use super::terminal::{Stream, Tone, hang, pad};
 use super::{Failure, left_out, one_line};
@@ -119,6 +121,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         clients(problem, false),
         clients(problem, true),
         blocked(problem),
+        other_locks(problem),
         election_hint(problem),
         note.map(|note| format!("Note: {note}")),
         explanation
@@ -162,6 +165,18 @@ fn risk_to_quorum(problem: &ProblemRow) -> Option<String> {
 fn blocked(problem: &ProblemRow) -> Option<String> {
     let count = problem.harm.blocked;
     (problem.state == ProblemState::Open && count > 0).then(|| format!("Blocked clients: {count}"))
+}
+
+fn other_locks(problem: &ProblemRow) -> Option<String> {
+    let own = problem.finding.locks();
+    let locks = problem.symptoms.iter().flat_map(Finding::locks);
+    let others: BTreeSet<&str> = locks
+        .filter(|lock| !own.contains(lock))
+        .map(ZnodePath::as_str)
+        .collect();
+
+    let others = Vec::from_iter(others).join(", ");
+    (!others.is_empty()).then(|| format!("Other affected locks include {others}"))
 }
 
 fn election_hint(problem: &ProblemRow) -> Option<String> {

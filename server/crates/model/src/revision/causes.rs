@@ -1,7 +1,8 @@
 //! Groups the findings of a revision by their cause, and ranks the causes by harm.
 //!
 //! All findings of one lock or queue have one cause. The waits at a lock whose holder waits itself belong to the problem at the end of
-//! that chain. The faults that one process causes in the tables, topics or jobs of an application are one problem.
+//! that chain. The faults that one process causes in the tables, topics or jobs of an application are one problem. So are the locks
+//! of one family that one session keeps.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -15,6 +16,7 @@ use zooscope_protocol::{
 };
 
 use super::Revision;
+use crate::family_patterns::family_pattern;
 use crate::findings::changes_hands;
 use crate::observations::ObservedSymptom;
 
@@ -70,7 +72,7 @@ impl Causes {
             let symptoms = indexes[1..].iter().chain(others).copied().collect();
             Group::new(revision, indexes[0], symptoms)
         };
-        let mut groups: Vec<Group> = roots.into_iter().map(group).collect();
+        let mut groups = merge_leaked_locks(revision, roots.into_iter().map(group));
         groups.sort_by_key(|group| Reverse(group.harm));
 
         let mut levels = BTreeMap::new();
@@ -238,6 +240,55 @@ impl<'a> Subjects<'a> {
         };
         revision.waits().awaited_by_holders(lock, blocks)
     }
+}
+
+/// Merges the problems of the locks of one family whose only holder is the same session.
+fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) -> Vec<Group> {
+    let findings = &revision.findings().all;
+    let leak_of = |group: &Group| {
+        let finding = Some(&findings[group.cause]).filter(|finding| is_holder_stuck(finding))?;
+        let path = finding.about.path()?;
+        let holder = revision.tree.get(finding.members.first()?)?.stat();
+
+        let leak = (holder.owner()?, family_pattern(path), finding.code());
+        (revision.lock(path)?.counts.held_by == 1).then_some((leak, holder.czxid))
+    };
+
+    let mut merged = Vec::new();
+    let mut leaks: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    for (position, group) in groups.enumerate() {
+        match leak_of(&group) {
+            Some((leak, czxid)) => leaks
+                .entry(leak)
+                .or_default()
+                .push((czxid, position, group)),
+            None => merged.push((position, group)),
+        }
+    }
+
+    for ((session, ..), mut locks) in leaks {
+        // The oldest hold leads, so that the problem keeps its key while the leak goes on.
+        locks.sort_by_key(|(czxid, ..)| *czxid);
+        let mut locks = locks.into_iter();
+        let Some((_, position, mut first)) = locks.next() else {
+            continue;
+        };
+
+        for (.., other) in locks {
+            // A client may wait behind several of these locks.
+            let sum = first.harm.blocked.saturating_add(other.harm.blocked);
+            first.harm.blocked = sum.min(revision.waits().blocked_by_session(session));
+            first.harm.level = first.harm.level.max(other.harm.level);
+            first.severity = first.severity.max(other.severity);
+            first.symptoms.push(other.cause);
+            first.symptoms.extend(other.symptoms);
+        }
+        first.symptoms.sort_unstable();
+        merged.push((position, first));
+    }
+
+    merged.sort_by_key(|(position, _)| *position);
+    merged.into_iter().map(|(_, group)| group).collect()
 }
 
 /// Groups the findings about the ensemble. Those of one server have one cause, and a lost server explains the risk to the quorum.

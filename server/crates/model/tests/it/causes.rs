@@ -144,6 +144,30 @@ fn waits_behind_a_stuck_holder_belong_to_it() {
 }
 
 #[test]
+fn locks_of_a_family_that_a_session_leaks_are_one_problem() {
+    let mut zk = TestTree::default();
+    zk.go("/l/order-7", &[1, 11]);
+    zk.go("/l/order-3", &[1, 12]);
+    zk.go("/l/order-5", &[1, 13]);
+    zk.go("/l/behind", &[13, 14]);
+    // Another holder, and another family.
+    zk.go("/l/order-9", &[2, 15]);
+    zk.go("/l/stock-1", &[1, 16]);
+
+    let revision = after(&zk, 700);
+    let causes = causes(&revision);
+    assert_eq!(
+        keys(&causes),
+        ["lock:/l/order-7", "lock:/l/order-9", "lock:/l/stock-1"]
+    );
+    assert_eq!((causes[0].harm.blocked, causes[0].clients.len()), (4, 5));
+    assert_eq!(
+        lock_at(&revision, "/l/order-3").harm_level,
+        HarmLevel::Critical
+    );
+}
+
+#[test]
 fn holder_leads_with_the_severity_of_the_wait() {
     let mut zk = TestTree::default();
     zk.go("/l", &twenty_from(1));

@@ -225,7 +225,7 @@ fn restart_of_a_leader_of_many_shards_shows_no_lock() {
     }
     run.wait(700);
 
-    assert_eq!(run.verdicts(), [UNSURE; 12]);
+    assert_eq!(run.verdicts(), [UNSURE]);
 }
 
 #[test]
