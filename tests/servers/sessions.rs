@@ -352,6 +352,10 @@ async fn disabled_commands_are_explained() {
     );
     assert_eq!(detail.sources[0].by, SourceKind::Nothing);
 
+    let url = console.url("");
+    let (_, who) = harness::console::run_command(&["who", "/quiet", "--url", &url]).await;
+    assert!(who.contains("zoo.cfg:\n  4lw.commands.whitelist="), "{who}");
+
     for part in [
         "4lw.commands.whitelist=",
         "cons",

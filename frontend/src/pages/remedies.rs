@@ -1,13 +1,14 @@
 //! Remedies for each holder of a lock, safest first, and fixes for its findings.
 
 use leptos::prelude::*;
+use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Finding, Member, ZnodePath};
 
 use crate::components::{
-    copy_stop_button, countdown, dynamic, finding_item, footnote, keyed_rows, latest, path_suffix,
-    prose, remedy_button, stop_command, when,
+    config_line, copy_stop_button, countdown, dynamic, finding_item, footnote, keyed_rows, latest,
+    path_suffix, prose, remedy_button, stop_command, when,
 };
 use crate::format::{member_name, short_session};
 use crate::memo::memo;
@@ -144,6 +145,8 @@ fn remedy_row(
         )
     };
     let client = (kind == RemedyKind::Stop).then(|| client_link(remedy, member));
+    let whitelist = memo(move |_| remedy.read().as_ref()?.whitelist.clone());
+    let setting = move || Some(config_line(ADDRESSES_NEED_WHITELIST, &whitelist.get()?));
 
     let lock = lock.clone();
     let button = move || match offered.get() {
@@ -165,6 +168,7 @@ fn remedy_row(
                 <p><span class="strong">{text::remedy_title(kind)}</span> " " {client}</p>
                 <p class="remedy-line" title=advice>{dynamic(move || line.read().as_deref().map(prose))} {dynamic(expiry)}</p>
                 {stop_command(remedy)}
+                {dynamic(setting)}
             </div>
             {dynamic(button)}
         </li>

@@ -447,12 +447,8 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
     let has_no_data = sources
         .iter()
         .all(|source| source.by == SourceKind::Nothing);
-    let setting = has_no_data.then(|| {
-        config_line(
-            "Client addresses need this line in zoo.cfg:",
-            notice::WHITELIST,
-        )
-    });
+    let setting =
+        has_no_data.then(|| config_line(notice::ADDRESSES_NEED_WHITELIST, notice::WHITELIST));
 
     view! {
         <div class="sources" data-testid="sources">

@@ -10,6 +10,7 @@ use zooscope_protocol::duration::{Elapsed, format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
+use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::request::{
     ApplicationsRequest, FamiliesRequest, LockRequest, LockTimelineRequest, LocksRequest,
@@ -94,7 +95,7 @@ pub(super) async fn render(
             }
 
             let now = at.unwrap_or_else(|| client.now());
-            format(body, as_json, |body| who(&body, now))?
+            format(body, as_json, |body| who(&body, now) + &address_note(&body))?
         }
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => {
             Content::Json(read_children(client, &root.path).await?.value)
@@ -526,6 +527,17 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         cell(confidence)
     );
     format!("{}\n{members}", Stream::Output.wrap(&title))
+}
+
+/// Empty unless a setting of the servers would give the address of a holder.
+fn address_note(body: &LockBody) -> String {
+    let holders = body.remedies.iter().flatten();
+    let mut remedies = holders.flat_map(|holder| &holder.remedies);
+
+    match remedies.find_map(|remedy| remedy.whitelist.as_deref()) {
+        Some(line) => format!("{ADDRESSES_NEED_WHITELIST}\n  {}\n", one_line(line)),
+        None => String::new(),
+    }
 }
 
 fn describe_empty(kind: LockKind) -> &'static str {

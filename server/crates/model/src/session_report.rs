@@ -4,7 +4,10 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::session::SourceProblemCode;
+use zooscope_protocol::{
+    ClientInfo, SessionId, SessionSource, SourceKind, Timestamp, ZnodePath, Zxid,
+};
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct SessionReport {
@@ -58,6 +61,16 @@ impl SessionReport {
     /// `None` if no server has reported an address for the session.
     pub fn client_address(&self, session: SessionId) -> Option<&str> {
         self.clients.get(&session)?.client.as_deref()
+    }
+
+    /// Whether the whitelist of a server keeps it from listing its clients.
+    pub(crate) fn are_clients_refused(&self) -> bool {
+        let silent = self
+            .sources
+            .iter()
+            .filter(|source| source.by == SourceKind::Nothing);
+        let mut problems = silent.flat_map(|source| &source.problems);
+        problems.any(|problem| problem.code() == SourceProblemCode::WordsNotAllowed)
     }
 }
 

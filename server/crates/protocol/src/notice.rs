@@ -31,6 +31,9 @@ pub fn rollback(rollback: &Rollback) -> String {
 /// The line for `zoo.cfg` that allows every four-letter word that the console uses.
 pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump,wchs,wchp";
 
+/// Precedes [`WHITELIST`].
+pub const ADDRESSES_NEED_WHITELIST: &str = "Client addresses need this line in zoo.cfg:";
+
 /// For a cluster with `allow_unencrypted_password`.
 pub const UNENCRYPTED_PASSWORD: &str =
     "The password for ZooKeeper travels unencrypted. Anybody on the network path can capture it.";

@@ -34,6 +34,8 @@ pub struct Remedy {
     pub target: Option<Target>,
     /// For [`RemedyKind::Stop`]: the address of the client, if a server reported it.
     pub client: Option<String>,
+    /// For [`RemedyKind::Stop`]: the line for `zoo.cfg`, if the address is unknown and a server refuses to list its clients.
+    pub whitelist: Option<String>,
     /// For [`RemedyKind::Stop`]: the shell command that stops the client's pod, if that is known.
     pub command: Option<String>,
     /// For [`RemedyKind::Stop`]: the pod in which the client may run. Check its `evidence` before you run `command`.
@@ -156,6 +158,7 @@ impl Remedy {
             code: None,
             target,
             client: None,
+            whitelist: None,
             command: None,
             pod: None,
             server: None,

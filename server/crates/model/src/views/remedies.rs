@@ -4,6 +4,7 @@ use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::address::routable_host;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::location::AddressSource;
+use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::remedy::{
     Advice, ClientPod, HolderRemedies, PodEvidence, Remedy, RemedyKind,
 };
@@ -124,8 +125,10 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
         }
     };
 
+    let needs_whitelist = client.is_none() && revision.session_report.are_clients_refused();
     Remedy {
         client,
+        whitelist: needs_whitelist.then(|| WHITELIST.to_owned()),
         command: pod.as_ref().and_then(ClientPod::stop_command),
         pod,
         server,

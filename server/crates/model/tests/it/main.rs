@@ -19,6 +19,7 @@ mod fixture;
 mod foreign_children;
 mod handovers;
 mod held_locks;
+mod hidden_details;
 mod holder_check;
 mod hostile_input;
 mod item_plans;
