@@ -195,7 +195,10 @@ fn to_do(level: Level, advice: AnyView, buttons: AnyView) -> AnyView {
 fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
     let advice = move || {
-        let fix = detail.last_value(|detail| prose(&detail.explanation.fix));
+        let fix = match &*problem.read() {
+            Some(problem) if problem.finding.is_reacquisition() => Some(prose(&problem.sentence)),
+            _ => detail.last_value(|detail| prose(&detail.explanation.fix)),
+        };
         let note = problem
             .read()
             .as_ref()
@@ -244,12 +247,28 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
 
     problem_part(
         follow_up,
-        |other| (page_of(other), problem_level(other)),
-        move |(page, level)| {
+        |other| {
+            (
+                page_of(other),
+                problem_level(other),
+                other.finding.is_reacquisition(),
+            )
+        },
+        move |(page, level, has_reacquired)| {
+            let (state, consequence) = match has_reacquired {
+                true => (
+                    " has acquired the lock again.",
+                    " Unless several threads share its session, the old hold is over. ",
+                ),
+                false => (
+                    " may still be running. Stop its process.",
+                    " It may believe that it holds the lock. ",
+                ),
+            };
             let advice = view! {
                 <p>
-                    <strong>{problem_blocker(follow_up)} " may still be running. Stop its process."</strong>
-                    " It may believe that it holds the lock. "
+                    <strong>{problem_blocker(follow_up)} {state}</strong>
+                    {consequence}
                     <a class="link" href=router.live_href(page)>"Show details"</a>
                 </p>
             };

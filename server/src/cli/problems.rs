@@ -129,6 +129,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
             .map(|text| format!("Meaning: {}", text.meaning)),
         explanation
             .as_ref()
+            .filter(|_| !problem.finding.is_reacquisition())
             .map(|text| format!("Fix: {}", text.fix)),
     ];
 

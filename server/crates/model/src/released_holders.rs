@@ -2,9 +2,11 @@
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
-use zooscope_protocol::{LockKind, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 
+use crate::catalog::Catalog;
 use crate::session_report::SessionReport;
+use crate::tree::Tree;
 
 /// A holder whose znode an action has deleted. It is not redacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -21,11 +23,31 @@ pub struct ReleasedHolder {
     pub released: Timestamp,
     /// Whether the last report of the servers has listed the session.
     pub is_listed: bool,
+    /// The czxid of the session's newest znode before the release.
+    #[serde(default)]
+    pub newest_czxid: Zxid,
+    /// Whether the session has since asked for the lock again, and was seen to hold it.
+    #[serde(default)]
+    pub has_reacquired: bool,
 }
 
 impl ReleasedHolder {
     /// Beyond this number, the oldest are forgotten.
     pub(crate) const MAX_KEPT: usize = 1_000;
+
+    /// A contender from before the release does not count, because it belongs to another thread.
+    pub(crate) fn holds_again(&self, catalog: &Catalog, tree: &Tree) -> bool {
+        const MAX_HOLDERS: usize = 64;
+
+        let lock = catalog.locks.get(&self.lock);
+        let Some((lock, directory)) = lock.zip(catalog.directory(tree, &self.lock)) else {
+            return false;
+        };
+
+        let mut holders = lock.rule.holders(&directory, MAX_HOLDERS).into_iter();
+        holders
+            .any(|holder| holder.session == Some(self.session) && holder.czxid > self.newest_czxid)
+    }
 
     /// `None` if the report shows that its session has ended.
     pub(crate) fn with_report(&self, report: &SessionReport) -> Option<Self> {

@@ -167,6 +167,7 @@ impl Revision {
         let changed = self.state.catalog.update(&old.tree, &tree, &differences);
         self.state.tree = tree;
         self.update_observations(old, &changed, &differences, is_complete);
+        self.observe_reacquisitions(|lock| changed.contains(lock));
         self.update_vacancies(old, &changed, is_complete);
 
         let is_lock =
@@ -324,7 +325,26 @@ impl Revision {
 
         let mut next = self.successor(at);
         next.state.released_holders = Arc::new(holders);
+        next.observe_reacquisitions(|_| true);
         next
+    }
+
+    fn observe_reacquisitions(&mut self, has_changed: impl Fn(&ZnodePath) -> bool) {
+        let ClusterState {
+            released_holders,
+            catalog,
+            tree,
+            ..
+        } = &mut self.state;
+        let is_back = |holder: &ReleasedHolder| {
+            !holder.has_reacquired && has_changed(&holder.lock) && holder.holds_again(catalog, tree)
+        };
+
+        if released_holders.iter().any(is_back) {
+            for holder in Arc::make_mut(released_holders) {
+                holder.has_reacquired |= is_back(holder);
+            }
+        }
     }
 
     /// The next revision, with other locations for some sessions. `None` removes a location.

@@ -16,7 +16,8 @@ use crate::location::Location;
 use crate::redact::{Reader, Redact};
 use crate::summary::{Phrase, Summary};
 use crate::{
-    Bytes, Finding, FindingFact, FindingScope, SessionId, Target, Timestamp, ZnodePath, Zxid,
+    Bytes, Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
+    ZnodePath, Zxid,
 };
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
@@ -365,6 +366,11 @@ impl Finding {
             })
         };
         deadlock.cycle.iter().filter_map(wait).collect()
+    }
+
+    /// Whether it is about a released holder that has acquired the lock again. Its sentence then replaces the fix of its type.
+    pub fn is_reacquisition(&self) -> bool {
+        self.code() == FindingCode::ReleasedHolderAlive && self.severity == Severity::Info
     }
 
     /// Whether it is about a lock whose holders are known.

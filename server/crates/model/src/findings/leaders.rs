@@ -62,12 +62,17 @@ fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
                 .with_address(holder.address.as_deref()),
             released: holder.released,
             is_confirmed: holder.is_listed || state.owns_znodes(holder.session),
+            has_reacquired: holder.has_reacquired,
+        };
+        let severity = match holder.has_reacquired {
+            true => Severity::Info,
+            false => Severity::Warn,
         };
 
         let scope = FindingScope::Directory(holder.lock.clone());
         found.push(Finding::new(
             fact,
-            Severity::Warn,
+            severity,
             scope,
             vec![holder.znode.clone()],
         ));

@@ -20,6 +20,8 @@ impl ReleasedHolder {
             let member = state.client_names().named(member);
             let (kind, _) = state.kind_of(&path, lock);
             let address = state.session_report.client_address(session);
+            let owned = state.catalog.ephemerals.owned_by(session);
+            let czxids = owned.filter_map(|(_, path)| Some(state.tree.get(path)?.stat().czxid));
 
             (member.state == MemberState::Holding && kind != LockKind::Barrier).then(|| Self {
                 lock: path,
@@ -31,6 +33,8 @@ impl ReleasedHolder {
                 address: address.map(str::to_owned),
                 released,
                 is_listed: address.is_some(),
+                newest_czxid: czxids.max().unwrap_or(member.czxid),
+                has_reacquired: false,
             })
         });
         holders.take(MAX_HOLDERS).collect()

@@ -177,6 +177,11 @@ impl<'a> Subjects<'a> {
             lock.is_some_and(|lock| self.revision.is_election(path, lock))
         };
 
+        // It was a warning, and says why it no longer is.
+        if finding.code() == FindingCode::ReleasedHolderAlive {
+            return false;
+        }
+
         is_routine(finding)
             || finding.severity == Severity::Info && finding.about.path().is_some_and(is_election)
     }

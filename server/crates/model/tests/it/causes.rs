@@ -1,7 +1,7 @@
 //! Causes: which findings belong together, and their order.
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{Revision, ensemble_causes, views};
+use zooscope_model::{ReleasedHolder, Revision, ensemble_causes, views};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{QuorumAtRisk, ServerUnavailable};
 use zooscope_protocol::finding::{FixKind, HarmLevel};
@@ -9,9 +9,14 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::{Cause, CausesQuery};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::{ClientInfo, Finding, FindingCode, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{
+    Action, ClientInfo, Finding, FindingCode, FindingScope, Severity, Timestamp,
+};
 
-use crate::support::{after_seconds, at, client_report, findings, lock_at, overview, with_report};
+use crate::support::{
+    after_seconds, assert_contains, at, client_report, findings, lock_at, overview, target,
+    try_plan, with_report,
+};
 use crate::test_tree::{TestTree, hex};
 
 /// Deadlocks are confirmed only after an earlier revision has had them.
@@ -232,6 +237,40 @@ fn moving_line_is_a_long_wait_without_a_fix() {
 
     assert_eq!(cause.finding.title(), "Long wait: /l");
     assert_eq!((cause.harm.level, cause.fix), (HarmLevel::Critical, None));
+}
+
+#[test]
+fn released_holder_that_acquires_again_is_an_info() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 1, 2]);
+    let before = zk.revision();
+    let release = Action::Release(target(&before, &zk.nth_child("/l", 0)));
+    let released =
+        ReleasedHolder::of_plan(&before, &try_plan(&before, &release).unwrap(), before.at);
+
+    let mut revision = before.with_released_holders(released, before.at);
+    let mut hand_over = |zk: &mut TestTree| {
+        zk.delete(&zk.nth_child("/l", 0));
+        revision = zk.after(&revision);
+        let mut found = causes(&revision).into_iter().map(|cause| cause.finding);
+        found
+            .find(|finding| finding.code() == FindingCode::ReleasedHolderAlive)
+            .unwrap()
+    };
+
+    assert_eq!(
+        hand_over(&mut zk).severity,
+        Severity::Warn,
+        "another thread holds"
+    );
+    zk.ephemeral(&format!("/l/{}__lock__0000000003", hex(99)), 1);
+    assert_eq!(hand_over(&mut zk).severity, Severity::Warn, "it only waits");
+    assert_eq!(hand_over(&mut zk).severity, Severity::Info);
+
+    let afterwards = hand_over(&mut zk);
+    assert!(afterwards.is_reacquisition());
+    assert_contains(&afterwards.statement.to_string(), "has acquired it again");
+    assert_eq!(views::sessions(&revision, "", 9).rows, []);
 }
 
 #[test]

@@ -159,6 +159,8 @@ fn released_holder_is_listed_as_far_as_its_znode_was_visible() {
         address: Some("10.0.0.7:4000".to_owned()),
         released: revision.at,
         is_listed: true,
+        newest_czxid: Default::default(),
+        has_reacquired: false,
     };
     let full = Arc::new(revision.with_released_holders(vec![holder], revision.at));
 

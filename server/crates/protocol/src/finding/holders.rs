@@ -222,6 +222,9 @@ fact!(
         pub released: Timestamp,
         /// Whether the session is known to exist. Otherwise the servers do not show it.
         pub is_confirmed: bool,
+        /// Whether the session has asked for the lock again since, and has held it.
+        #[serde(default)]
+        pub has_reacquired: bool,
     }
 );
 
@@ -244,10 +247,20 @@ impl FindingType for ReleasedHolderAlive {
     const FIX: &str = "\
         Stop the previous holder's process, or dismiss this problem if that process can do no \
         harm. The problem resolves when the session ends, provided that a server allows the dump \
-        command or has an AdminServer.";
+        command or has an AdminServer. It becomes an info when the session acquires the lock again.";
 
     fn sentence(&self) -> String {
         let released = self.released;
+        if self.has_reacquired {
+            return format!(
+                "{} was released from {} at {released:#}, and has acquired it again since. Unless \
+                 several threads share its session, the old hold is over and you can dismiss this \
+                 problem.",
+                self.holder.text_with_address(),
+                self.lock.text()
+            );
+        }
+
         let session = if self.is_confirmed {
             "Its session is still alive, so"
         } else {
@@ -267,10 +280,11 @@ impl FindingType for ReleasedHolderAlive {
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} was force-released but may still be acting as the holder.",
-            self.holder.label()
-        )
+        let state = match self.has_reacquired {
+            true => "and has acquired the lock again since",
+            false => "but may still be acting as the holder",
+        };
+        format!("{} was force-released {state}.", self.holder.label())
     }
 
     fn past(&self) -> Past {
@@ -297,11 +311,16 @@ impl FindingType for ReleasedHolderAlive {
             holder: client().with_address(address),
             released: SINCE,
             is_confirmed,
+            has_reacquired: false,
         };
 
         vec![
             example(LockKind::Election, Some("10.0.0.7:51234"), true),
             example(LockKind::Mutex, None, false),
+            Self {
+                has_reacquired: true,
+                ..example(LockKind::Mutex, None, true)
+            },
         ]
     }
 }
