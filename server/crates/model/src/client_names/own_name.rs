@@ -35,7 +35,57 @@ pub(super) fn find(
         }
         _ => member.identity.clone(),
     };
-    Some(ClientName::new(text?, &member.path))
+    let text = text?;
+    let text = match id_among_namesakes(names, lock_path, lock, member, &text) {
+        Some(id) => format!("{text} ({id})"),
+        None => text,
+    };
+    Some(ClientName::new(text, &member.path))
+}
+
+/// What tells a member of a group from another one that has written the same name. `None` if there is no such member.
+///
+/// The contenders of a lock get no id, because their names would change whenever a namesake comes or goes.
+fn id_among_namesakes(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+    name: &str,
+) -> Option<String> {
+    const MAX_SEARCHED: usize = 32;
+
+    let is_own_group = lock.kind == LockKind::Group && lock.recipe.application.is_none();
+    let is_address = || is_ip_address(name) || address_in(name.as_bytes()).is_some();
+    if !is_own_group || member.identity.as_deref() != Some(name) || is_address() {
+        return None;
+    }
+
+    // A search for the text is much cheaper than decoding each member.
+    let directory = names.state.directory(lock_path)?;
+    let children = directory.znode.children().take(MAX_SEARCHED);
+    let candidates = children.filter(|(child, znode)| {
+        let is_in_data = || str::from_utf8(znode.data()).is_ok_and(|data| data.contains(name));
+        znode.stat().owner() != member.session && (child.contains(name) || is_in_data())
+    });
+    let namesake = candidates
+        .filter_map(|(child, _)| lock_path.child(child).ok())
+        .filter(|path| !names.is_masked(path))
+        .take(MAX_COMPARED)
+        .filter_map(|path| lock.rule.member(&directory, &path))
+        .find(|other| other.identity == member.identity)?;
+
+    let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        read(member).filter(|id| read(&namesake).as_ref() != Some(id))
+    };
+    let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
+    let in_name = |member: &Member| {
+        id_in_name(&member.name, directory.znode).filter(|_| lock.has_free_data())
+    };
+
+    distinct(&in_data)
+        .or_else(|| distinct(&in_name))
+        .or_else(|| Some(member.session?.to_string()))
 }
 
 /// Whether the members of other sessions have the same text in their data.

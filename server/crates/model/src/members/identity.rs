@@ -612,7 +612,7 @@ mod tests {
         let hadoop = b"\n\x09mycluster\x12\x03nn1\x1a\x06host-1 \xd4>(\xd3>";
         assert_eq!(
             decode_identity(MemberKind::Ephemeral, "", hadoop).unwrap(),
-            "mycluster nn1 host-1 8020 8019"
+            "nn1 (host-1:8020)"
         );
 
         // HBase's master: a magic byte, the length and text of its id, `PBUF`, Master { server name, version }.

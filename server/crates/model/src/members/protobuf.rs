@@ -18,6 +18,14 @@ pub(super) fn decode_texts(data: &[u8]) -> Option<String> {
         return Some(format!("{host}:{port}"));
     }
 
+    // HDFS's `ActiveNodeInfo` has the name service, the name node, its host, its port, and the port of its failover controller.
+    let is_port = |value: &String| value.parse::<u16>().is_ok();
+    if let [service, node, host, port, controller] = values.as_slice()
+        && [service, host, port, controller].map(is_port) == [false, false, true, true]
+    {
+        return Some(format!("{node} ({host}:{port})"));
+    }
+
     let text = values
         .iter()
         .any(|value| !value.bytes().all(|byte| byte.is_ascii_digit()));

@@ -430,3 +430,41 @@ fn name_that_all_contenders_share_yields_to_a_registration() {
 
     assert_eq!(holder_name(&zk.revision()).as_deref(), Some("worker-1"));
 }
+
+#[test]
+fn members_that_share_a_name_are_told_apart() {
+    let names_of = |znodes: [String; 3], data: [&str; 3]| {
+        let mut zk = TestTree::default();
+        for (session, (name, data)) in (1..).zip(znodes.iter().zip(data)) {
+            zk.create(&format!("/app/x/{name}"), session, data.as_bytes());
+        }
+
+        let members = lock_at(&zk.revision(), "/app/x").holders.into_iter();
+        members
+            .filter_map(|member| member.identity)
+            .collect::<Vec<_>>()
+    };
+    let plain = || ["a", "b", "c"].map(String::from);
+    let shared = ["mail", "mail", "web"];
+    assert_eq!(names_of(plain(), shared), ["mail (a)", "mail (b)", "web"]);
+
+    let json = [
+        r#"{"name":"mail","id":7}"#,
+        r#"{"name":"mail","id":8}"#,
+        r#"{"name":"web","id":9}"#,
+    ];
+    assert_eq!(names_of(plain(), json), ["mail (7)", "mail (8)", "web"]);
+
+    let party = [1, 2, 3].map(|object| format!("{}__party__", hex(object)));
+    assert_eq!(
+        names_of(party, shared),
+        [
+            "mail (0x0000000000000001)",
+            "mail (0x0000000000000002)",
+            "web"
+        ]
+    );
+
+    let similar = ["mail", "mail-2", "web"];
+    assert_eq!(names_of(plain(), similar), similar);
+}
