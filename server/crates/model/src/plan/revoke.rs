@@ -5,8 +5,8 @@
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Effect, MissingWatches, Warning};
-use zooscope_protocol::fact::RecipeText;
-use zooscope_protocol::{Member, Refusal, Step, Target};
+use zooscope_protocol::fact::{Guidance, RecipeText};
+use zooscope_protocol::{Member, Refusal, RefusalCode, Step, Target};
 
 use super::checks::current_znode;
 use super::draft::Draft;
@@ -15,7 +15,8 @@ use crate::state::ClusterState;
 
 pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
-    let holder = LockMember::holder(state, &target.path)?;
+    let holder = LockMember::holder(state, &target.path)
+        .map_err(|refusal| explain_for_waiter(state, target, refusal))?;
     if let Err(description) = holder.lock.release.revoke {
         let description = RecipeText::new(description);
         return Err(LockRefusal::NotRevocable { description }.into());
@@ -46,6 +47,22 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     draft.effects = vec![Effect::HolderNotified, Effect::WaitsForRelease];
 
     Ok(draft)
+}
+
+/// The usual refusal describes the deletion of a waiter's znode, which a request does not delete.
+fn explain_for_waiter(state: &ClusterState, target: &Target, refusal: Refusal) -> Refusal {
+    const REACTION: Guidance = Guidance::Tried(
+        "A waiter of a revocable mutex gets the request at once, and not again when it holds the lock.",
+    );
+
+    let lock = state.lock_of(&target.path);
+    let takes_requests = lock.is_some_and(|(_, lock)| lock.release.revoke.is_ok());
+    if refusal.code != RefusalCode::NotHolder || !takes_requests {
+        return refusal;
+    }
+
+    let reaction = RecipeText::new(REACTION);
+    LockRefusal::IsWaiter { reaction }.into()
 }
 
 /// Checks in the last report of the servers that the owner watches its own znode. Returns a warning if that is unknown.

@@ -21,8 +21,8 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
             "If the old holder calls unlock() later, the call succeeds and the new holder keeps the lock.",
         )),
         waiter_deleted: Guidance::Tried(
-            "If another client waits behind it, WriteLock is not called back, and has no znode until it calls lock() \
-             again.",
+            "If another client waits behind it, WriteLock is not called back. While another client is in the directory, a \
+             second lock() returns false and creates no znode.",
         ),
         ..ReleaseRule::COMMON
     },

@@ -128,7 +128,12 @@ fn only_listening_holders_are_asked_to_release() {
         "c",
         &Action::Revoke(target(&listening, lock.waiters[0].path.as_str())),
     );
-    assert_eq!(waiter.unwrap_err().code, RefusalCode::NotHolder);
+    let refusal = waiter.unwrap_err();
+    assert_eq!(refusal.code, RefusalCode::NotHolder);
+    assert!(
+        refusal.to_string().contains("not again when it holds"),
+        "{refusal}"
+    );
 }
 
 #[test]
