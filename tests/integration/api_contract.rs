@@ -232,7 +232,7 @@ async fn assert_history_bodies(console: &Console) {
     );
     assert_has(
         &get("/clusters/test/problems").await,
-        "open total incomplete items",
+        "open total incomplete caveats items",
     );
     assert_has(&get("/clusters/test/incidents").await, "open items next");
 }

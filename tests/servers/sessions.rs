@@ -356,6 +356,13 @@ async fn disabled_commands_are_explained() {
     let (_, who) = harness::console::run_command(&["who", "/quiet", "--url", &url]).await;
     assert!(who.contains("zoo.cfg:\n  4lw.commands.whitelist="), "{who}");
 
+    eventually("the all-clear has its caveat", TIMEOUT, async || {
+        let (_, text) = harness::console::run_command(&["problems", "--url", &url]).await;
+        let has_caveat = text.contains("No problems found.") && text.contains("sees no watches");
+        has_caveat.then_some(()).ok_or(text)
+    })
+    .await;
+
     for part in [
         "4lw.commands.whitelist=",
         "cons",

@@ -16,6 +16,7 @@ use crate::format::{
 use crate::memo::memo;
 use crate::pages::list::{Row, detail_head};
 use crate::pages::locks::{holder_names, waiter_text};
+use crate::pages::problem::parts::caveat_note;
 use crate::pages::{depth_trend, oldest_item_age, time_held};
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, use_view};
@@ -290,6 +291,7 @@ fn status(detail: Detail) -> AnyView {
                 </div>
                 {problem_list(&problems)}
             </div>
+            {problems.is_empty().then(caveat_note)}
         })
     })
     .into_any()

@@ -21,6 +21,7 @@ use crate::pages::ensemble::health_panel;
 use crate::pages::files::activity::activity_panels;
 use crate::pages::files::start::start_verdicts;
 use crate::pages::first_steps::first_steps;
+use crate::pages::problem::parts::caveat_note;
 use crate::pages::problem::problem_banner;
 use crate::pages::{events, oldest_item_age};
 use crate::router::{Page, Router};
@@ -61,6 +62,8 @@ pub(crate) fn Overview() -> impl IntoView {
     };
 
     let problems = move || ready.get().then(|| verdict(has_deadlocks.get()));
+    let open_problems = expect_context::<OpenProblems>();
+    let is_clear = move || open_problems.current(|list| list.open) == Some(0);
 
     // While the page shows the past, the time bar has this control.
     let spans = when(move || !router.is_rewound(), span_control);
@@ -76,6 +79,7 @@ pub(crate) fn Overview() -> impl IntoView {
                 {demo_hints()}
                 {is_files.then(start_verdicts)}
                 {problem_banner()}
+                {when(is_clear, caveat_note)}
                 {is_files.then(activity_panels)}
                 {dynamic(body)}
                 {events::recent_events("Latest events", ZnodePath::root(), 10)}

@@ -12,8 +12,8 @@ use crate::components::{
 use crate::memo::memo;
 use crate::pages::files::start::start_verdicts;
 use crate::pages::problem::parts::{
-    ProblemMemo, blocked_count, main_action, problem_age, problem_blocker, problem_name,
-    problem_subject, state_pill,
+    ProblemMemo, blocked_count, caveat_note, main_action, problem_age, problem_blocker,
+    problem_name, problem_subject, state_pill,
 };
 use crate::pages::problem::problem_page;
 use crate::pages::problem::timeline::problem_trend;
@@ -124,6 +124,8 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
     });
 
     let note = memo(move |_| list_note(cluster, list));
+    let caveat = memo(move |_| list.read_current(|list: &ProblemList| list.caveats.sentence())?);
+    let is_clear = move || list.read_current(|list: &ProblemList| list.open) == Some(0);
     let has_caveat =
         memo(move |_| cluster.has_start_problem() || cluster.opening_stage().is_some());
 
@@ -132,7 +134,8 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         (None, ListState::Loading) => skeleton(8),
         (None, ListState::Empty) if has_caveat.get() => note.get().map(footnote).into_any(),
         (None, ListState::Empty) => {
-            absence_state(Icon::CHECK, "No problems found", text::NO_PROBLEMS_BODY)
+            let body = caveat.get().unwrap_or(text::NO_PROBLEMS_BODY);
+            absence_state(Icon::CHECK, "No problems found", body)
         }
         (None, ListState::NoMatch) => absence_state(
             Icon::SEARCH,
@@ -141,6 +144,7 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
         ),
         (None, ListState::Rows) => view! {
             {dynamic(move || note.get().map(footnote))}
+            {when(is_clear, caveat_note)}
             {problem_table(list, true)}
             {problem_table(list, false)}
             {more_rows(list, limit)}

@@ -9,7 +9,7 @@ use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::{Certainty, LogMoment};
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::problem::CausesQuery;
+use zooscope_protocol::problem::{CausesQuery, Caveats, CaveatsQuery};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::view::{Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
@@ -236,7 +236,21 @@ impl VisibleCluster {
         let mut causes = revision.get(&CausesQuery);
         causes.extend(ensemble);
 
-        Problems::present(causes, is_complete, self.incidents(), self.now())
+        let caveats = match info.capabilities.servers {
+            true => revision.get(&CaveatsQuery {
+                now: self.now(),
+                needs_whitelist: self
+                    .cluster
+                    .unredacted
+                    .ensemble()
+                    .current()
+                    .whitelist
+                    .is_some(),
+            }),
+            false => Caveats::default(),
+        };
+
+        Problems::present(causes, is_complete, caveats, self.incidents(), self.now())
     }
 
     /// The problems at a time in the past, or the current ones. Of the ensemble, the past has only the incidents.

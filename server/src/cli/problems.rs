@@ -26,12 +26,15 @@ pub(super) fn describe(
     }
 
     if list.total == 0 {
-        let text = if list.incomplete {
-            Tone::Warning.paint("Problems are unknown: the data is not live.")
-        } else {
-            Tone::Good.paint("No problems found.")
-        };
-        return format!("{text}\n");
+        if list.incomplete {
+            return Tone::Warning.paint("Problems are unknown: the data is not live.") + "\n";
+        }
+
+        let caveat = list
+            .caveats
+            .sentence()
+            .map(|line| Tone::Muted.paint(line) + "\n");
+        return Tone::Good.paint("No problems found.") + "\n" + &caveat.unwrap_or_default();
     }
 
     let describe = |problem| describe_problem(problem, explain, now);

@@ -15,7 +15,7 @@ use crate::memo::memo;
 use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::pages::selection::left_over_button;
 use crate::router::{Page, Router};
-use crate::state::{OpenProblems, Permissions, Toasts};
+use crate::state::{ClusterState, OpenProblems, Permissions, Toasts};
 use crate::{api, text};
 
 pub(crate) type ProblemMemo = Memo<Option<ProblemRow>>;
@@ -32,6 +32,19 @@ pub(crate) fn problem_part<T: Clone + PartialEq + Send + Sync + 'static>(
 
 pub(crate) fn page_of(problem: &ProblemRow) -> Page {
     Page::Problem(problem.key.to_string())
+}
+
+/// Says what the console could not see. It belongs next to each "No problems found".
+pub(crate) fn caveat_note() -> AnyView {
+    let problems = expect_context::<OpenProblems>();
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let sentence = memo(move |_| {
+        let sentence = problems.current(|list| list.caveats.sentence())?;
+        sentence.filter(|_| has_evidence.get())
+    });
+
+    let note = |sentence: &'static str| view! { <p class="quiet footnote" data-testid="caveat">{sentence}</p> };
+    dynamic(move || sentence.get().map(note)).into_any()
 }
 
 /// The severity of an open problem, or that it has ended.

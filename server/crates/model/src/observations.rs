@@ -78,8 +78,11 @@ pub(crate) struct Observations {
     pub(crate) change_counts: Option<ChangeCounts>,
     /// The faults of applications at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
+    /// When the first scan was complete.
+    pub(crate) first_live: Option<Timestamp>,
+    /// The result of the last query for watches, which outlasts its report. `None` if there was none since the last outage.
+    pub(crate) are_watches_hidden: Option<bool>,
     pub(crate) zxid_ages: ZxidAges,
-    pub(crate) has_been_live: bool,
 }
 
 #[derive(Debug, Clone)]
@@ -496,7 +499,7 @@ impl Observations {
             }
         };
         self.symptoms = Arc::new(symptoms.into_iter().map(observe).collect());
-        self.has_been_live = true;
+        self.first_live = Some(at);
     }
 
     pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, tree: &Tree, at: Timestamp) {

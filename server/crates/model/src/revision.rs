@@ -147,7 +147,9 @@ impl Revision {
         }
 
         let state = &mut next.state;
-        if is_live && !state.observations.has_been_live {
+        // The server may come back with other settings.
+        state.observations.are_watches_hidden.take_if(|_| !is_live);
+        if is_live && state.observations.first_live.is_none() {
             state.observations.observe_first_scan(
                 &state.catalog,
                 &state.tree,
@@ -277,6 +279,9 @@ impl Revision {
         if self.info.status == ClusterStatus::Live {
             let missing = &mut next.state.observations.missing_sessions;
             *missing = Arc::new(missing.with_report(&report, &self.catalog, at));
+
+            let hidden = &mut next.state.observations.are_watches_hidden;
+            *hidden = report.are_watches_hidden().or(*hidden);
         }
 
         let released = self.released_holders.iter();

@@ -63,6 +63,16 @@ impl SessionReport {
         self.clients.get(&session)?.client.as_deref()
     }
 
+    /// Whether no server has listed its watches, or one has refused. `None` if they were not requested.
+    pub(crate) fn are_watches_hidden(&self) -> Option<bool> {
+        let watches = self.watches.values().next()?;
+        let mut problems = self.sources.iter().flat_map(|source| &source.problems);
+        let has_failed =
+            problems.any(|problem| problem.code() == SourceProblemCode::WatchesUnknown);
+
+        Some(watches.reported.is_empty() || has_failed || self.are_clients_refused())
+    }
+
     /// Whether the whitelist of a server keeps it from listing its clients.
     pub(crate) fn are_clients_refused(&self) -> bool {
         let silent = self

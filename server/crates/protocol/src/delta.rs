@@ -10,7 +10,7 @@ use serde::{Deserialize, Serialize};
 
 use crate::fact::Statement;
 use crate::operation::Operation;
-use crate::problem::ProblemRow;
+use crate::problem::{Caveats, ProblemRow};
 use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
@@ -81,6 +81,7 @@ pub enum Delta {
         open: u32,
         total: u32,
         incomplete: bool,
+        caveats: Caveats,
         rows: RowChanges<ProblemRow>,
     },
 }
@@ -159,6 +160,7 @@ impl Delta {
                 open: b.open,
                 total: b.total,
                 incomplete: b.incomplete,
+                caveats: b.caveats,
                 rows: RowChanges::between(&a.items, &b.items),
             }),
             _ => None,
@@ -260,12 +262,14 @@ impl Content {
                     open,
                     total,
                     incomplete,
+                    caveats,
                     rows,
                 },
             ) => {
                 list.open = open;
                 list.total = total;
                 list.incomplete = incomplete;
+                list.caveats = caveats;
                 rows.apply(&mut list.items, ProblemRow::order);
             }
             _ => return Err(DeltaMismatch),

@@ -13,7 +13,7 @@ use crate::finding::holds::HoldStart;
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::location::Location;
-use crate::redact::{Reader, Redact};
+use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::summary::{Phrase, Summary};
 use crate::{
     Bytes, Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
@@ -247,8 +247,48 @@ pub struct ProblemList {
     pub total: u32,
     /// Whether problems may be missing or outdated: the mirror is not live, or the moment was not recorded.
     pub incomplete: bool,
+    pub caveats: Caveats,
     /// The open ones by harm, then the others, the most recent first.
     pub items: Vec<ProblemRow>,
+}
+
+/// Why a problem may be missing although the data is live. Both are false for the past and for a data directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct Caveats {
+    /// Whether the last query for watches has failed. Before the first one, whether a server refuses other queries.
+    pub watches_unknown: bool,
+    /// Whether the console has watched for less than the second value of `thresholds.held_s`.
+    pub just_started: bool,
+}
+
+nothing_to_redact!(Caveats);
+
+impl Caveats {
+    /// The line that follows "No problems found".
+    pub fn sentence(self) -> Option<&'static str> {
+        Some(match (self.just_started, self.watches_unknown) {
+            (false, false) => return None,
+            (true, false) => {
+                "The console has only just started, and some problems take minutes to show."
+            }
+            (false, true) => {
+                "The servers have not listed their watches, so a stuck lock may be missed."
+            }
+            (true, true) => {
+                "A stuck lock may be missed: the console has just started and sees no watches."
+            }
+        })
+    }
+}
+
+/// The caveats of the newest revision.
+#[derive(Debug, Clone, Copy)]
+pub struct CaveatsQuery {
+    /// The revision of a quiet cluster may be much older.
+    pub now: Timestamp,
+    /// Whether a server refuses four-letter words and has no AdminServer.
+    pub needs_whitelist: bool,
 }
 
 /// Answer to `GET /clusters/C/problems/at?key=`.

@@ -6,7 +6,8 @@ use std::sync::Arc;
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::problem::{
-    Blocker, Cause, HoldEnd, ProblemClient, ProblemKey, ProblemList, ProblemRow, ProblemState,
+    Blocker, Cause, Caveats, HoldEnd, ProblemClient, ProblemKey, ProblemList, ProblemRow,
+    ProblemState,
 };
 use zooscope_protocol::summary::{Phrase, Summary};
 use zooscope_protocol::view::ProblemFilter;
@@ -21,6 +22,7 @@ pub struct Problems {
     /// Sorted from newest to oldest.
     records: Vec<Arc<IncidentRecord>>,
     is_complete: bool,
+    caveats: Caveats,
     moment: Moment,
 }
 
@@ -43,6 +45,7 @@ impl Problems {
     pub fn present(
         causes: Vec<Cause>,
         is_complete: bool,
+        caveats: Caveats,
         records: Vec<Arc<IncidentRecord>>,
         now: Timestamp,
     ) -> Self {
@@ -50,6 +53,7 @@ impl Problems {
             causes,
             records,
             is_complete,
+            caveats,
             moment: Moment {
                 time: now,
                 is_past: false,
@@ -66,6 +70,7 @@ impl Problems {
     ) -> Self {
         Self {
             is_complete: is_recorded,
+            caveats: Caveats::default(),
             causes,
             records: records_at(records, at),
             moment: Moment {
@@ -106,6 +111,7 @@ impl Problems {
             open: u32::try_from(open).unwrap_or(u32::MAX),
             total: u32::try_from(total).unwrap_or(u32::MAX),
             incomplete: !self.is_complete,
+            caveats: self.caveats,
             items,
         }
     }

@@ -3,7 +3,7 @@
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::{FindingRole, FixKind};
 use zooscope_protocol::problem::{
-    Blocker, Cause, CausesQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
+    Blocker, Cause, CausesQuery, Caveats, CaveatsQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
@@ -30,6 +30,24 @@ impl Query for CausesQuery {
             cause.fix = fix(revision, &cause.finding);
         }
         causes
+    }
+}
+
+impl Query for CaveatsQuery {
+    type Answer = Caveats;
+
+    fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
+        let observations = &revision.observations;
+        let watched_ms = observations
+            .first_live
+            .map_or(0, |start| start.millis_until(self.now));
+
+        Caveats {
+            watches_unknown: observations
+                .are_watches_hidden
+                .unwrap_or(self.needs_whitelist),
+            just_started: watched_ms / 1_000 < revision.thresholds.held.warn,
+        }
     }
 }
 

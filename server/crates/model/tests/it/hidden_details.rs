@@ -1,11 +1,14 @@
 //! What the console says about details that the servers withhold.
 
-use zooscope_model::views;
+use zooscope_model::views::Query as _;
+use zooscope_model::{Revision, SessionReport, views};
 use zooscope_protocol::notice::WHITELIST;
+use zooscope_protocol::problem::{Caveats, CaveatsQuery};
+use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::session::{AdminProblem, SourceProblem};
-use zooscope_protocol::{ClientInfo, SessionSource, SourceKind};
+use zooscope_protocol::{ClientInfo, ClusterStatus, SessionSource, SourceKind, Timestamp};
 
-use crate::support::{at, client_report, with_report};
+use crate::support::{at, client_report, incomplete, info, watches, with_report};
 use crate::test_tree::TestTree;
 
 #[test]
@@ -37,4 +40,38 @@ fn holder_without_an_address_names_the_whitelist() {
     assert_eq!(line(None, refused()).as_deref(), Some(WHITELIST));
     assert_eq!(line(Some("10.0.0.7:4000"), refused()), None);
     assert_eq!(line(None, SourceProblem::NotAnsweredYet), None);
+}
+
+fn caveats(revision: &Revision, seconds_later: i64, needs_whitelist: bool) -> Caveats {
+    let now = Timestamp(revision.at.0 + seconds_later * 1_000);
+    CaveatsQuery {
+        now,
+        needs_whitelist,
+    }
+    .answer(revision, &Unrestricted)
+}
+
+#[test]
+fn console_has_just_started_for_five_minutes() {
+    let revision = TestTree::default().revision();
+    assert!(caveats(&revision, 299, false).just_started);
+    assert_eq!(caveats(&revision, 300, false).sentence(), None);
+}
+
+#[test]
+fn watches_are_hidden_until_the_servers_list_them() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/l", &[1, 2]);
+    let unasked = zk.revision();
+    assert!(caveats(&unasked, 0, true).watches_unknown);
+    assert!(!caveats(&unasked, 0, false).watches_unknown);
+
+    let report = watches(&unasked, "/l", 1, &[]);
+    let refused = with_report(&unasked, incomplete(report.clone()));
+    let discarded = refused.with_session_report(SessionReport::default().into(), refused.at);
+    assert!(caveats(&discarded, 0, false).watches_unknown);
+    assert!(!caveats(&with_report(&discarded, report), 0, true).watches_unknown);
+
+    let restarted = discarded.next(zk.tree, info(ClusterStatus::Stale), discarded.at);
+    assert!(!caveats(&restarted, 0, false).watches_unknown);
 }
