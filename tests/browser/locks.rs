@@ -1,7 +1,7 @@
 //! The list of locks, and the page of one lock.
 
 use harness::browser::Browser;
-use harness::{Console, Fixture, Peer, zookeeper};
+use harness::{Console, Fixture, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::Client;
 
@@ -168,6 +168,19 @@ async fn lock_page_shows_each_kind_of_lock() {
         .await;
     check_appearance(&browser, "lock-many-holders").await;
 
+    assert_eq!(browser.count(".failed-attempt").await, 0);
+    let prefix = format!("/kinds/catalog/{:032x}__lock__", 1);
+    let impatient = zookeeper::create_sequential(
+        &client,
+        &zookeeper::EPHEMERAL_SEQUENTIAL,
+        &prefix,
+        b"impatient",
+    )
+    .await;
+    browser.wait_for_count(WAITER, 2).await;
+    client.delete(&impatient, None).await.unwrap();
+    browser.wait_for_count(".lane .failed-attempt", 1).await;
+
     reach_last_of_many_waiters(&browser, &fixture.console, &client).await;
     browser.close().await;
 }
@@ -205,6 +218,21 @@ async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client
     browser
         .find(&format!("{WAITER}[data-path*='{WAITERS:032x}__lock__']"))
         .await;
+
+    // No read can see a znode that one transaction creates and deletes.
+    let unseen = format!("{CROWD}/{}", zookeeper::kazoo_contender(2 * WAITERS));
+    eventually("a quick attempt is drawn", TIMEOUT, async || {
+        let mut writer = client.new_multi_writer();
+        writer
+            .add_create(&unseen, b"", &zookeeper::EPHEMERAL)
+            .unwrap();
+        writer.add_delete(&unseen, None).unwrap();
+        writer.commit().await.unwrap();
+
+        let marks = browser.count(".lanes-flow .failed-attempt").await;
+        (marks > 0).then_some(()).ok_or("no mark")
+    })
+    .await;
 }
 
 #[tokio::test]

@@ -182,6 +182,8 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
 
         let has_long_hold = lanes.iter().any(|lane| !lane.long_holds.is_empty());
         let has_long_wait = lanes.iter().any(|lane| !lane.long_waits.is_empty());
+        let has_failure = lanes.iter().any(|lane| !lane.failed_attempts.is_empty())
+            || !state.unrecorded_failures().is_empty();
         let entries = [
             ("key-hold", words.holding, true),
             (
@@ -199,6 +201,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
                 "Blocked",
                 has_long_wait || (is_present && blame.are_waiters_blocked),
             ),
+            ("key-failed", "Failed attempt", has_failure),
             (
                 "key-thinned",
                 "Thinned out",

@@ -2,6 +2,7 @@
 
 use std::collections::HashMap;
 
+use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::view::LockDetail;
@@ -33,6 +34,8 @@ pub struct Lane {
     pub holds: Vec<Span>,
     /// Unusually long holds that made a client wait until the threshold.
     pub long_holds: Vec<Span>,
+    /// An empty span at the end of each wait that the client gave up.
+    pub failed_attempts: Vec<Span>,
 }
 
 /// A client's place in the present line.
@@ -120,6 +123,7 @@ pub fn lanes(sources: LaneSources<'_>) -> Vec<Lane> {
         lane.long_waits.sort_unstable();
         lane.holds.sort_unstable();
         lane.long_holds.sort_unstable();
+        lane.failed_attempts.sort_unstable();
     }
 
     lanes[present..].sort_by_cached_key(|lane| {
@@ -217,6 +221,7 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
     let limits = Limits::new(timeline, sources);
     let recorded = |span| without_gaps(span, &timeline.gaps);
     let is_membership = sources.lock.is_some_and(|lock| !has_holds(lock.kind));
+    let kind = sources.lock.map_or(LockKind::Mutex, |lock| lock.kind);
 
     for contender in &timeline.contenders {
         let is_open = contender.ended.is_none_or(|ended| ended > sources.now);
@@ -263,6 +268,9 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
             Some((start, end)) if is_present && start == end => {}
             Some(hold) if limits.is_long_hold(hold) => lane.long_holds.extend(recorded(hold)),
             Some(hold) => lane.holds.extend(recorded(hold)),
+            None if !is_open && has_given_up(contender, timeline, kind) => {
+                lane.failed_attempts.push((end, end));
+            }
             None => {}
         }
 
@@ -271,6 +279,38 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
             lane.session = contender.session;
         }
     }
+}
+
+/// Whether a waiter left by itself while the holders stayed. One that left together with a holder may have held the lock briefly.
+fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockKind) -> bool {
+    /// A client that gets a lease at once also looks like a waiter for a moment.
+    const MIN_LEASE_WAIT_MS: u64 = 500;
+
+    let Some(left) = waiter.ended else {
+        return false;
+    };
+    let was_blocked = match kind {
+        LockKind::Mutex | LockKind::ReadWrite => true,
+        LockKind::Semaphore => waiter.joined.millis_until(left) >= MIN_LEASE_WAIT_MS,
+        LockKind::Election | LockKind::Lease | LockKind::Barrier | LockKind::Group => false,
+    };
+    let was_removed = matches!(
+        waiter.end,
+        Some(ContenderEnd::ConsoleAction | ContenderEnd::Expired | ContenderEnd::DeletedBy(_))
+    );
+
+    let mut holders = timeline
+        .contenders
+        .iter()
+        .filter(|other| {
+            other.acquired.is_some_and(|at| at < left) && other.ended.is_none_or(|at| at >= left)
+        })
+        .peekable();
+
+    was_blocked
+        && !was_removed
+        && holders.peek().is_some()
+        && holders.all(|holder| holder.ended != Some(left))
 }
 
 /// Decides where recorded spans end, and which are too long.
@@ -525,5 +565,20 @@ mod tests {
             in_previous_order(&keys(&["a", "b", "c"]), keys(&["d", "c", "a"])),
             keys(&["a", "c", "d"])
         );
+    }
+
+    #[test]
+    fn waiter_that_leaves_during_a_hold_has_given_up() {
+        let timeline = timeline();
+        let waiter = |left| contender("dan", 200, None, Some(left));
+        assert!(has_given_up(&waiter(600), &timeline, LockKind::Mutex));
+
+        let removed = RecordedContender {
+            end: Some(ContenderEnd::ConsoleAction),
+            ..waiter(600)
+        };
+        assert!(!has_given_up(&removed, &timeline, LockKind::Mutex));
+        assert!(!has_given_up(&waiter(700), &timeline, LockKind::Mutex));
+        assert!(!has_given_up(&waiter(600), &timeline, LockKind::Election));
     }
 }

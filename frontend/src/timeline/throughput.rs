@@ -116,6 +116,21 @@ impl Throughput {
     }
 }
 
+/// An empty span in the middle of each column with failed attempts that were too short to record.
+pub fn unrecorded_failures(counts: &LockThroughput) -> Vec<Span> {
+    let middle = |(column, _): (u64, _)| {
+        let offset = column * counts.column_ms + counts.column_ms / 2;
+        let at = Timestamp(counts.from.0.saturating_add_unsigned(offset));
+        (at, at)
+    };
+
+    let columns = (0..).zip(&counts.failed_attempts);
+    columns
+        .filter(|(_, count)| **count > 0)
+        .map(middle)
+        .collect()
+}
+
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::Statement;
@@ -128,6 +143,7 @@ mod tests {
             from: Timestamp(0),
             column_ms: 10_000,
             acquisitions,
+            failed_attempts: Vec::new(),
         }
     }
 

@@ -217,6 +217,7 @@ pub(super) fn lane_row(
             ("past-long-wait", &lane.long_waits),
             ("past-hold", &lane.holds),
             ("past-long-hold", &lane.long_holds),
+            ("failed-attempt", &lane.failed_attempts),
         ];
         let used = spans.into_iter().filter(|(_, spans)| !spans.is_empty());
         used.map(|(class, spans)| (class, bars(range, spans)))

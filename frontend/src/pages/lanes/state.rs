@@ -18,8 +18,8 @@ use crate::state::{
 };
 use crate::text::{self, LockWords};
 use crate::timeline::{
-    Blame, DAY_MS, HOUR_MS, Shape, TimeRange, auto_range, clip_at, gap_sides, has_holds,
-    thinned_shape,
+    Blame, DAY_MS, HOUR_MS, Shape, Span, TimeRange, auto_range, clip_at, gap_sides, has_holds,
+    thinned_shape, unrecorded_failures,
 };
 
 const SAMPLE_INTERVAL_MS: i64 = 1_000;
@@ -163,6 +163,12 @@ impl LockState {
         self.blame.read().severity_of(&lock.first_holder()?.path)?;
         lock.held_since
             .filter(|since| self.ends_at_line() && self.range.get().contains(*since))
+    }
+
+    /// The failed attempts that have no lane, because their clients are unknown.
+    pub(super) fn unrecorded_failures(self) -> Vec<Span> {
+        let failures = |timeline: &LockTimeline| unrecorded_failures(&timeline.throughput);
+        self.timeline.last_value(failures).unwrap_or_default()
     }
 
     /// The edges of the times that are not recorded.

@@ -10,7 +10,7 @@ use crate::memo::memo;
 use crate::pages::lanes::state::LockState;
 use crate::state::{ClusterState, Rewind, shows_files};
 use crate::text;
-use crate::timeline::{CHART_WIDTH, RATE_WINDOW_MS, Throughput};
+use crate::timeline::{CHART_WIDTH, RATE_WINDOW_MS, Throughput, bars};
 
 /// The recorder commits once a second.
 const RECORDING_DELAY_MS: i64 = 1_000;
@@ -65,6 +65,10 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
     };
 
     let line = move || time_shapes(Vec::new, move || shapes.get(), Vec::new);
+    let failures = move || {
+        let marks = bars(state.range.get(), &state.unrecorded_failures());
+        Vec::from_iter((!marks.is_empty()).then_some(("failed-attempt", marks)))
+    };
     let blocked_line = move || {
         view! { <div class="flow blocked" style:clip-path=move || format!("inset(-2px 0 -2px {})", percent(split.get()))>{line()}</div> }
     };
@@ -76,6 +80,7 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
             </span>
             <div class="flow" style:clip-path=move || format!("inset(-2px {} -2px 0)", percent(CHART_WIDTH - split.get()))>{line()}</div>
             {when(move || split.get() < CHART_WIDTH, blocked_line)}
+            <div class="flow failures">{time_shapes(Vec::new, failures, Vec::new)}</div>
         </div>
     }
     .into_any()

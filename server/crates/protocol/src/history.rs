@@ -209,9 +209,11 @@ pub struct LockThroughput {
     pub from: Timestamp,
     /// The width of a column, in whole seconds.
     pub column_ms: u64,
-    /// The acquisitions that the console saw in each column, and the contenders that were too short to record. In a gap or a
-    /// thinned period, 0 means unknown.
+    /// The acquisitions that the console saw in each column, and the contenders that were too short to record and may have
+    /// held the lock. In a gap or a thinned period, 0 means unknown.
     pub acquisitions: Vec<u64>,
+    /// The contenders that were too short to record while another client held the lock exclusively.
+    pub failed_attempts: Vec<u64>,
 }
 
 /// How long a lock was held and awaited. Every hold and wait that overlaps the range counts. One that still lasts at the end of the

@@ -1,5 +1,7 @@
 //! The statistics of a lock's timeline: how long it was held and awaited, and how often it was acquired.
 
+use std::ops::Range;
+
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
     LockDurations, LockThroughput, Percentiles, RecordingGap, histogram_position,
@@ -16,6 +18,7 @@ pub(super) struct Tenure {
     /// Whether the console saw both the arrival and the acquisition.
     pub(super) is_start_observed: bool,
     pub(super) is_end_observed: bool,
+    pub(super) is_exclusive: bool,
 }
 
 impl Tenure {
@@ -78,24 +81,54 @@ impl Observation<'_> {
         // Aligned columns keep their values while the range follows the present.
         let offset = self.from.0.rem_euclid(column_ms.cast_signed());
         let from = Timestamp(self.from.0.saturating_sub(offset));
-        let mut acquisitions = vec![0; from.millis_until(self.to).div_ceil(column_ms) as usize];
+        let columns = |counts: Vec<(Timestamp, u64)>| {
+            let mut columns = vec![0; from.millis_until(self.to).div_ceil(column_ms) as usize];
+            for (at, count) in counts {
+                if let Some(column) = columns.get_mut((from.millis_until(at) / column_ms) as usize)
+                {
+                    *column += count;
+                }
+            }
+            columns
+        };
+
+        let taken = self.exclusive_periods();
+        let has_failed = |(at, _): &(Timestamp, u64)| {
+            let begun = &taken[..taken.partition_point(|period| period.start <= *at)];
+            begun.last().is_some_and(|period| period.contains(at))
+        };
+        let missed = self.missed.unwrap_or_default().iter().copied();
+        let (failed, mut acquired): (Vec<_>, Vec<_>) = missed.partition(has_failed);
 
         let seen = self
             .acquisitions()
-            .filter(|(tenure, _)| !tenure.was_found_holding())
-            .map(|(_, at)| (at, 1));
-        for (at, count) in seen.chain(self.missed.unwrap_or_default().iter().copied()) {
-            if let Some(column) = acquisitions.get_mut((from.millis_until(at) / column_ms) as usize)
-            {
-                *column += count;
-            }
-        }
+            .filter(|(tenure, _)| !tenure.was_found_holding());
+        acquired.extend(seen.map(|(_, at)| (at, 1)));
 
         LockThroughput {
             from,
             column_ms,
-            acquisitions,
+            acquisitions: columns(acquired),
+            failed_attempts: columns(failed),
         }
+    }
+
+    /// The times in which a new contender could not get the lock, sorted by their start.
+    fn exclusive_periods(&self) -> Vec<Range<Timestamp>> {
+        /// A count near the start or the end of a hold may include short holds beside it.
+        const MARGIN_MS: i64 = 1_000;
+
+        let period = |tenure: &Tenure| {
+            let start = Timestamp(tenure.acquired?.0.saturating_add(MARGIN_MS));
+            let end = tenure
+                .ended
+                .map_or(self.to, |end| Timestamp(end.0.saturating_sub(MARGIN_MS)));
+            (tenure.is_exclusive && start < end).then_some(start..end)
+        };
+
+        let mut periods: Vec<_> = self.tenures.iter().filter_map(period).collect();
+        periods.sort_unstable_by_key(|period| period.start);
+        periods
     }
 
     fn acquisitions(&self) -> impl Iterator<Item = (&Tenure, Timestamp)> {
@@ -194,6 +227,7 @@ mod tests {
             ended: ended.map(Timestamp),
             is_start_observed: true,
             is_end_observed: true,
+            is_exclusive: true,
         }
     }
 
@@ -273,5 +307,25 @@ mod tests {
         let durations = observation.durations();
         assert_eq!(longest(durations.held), Some((2_500, true)));
         assert_eq!(durations.waited_histogram.iter().sum::<u32>(), 1);
+    }
+
+    #[test]
+    fn missed_contenders_fail_only_during_an_exclusive_hold() {
+        let missed = [(Timestamp(2_500), 3), (Timestamp(4_500), 7)];
+        let counts = |is_exclusive| {
+            let hold = Tenure {
+                is_exclusive,
+                ..tenure(0, Some(0), Some(4_000))
+            };
+            let recorded = Observation {
+                missed: Some(&missed),
+                ..observation(vec![hold], &[])
+            };
+            let throughput = recorded.throughput();
+            [throughput.failed_attempts, throughput.acquisitions]
+        };
+
+        assert_eq!(counts(true), [[0, 3, 0, 0], [0, 0, 0, 7]]);
+        assert_eq!(counts(false), [[0, 0, 0, 0], [0, 3, 0, 7]]);
     }
 }

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
-use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterInfo, LockMode, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::durations::{Observation, Tenure};
 use super::reader::{LockFile, ZnodeRecord};
@@ -261,6 +261,7 @@ fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
         ended: record.until,
         is_start_observed: record.is_observed,
         is_end_observed: record.is_end_observed,
+        is_exclusive: matches!(member.mode, LockMode::Exclusive | LockMode::Write),
     }
 }
 
