@@ -381,6 +381,9 @@ impl Observations {
 
     /// A lock of one znode stays listed between two holders. In a large family its name may never be used again.
     fn free_single_lock(&self, path: &ZnodePath, change: &Change<'_>) -> Option<DetectedLock> {
+        /// A declaration may cover any number of names that form no family.
+        const MAX_FREE_SIBLINGS: usize = 100;
+
         let lock = change
             .old_catalog
             .locks
@@ -388,7 +391,12 @@ impl Observations {
             .or_else(|| self.idle_locks.get(path))?;
         let is_single =
             lock.kind == LockKind::Mutex && matches!(lock.rule, HolderRule::Znode { .. });
-        let parent = change.tree.get(&is_single.then(|| path.parent())??)?;
+        let parent = is_single.then(|| path.parent())??;
+        let mut siblings = within(&self.idle_locks, &parent).filter(|(other, _)| *other != path);
+        let parent = change
+            .tree
+            .get(&parent)
+            .filter(|_| siblings.nth(MAX_FREE_SIBLINGS).is_none())?;
 
         let is_free = parent.shows_children() && parent.child(path.name()).is_none();
         let is_listed = change.catalog.is_single_lock(path)

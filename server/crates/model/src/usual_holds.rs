@@ -91,13 +91,22 @@ impl RecentHolds {
         Some((OVERDUE_FACTOR * longest_ms).max(thresholds.waiting.warn.saturating_mul(1_000)))
     }
 
-    /// Holds of siblings that overlap and end together count as one: a process that leads many shards ends all its terms when it stops.
+    /// An overdue hold does not raise the limit.
     pub(crate) fn add(&mut self, duration_ms: u64, at: Timestamp, thresholds: &Thresholds) {
-        let is_same_end = !self.durations_ms.is_empty()
-            && self.at.millis_until(at) < duration_ms.min(SAME_END_MS);
         let is_overdue = self
             .limit_ms(thresholds)
             .is_some_and(|limit_ms| duration_ms >= limit_ms);
+        self.push(duration_ms, at, is_overdue);
+    }
+
+    pub(crate) fn add_ordinary(&mut self, duration_ms: u64, at: Timestamp) {
+        self.push(duration_ms, at, false);
+    }
+
+    /// Holds of siblings that overlap and end together count as one: a process that leads many shards ends all its terms when it stops.
+    fn push(&mut self, duration_ms: u64, at: Timestamp, is_overdue: bool) {
+        let is_same_end = !self.durations_ms.is_empty()
+            && self.at.millis_until(at) < duration_ms.min(SAME_END_MS);
         let duration_ms = u32::try_from(duration_ms).unwrap_or(u32::MAX);
 
         if !is_same_end {

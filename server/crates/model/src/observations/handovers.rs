@@ -167,13 +167,13 @@ impl Handovers {
             score: if is_confirmed { MAX_SCORE } else { 0 },
             ..Candidate::default()
         });
-        candidate
-            .holds
-            .add(duration_ms, change.at, change.thresholds);
 
-        if !is_named && (has_shared_work || owns_siblings) {
+        // No hold is an incident before the lock is known.
+        candidate.holds.add_ordinary(duration_ms, change.at);
+
+        if has_shared_work || owns_siblings && !is_named {
             candidate.score = candidate.score.saturating_sub(PENALTY);
-        } else if is_handover && duration_ms < MAX_TURN_MS {
+        } else if is_handover && !owns_siblings && duration_ms < MAX_TURN_MS {
             candidate.score = MAX_SCORE.min(candidate.score + 1);
         }
 

@@ -4,7 +4,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
 
 use super::lock_or_election::says_election;
-use super::zookeeper::{first_label, has_lock_word, kind_of_label};
+use super::zookeeper::{first_label, has_lock_word, kind_of_label, kind_of_name};
 use super::{DetectedLock, Detection, IdentityPin, Recipe, ReleaseRule, Structure, shapes, within};
 use crate::family_patterns::family_pattern;
 use crate::holders::HolderRule;
@@ -175,5 +175,6 @@ fn numbered_kind(directory: &Directory<'_>) -> Option<MemberKind> {
 }
 
 fn is_named_as_election(path: &ZnodePath) -> bool {
-    path.name() == "master" || path.segments().rev().take(2).any(says_election)
+    kind_of_name(path.name()) == Some(LockKind::Election)
+        || path.segments().rev().take(2).any(says_election)
 }

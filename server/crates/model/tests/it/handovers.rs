@@ -201,20 +201,21 @@ fn held_siblings_are_no_group() {
 #[test]
 fn limit_follows_ordinary_holds_but_not_incidents() {
     let mut scene = Scene::new();
-    scene.hold("/job", 3, 20);
+    scene.take_turns("/job", &[1, 2], 8);
+    scene.hold("/job", 3, 40);
     scene.take_turns("/job", &[1, 2], 40);
 
     for _ in 0..3 {
         scene.create("/job", 3);
-        assert_eq!(scene.verdicts_after(59), []);
+        assert_eq!(scene.verdicts_after(119), []);
         assert_eq!(scene.verdicts_after(1), [OVERDUE]);
         scene.wait(600);
         scene.delete("/job");
     }
 
-    (0..8).for_each(|turn| scene.hold("/job", 1 + turn % 2, 100));
+    (0..8).for_each(|turn| scene.hold("/job", 1 + turn % 2, 200));
     scene.create("/job", 3);
-    assert_eq!(scene.verdicts_after(100), [], "the new normal");
+    assert_eq!(scene.verdicts_after(200), [], "the new normal");
 }
 
 #[test]
@@ -242,7 +243,7 @@ fn restarts_flags_and_markers_are_no_locks() {
         ("/flags/maintenance", &[1]),
         ("/flags/maintenance", &[0]),
         ("/running/import-?", &[1, 2, 3]),
-        ("/service/leader", &[1, 2, 3]),
+        ("/service/scheduler-leader", &[1, 2, 3]),
         ("/service/candidate-#", &[1, 2, 3]),
     ];
 
@@ -276,6 +277,16 @@ fn shards_that_move_together_are_no_locks() {
         owned.iter().for_each(|shard| scene.delete(shard));
     }
     scene.create(shards[0], 1);
+    scene.assert_no_lock();
+}
+
+#[test]
+fn owner_of_many_named_shards_may_restart() {
+    let mut scene = Scene::new();
+    let shards: Vec<_> = (0..20).map(|_| scene.create("/locks/shard-?", 1)).collect();
+    shards.iter().for_each(|shard| scene.delete(shard));
+
+    scene.create(&shards[0], 2);
     scene.assert_no_lock();
 }
 
