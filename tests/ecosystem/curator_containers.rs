@@ -44,7 +44,7 @@ async fn semaphore_stays_held_without_its_inner_lock() {
 
         let mut codes = lock.findings.iter().map(|finding| finding.code());
         codes
-            .find(|code| *code == FindingCode::ContendersGiveUp)
+            .find(|code| *code == FindingCode::HeldLong)
             .ok_or("not yet")
     })
     .await;

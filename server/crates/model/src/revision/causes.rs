@@ -282,7 +282,8 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
         for (.., other) in locks {
             // A client may wait behind several of these locks.
             let sum = first.harm.blocked.saturating_add(other.harm.blocked);
-            first.harm.blocked = sum.min(revision.waits().blocked_by_session(session));
+            let in_line = sum.min(revision.waits().blocked_by_session(session));
+            first.harm.blocked = in_line.max(first.harm.blocked).max(other.harm.blocked);
             first.harm.level = first.harm.level.max(other.harm.level);
             first.severity = first.severity.max(other.severity);
             first.symptoms.push(other.cause);

@@ -335,6 +335,11 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
     }
 
     match finding.profile().fix? {
+        FixKind::Release
+            if finding.profile().role == FindingRole::Wait && state.may_be_election(path) =>
+        {
+            None
+        }
         FixKind::Release => release(revision, path, finding.members.first()?),
         FixKind::Fix | FixKind::DeadLetter | FixKind::GiveBack | FixKind::Dismiss => None,
     }
