@@ -238,17 +238,19 @@ mod tests {
 
     #[test]
     fn short_lived_directories_do_not_displace_a_busy_lock() {
+        let thresholds = Thresholds::default();
         let busy = path("/locks/busy");
         let mut holds = UsualHolds::default();
-        (0..20).for_each(|second| holds.add(&busy, 400, Timestamp(second * 1_000)));
+        (0..20).for_each(|second| holds.add(&busy, 400, Timestamp(second * 1_000), &thresholds));
 
         for number in 0..5 * UsualHolds::MAX_FAMILIES {
             holds.add(
                 &path(&format!("/jobs/{number}/lock")),
                 10,
                 Timestamp(100_000),
+                &thresholds,
             );
-            assert!(holds.0.len() <= UsualHolds::MAX_FAMILIES);
+            assert!(holds.families.len() <= UsualHolds::MAX_FAMILIES);
         }
 
         assert_eq!(holds.usual_ms(&busy), Some(400));
