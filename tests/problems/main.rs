@@ -1,5 +1,6 @@
 //! `make test-problems`: findings, incidents, alerts, the recording and the demo, with ZooKeeper and kazoo. These tests wait for thresholds.
 
+mod claim_places;
 mod damaged_files;
 mod demo;
 mod families;

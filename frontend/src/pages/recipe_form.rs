@@ -29,6 +29,7 @@ pub(crate) struct RecipeForm {
     members: RwSignal<String>,
     readers: RwSignal<String>,
     capacity: RwSignal<String>,
+    claims: RwSignal<String>,
     /// The pointer of `Json` is in its own field.
     identity: RwSignal<IdentityDecoder>,
     pointer: RwSignal<String>,
@@ -51,6 +52,7 @@ impl RecipeForm {
             members: RwSignal::default(),
             readers: RwSignal::default(),
             capacity: RwSignal::default(),
+            claims: RwSignal::default(),
             identity: RwSignal::default(),
             pointer: RwSignal::default(),
             persistent: RwSignal::new(false),
@@ -85,6 +87,7 @@ impl RecipeForm {
         for (field, text) in [
             (self.members, &declaration.members),
             (self.readers, &declaration.readers),
+            (self.claims, &declaration.claims),
             (self.note, &declaration.note),
             (self.runbook, &declaration.runbook),
         ] {
@@ -131,6 +134,7 @@ impl RecipeForm {
             self.members,
             self.readers,
             self.capacity,
+            self.claims,
             self.pointer,
             self.note,
             self.runbook,
@@ -170,6 +174,7 @@ impl RecipeForm {
                 }
                 _ => None,
             },
+            claims: typed(self.claims).filter(|_| kind.is_none() || is_queue(kind)),
             identity: match self.identity.get() {
                 IdentityDecoder::Json(_) => {
                     IdentityDecoder::Json(self.pointer.get().trim().to_owned())
@@ -182,8 +187,10 @@ impl RecipeForm {
             runbook: typed(self.runbook),
         };
 
-        let has_effect =
-            kind.is_some() || !declaration.actions || declaration.team_note().is_some();
+        let has_effect = kind.is_some()
+            || declaration.claims.is_some()
+            || !declaration.actions
+            || declaration.team_note().is_some();
         has_effect.then_some(declaration)
     }
 }
@@ -270,6 +277,12 @@ const CAPACITY: TextInput = TextInput {
     help: None,
     testid: "recipe-capacity",
 };
+const CLAIMS: TextInput = TextInput {
+    label: "Directory of claims",
+    hint: "{parent}/locks/{name}",
+    help: Some("Where the consumers of a queue claim its items, such as Curator's lock path."),
+    testid: "recipe-claims",
+};
 const POINTER: TextInput = TextInput {
     label: "JSON pointer",
     hint: "/owner/host",
@@ -331,6 +344,9 @@ fn form_fields(form: RecipeForm) -> impl IntoView {
     let kind_field = move || match kind.get() {
         Some(DeclaredKind::ReadWrite) => input(READERS, form.readers).into_any(),
         Some(DeclaredKind::Semaphore) => input(CAPACITY, form.capacity).into_any(),
+        None | Some(DeclaredKind::Queue | DeclaredKind::PriorityQueue) => {
+            input(CLAIMS, form.claims).into_any()
+        }
         _ => ().into_any(),
     };
 

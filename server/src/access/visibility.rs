@@ -89,7 +89,10 @@ impl Visibility {
 
     /// Whether the directories that a declared recipe names are visible. Its pattern is checked as if it were a path.
     pub fn can_see_declaration(&self, declaration: &Declaration) -> bool {
-        ZnodePath::parse(&declaration.path).is_ok_and(|path| self.can_see(&path))
+        ZnodePath::parse(&declaration.path).is_ok_and(|path| {
+            let claims = declaration.claims_of(&path);
+            self.can_see(&path) && claims.is_none_or(|claims| self.can_see(&claims))
+        })
     }
 
     fn rules(&self) -> RulesAt<'_> {

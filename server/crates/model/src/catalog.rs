@@ -15,14 +15,15 @@ use crate::members::{
     classify_child,
 };
 use crate::recipes::{
-    ApplicationRoots, DetectedLock, DetectedQueue, Detection, Symptom, dependent_directories,
-    detect, is_lease_directory, is_lease_name, is_single_lock_name, lock_by_recipe,
-    may_be_single_lock, symptoms, within,
+    ApplicationRoots, DetectedLock, DetectedQueue, Detection, Symptom, TakenItems,
+    dependent_directories, detect, is_lease_directory, is_lease_name, is_single_lock_name,
+    lock_by_recipe, may_be_single_lock, symptoms, within,
 };
 use crate::set_entry;
 use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
 use crate::usual_holds::{Role, Roles};
 
+mod claim_places;
 mod directories;
 mod ephemerals;
 mod sizes;
@@ -31,6 +32,7 @@ pub(crate) use directories::is_left_over;
 pub(crate) use ephemerals::EphemeralIndex;
 pub(crate) use sizes::list_bytes;
 
+use claim_places::ClaimPlaces;
 use directories::Directories;
 use sizes::Sizes;
 
@@ -41,6 +43,7 @@ pub struct Catalog {
     /// By directory, with the transaction that created it. It outlasts the directory's index, which has a copy.
     evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
     pub(crate) roles: Roles,
+    pub(crate) claim_places: ClaimPlaces,
     pub(crate) member_indexes: MemberIndexes,
     pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
@@ -55,7 +58,7 @@ impl Catalog {
         catalog
             .applications
             .add_directories(tree, &ZnodePath::root(), &mut directories);
-        catalog.detect_at(tree, &directories);
+        catalog.detect_at(tree, &mut directories);
         catalog
     }
 
@@ -130,6 +133,7 @@ impl Catalog {
             if is_leaf
                 && !path.name().ends_with(INNER_LOCK_SUFFIX)
                 && !may_be_single_lock(&path, znode)
+                && catalog.declarations.claims_of(&path).is_none()
             {
                 continue;
             }
@@ -221,7 +225,7 @@ impl Catalog {
         }
 
         self.directories.update(before, after, differences);
-        self.detect_at(after, &changed);
+        self.detect_at(after, &mut changed);
         changed
     }
 
@@ -259,8 +263,13 @@ impl Catalog {
         };
         changed.extend(self.locks.keys().filter(has_new_mark).cloned());
 
+        let has_new_claims =
+            |path: &&ZnodePath| self.declarations.claims_of(path) != declarations.claims_of(path);
+        let queues = directories.iter().chain(self.claim_places.by_queue.keys());
+        changed.extend(queues.filter(has_new_claims).cloned());
+
         self.declarations = declarations;
-        self.detect_at(tree, &changed);
+        self.detect_at(tree, &mut changed);
         changed
     }
 
@@ -291,7 +300,7 @@ impl Catalog {
         changed.extend(patterns.iter().filter_map(ZnodePath::parent));
         changed.extend(patterns);
 
-        self.detect_at(tree, &changed);
+        self.detect_at(tree, &mut changed);
         changed
     }
 
@@ -327,7 +336,7 @@ impl Catalog {
             self.evidence.insert(path, (znode.stat().czxid, evidence));
         }
 
-        self.detect_at(tree, &changed);
+        self.detect_at(tree, &mut changed);
         changed
     }
 
@@ -416,19 +425,91 @@ impl Catalog {
         }
     }
 
-    fn detect_at(&mut self, tree: &Tree, directories: &BTreeSet<ZnodePath>) {
-        for path in directories {
+    /// Whether a directory was declared or seen to hold claims.
+    pub(crate) fn holds_claims(&self, path: &ZnodePath) -> bool {
+        self.claim_places.contains(path) || self.roles.get(path) == Some(&Role::Claims)
+    }
+
+    /// A declaration outranks what was learned. A znode that never had children needs neither.
+    fn claim_place(&self, tree: &Tree, queue: &ZnodePath) -> Option<ZnodePath> {
+        let place =
+            self.declarations
+                .claims_of(queue)
+                .or_else(|| match self.roles.get(queue)? {
+                    Role::Queue { claims, .. } => claims.clone(),
+                    _ => None,
+                })?;
+
+        let znode = tree.get(queue)?;
+        (znode.child_count() > 0 || znode.stat().children_created() > 0).then_some(place)
+    }
+
+    /// Adds the queues and the directories of claims that depend on the changed directories.
+    fn update_claim_places(&mut self, tree: &Tree, changed: &mut BTreeSet<ZnodePath>) {
+        let mut places = BTreeSet::new();
+        for path in changed.iter() {
+            let place = self.claim_place(tree, path);
+            if place.as_ref() != self.claim_places.of(path) {
+                self.claim_places.set(path, place, &mut places);
+            }
+        }
+        changed.extend(places);
+
+        let queues = changed
+            .iter()
+            .flat_map(|path| self.claim_places.queues(path));
+        let queues: Vec<ZnodePath> = queues.cloned().collect();
+        changed.extend(queues);
+    }
+
+    /// Adds what the queue's own directory does not show.
+    fn complete_queue(&self, mut queue: DetectedQueue, directory: &Directory<'_>) -> DetectedQueue {
+        if !queue.item_kind.may_be_claimed_anywhere() || queue.has_claims_beside_items() {
+            return queue;
+        }
+
+        if let Some(claims) = self.claim_places.of(directory.path) {
+            let is_shared = self.claim_places.queues(claims).nth(1).is_some();
+            queue.taken_items =
+                TakenItems::scan_place(directory, claims, is_shared).unwrap_or_default();
+            queue.claims = Some(claims.clone());
+            queue.may_have_unseen_claims = self.declarations.claims_of(directory.path).is_none();
+        }
+
+        let role = self.roles.get(directory.path);
+        if matches!(
+            role,
+            Some(Role::Queue {
+                is_confirmed: true,
+                ..
+            })
+        ) && queue.is_hand_written(directory)
+        {
+            queue.recipe.confidence = Confidence::Observed;
+        }
+        queue
+    }
+
+    /// Also examines the directories that are linked to these by claims, and adds them.
+    fn detect_at(&mut self, tree: &Tree, directories: &mut BTreeSet<ZnodePath>) {
+        self.update_claim_places(tree, directories);
+
+        for path in directories.iter() {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let detected = directory.and_then(|directory| {
                 let detection = detect(&directory, &self.applications, &self.roles)?;
-                Some((detection, directory))
+                let is_declared_lock =
+                    matches!(&detection, Detection::Lock(lock) if lock.recipe.declared.is_some());
+                (is_declared_lock || !self.holds_claims(path)).then_some((detection, directory))
             });
 
             let (lock, queue) = match detected {
                 Some((Detection::Lock(lock), directory)) => {
                     (Some(lock.judged(&self.declarations, &directory)), None)
                 }
-                Some((Detection::Queue(queue), _)) => (None, Some(queue)),
+                Some((Detection::Queue(queue), directory)) => {
+                    (None, Some(self.complete_queue(queue, &directory)))
+                }
                 None => (None, None),
             };
             store(&mut self.locks, path, lock);

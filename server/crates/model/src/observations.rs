@@ -30,6 +30,7 @@ mod handovers;
 mod holds;
 mod missing_sessions;
 mod queue_growth;
+mod queue_roles;
 mod recent;
 mod returning_items;
 mod zxid_ages;
@@ -41,6 +42,7 @@ use handovers::Handovers;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 use queue_growth::QueueGrowth;
+use queue_roles::QueueRoles;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 use zxid_ages::ZxidAges;
 
@@ -50,6 +52,7 @@ pub(crate) struct Observations {
     pub(crate) tenures: OrdMap<ZnodePath, Tenure>,
     pub(crate) usual_holds: UsualHolds,
     pub(crate) handovers: Handovers,
+    pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
     /// The locks that their counters have told from an election, each with the czxid of its holder then.
@@ -241,6 +244,7 @@ impl Observations {
         }
 
         self.handovers.update(change, &mut self.usual_holds);
+        self.queue_roles.update(change, &mut self.usual_holds);
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
@@ -340,9 +344,9 @@ impl Observations {
         });
 
         // A directory that the console may not read, or leaves out, only seems to be empty.
-        let znode = tree
-            .get(path)
-            .filter(|znode| !is_known && !is_part && znode.shows_children());
+        let znode = tree.get(path).filter(|znode| {
+            !is_known && !is_part && !catalog.holds_claims(path) && znode.shows_children()
+        });
 
         // A declared directory is recognised even if it is empty.
         let lock = before

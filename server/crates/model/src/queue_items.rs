@@ -120,7 +120,10 @@ impl<'a> QueueItems<'a> {
         let visible = self.visible_directory.child(name)?;
         let child = self.classify(name, znode)?;
         let stat = znode.stat();
-        let taken_by = self.claim(name).and_then(|(_, session)| session);
+        let visible_claim = self
+            .visible_claims
+            .and_then(|claims| claims.child(&self.claim_name(name)));
+        let taken_by = visible_claim.and_then(|_| self.claim(name)?.1);
         let declared = self.queue.recipe.declared.as_ref();
         let is_numbered =
             self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);

@@ -368,6 +368,15 @@ impl Tree {
         self.put(path, record);
     }
 
+    /// Whether a znode is known not to exist. Below a private or left-out znode, that is unknown.
+    pub(crate) fn lacks(&self, path: &ZnodePath) -> bool {
+        let mut ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
+        self.get(path).is_none()
+            && ancestors
+                .find_map(|path| self.get(&path))
+                .is_some_and(Znode::shows_children)
+    }
+
     /// Sorted from the root down.
     pub fn missing_ancestors(&self, path: &ZnodePath) -> Vec<ZnodePath> {
         let ancestors = std::iter::successors(path.parent(), ZnodePath::parent);

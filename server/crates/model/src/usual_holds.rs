@@ -23,7 +23,7 @@ pub struct UsualHolds {
     roles: Roles,
 }
 
-/// By [`family_pattern`].
+/// Locks by [`family_pattern`]. Queues and their claims by path, because siblings have different directories of claims.
 pub(crate) type Roles = OrdMap<ZnodePath, Role>;
 
 /// What the clients use a path for, as their behaviour has shown.
@@ -36,6 +36,15 @@ pub enum Role {
     EphemeralLock,
     /// The same with a persistent znode.
     PersistentLock,
+    /// A directory of items.
+    Queue {
+        /// Where consumers claim them.
+        claims: Option<ZnodePath>,
+        /// Whether they have left in order. Only a hand-written queue needs that evidence.
+        is_confirmed: bool,
+    },
+    /// A directory of claims, even if it is unclear to which queue they belong.
+    Claims,
 }
 
 /// The last holds in one family of locks.

@@ -19,6 +19,8 @@ fact!(
         },
         /// It has changed hands like a lock.
         Handovers,
+        /// Its items have left like those of a queue.
+        ItemsLeftInOrder,
         /// A declared recipe matches it.
         Declared {
             recipe: Verbatim,
@@ -57,6 +59,10 @@ pub struct Declaration {
     /// For a semaphore: the maximum number of holders.
     #[serde(default)]
     pub capacity: Option<u32>,
+    /// For a queue: the directory in which a consumer creates an ephemeral znode with the name of its item, such as Curator's lock
+    /// path. `{parent}` and `{name}` stand for the parent and the name of the queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claims: Option<String>,
     /// How the identity of a member is read from its data.
     #[serde(default)]
     pub identity: IdentityDecoder,
@@ -90,12 +96,24 @@ impl Declaration {
             readers: None,
             persistent: false,
             capacity: None,
+            claims: None,
             identity: IdentityDecoder::default(),
             unique_names: false,
             actions: true,
             note: None,
             runbook: None,
         }
+    }
+
+    /// The directory of the claims of a queue. `None` if none is declared, or if the result is not a path.
+    pub fn claims_of(&self, queue: &ZnodePath) -> Option<ZnodePath> {
+        let (parent, name) = queue.as_str().rsplit_once('/')?;
+        let path = self
+            .claims
+            .as_ref()?
+            .replace("{parent}", parent)
+            .replace("{name}", name);
+        ZnodePath::parse(&path).ok()
     }
 
     /// `None` if it has neither a note nor a runbook.

@@ -83,7 +83,8 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
 /// Whether the user could not take the plan back, and so must type its confirmation.
 pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     let outline = Outline::of(plan);
-    if outline.warns(WarningCode::NoUndo) {
+    // In a hand-written queue, a second move may not undo the effects of the first.
+    if outline.warns(WarningCode::NoUndo) || outline.warns(WarningCode::ObservedQueue) {
         return true;
     }
 

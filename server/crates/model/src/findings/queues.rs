@@ -115,7 +115,10 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
         .clone()
         .into_iter()
         .chain(counterparts(&queue.items));
-    candidates.any(|path| state.tree.get(&path).is_some_and(Znode::is_partial))
+    candidates.any(|path| {
+        state.tree.get(&path).is_some_and(Znode::is_partial)
+            || state.leave_out.top_above(&path).is_some()
+    })
 }
 
 /// Whether its application is stopped, or has only just started. A Solr node can leave its last message behind (observed with 9.10.1).

@@ -344,9 +344,14 @@ impl Declarations {
         (!is_member).then_some(found)
     }
 
-    /// The declared directories of a tree. Subtrees that no pattern can match are skipped.
+    /// The directories of a tree whose layout or claims are declared. Subtrees that no pattern can match are skipped.
     pub(crate) fn directories(&self, tree: &Tree) -> BTreeSet<ZnodePath> {
-        let patterns = || self.layouts().map(|declared| &declared.path);
+        let patterns = || {
+            self.0
+                .iter()
+                .filter(|declared| declared.is_layout() || declared.declaration.claims.is_some())
+                .map(|declared| &declared.path)
+        };
         let mut found = BTreeSet::new();
         let start: Vec<PatternProgress> = patterns().map(PathPattern::start).collect();
         let mut open = vec![(ZnodePath::root(), tree.root(), start)];
@@ -368,7 +373,7 @@ impl Declarations {
             let matches = patterns()
                 .zip(&progress)
                 .any(|(pattern, progress)| pattern.accepts(*progress));
-            if matches && self.of(&path).is_some() {
+            if matches && (self.of(&path).is_some() || self.claims_of(&path).is_some()) {
                 found.insert(path);
             }
         }

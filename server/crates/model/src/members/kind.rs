@@ -226,6 +226,18 @@ impl MemberKind {
         }
     }
 
+    /// Whether the application decides if and where consumers claim such items.
+    pub(crate) fn may_be_claimed_anywhere(self) -> bool {
+        matches!(
+            self,
+            Self::CuratorItem
+                | Self::NumberedItem
+                | Self::Sequential
+                | Self::DeclaredItem
+                | Self::DeclaredPriorityItem
+        )
+    }
+
     pub(crate) fn is_declared(self) -> bool {
         matches!(
             self,

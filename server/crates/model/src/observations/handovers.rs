@@ -257,7 +257,9 @@ fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
         catalog.locks.get(path).is_some_and(|lock| !lock.is_guess())
             || catalog.queues.contains_key(path)
     };
-    is_known(path) || outer_directory(path).is_some_and(|outer| is_known(&outer))
+    is_known(path)
+        || catalog.holds_claims(path)
+        || outer_directory(path).is_some_and(|outer| is_known(&outer))
 }
 
 fn holder_at(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Option<Holder> {

@@ -10,7 +10,7 @@ use zooscope_protocol::action::{
     ReturnPosition, TailPosition, TouchedZnode, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Refusal, SessionId, Step};
+use zooscope_protocol::{Confidence, Refusal, SessionId, Step};
 
 use super::checks::{expected_znode, identity_guards};
 use super::draft::Draft;
@@ -134,6 +134,11 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec
         warnings.push(Warning::AgeResets);
     }
 
-    warnings.push(Warning::UnknownConsumers);
+    // Only the reactions of libraries are known.
+    if item.queue.recipe.confidence != Confidence::Certain {
+        warnings.retain(|warning| !matches!(warning, Warning::OldConsumerReaction { .. }));
+    }
+
+    warnings.push(item.unknown_consumers());
     warnings
 }

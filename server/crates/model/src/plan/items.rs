@@ -8,6 +8,7 @@ use super::checks::{
     check_actions_on, check_unprotected, current_znode, expected_znode, identity_guards,
 };
 use super::draft::Draft;
+use super::left_out::check_mirrored;
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
@@ -27,6 +28,8 @@ pub(super) struct QueuedItem<'a> {
     pub(super) items: QueueItems<'a>,
     pub(super) item: Item,
     pub(super) znode: &'a Znode,
+    /// The directory of the claims and its ancestors, as far as they do not exist. The server removes empty containers.
+    missing_directories: Vec<ZnodePath>,
 }
 
 impl<'a> QueuedItem<'a> {
@@ -40,12 +43,22 @@ impl<'a> QueuedItem<'a> {
 
         let items = state.items(queue).ok_or_else(not_item)?;
         let item = items.item(target.path.name()).ok_or_else(not_item)?;
+
+        let mut missing_directories = Vec::new();
+        if let Some(claims) = &queue.claims {
+            let claim = claims.child(&item.name).map_err(|_| not_item())?;
+            check_mirrored(state, &claim)?;
+            check_actions_on(state, claims)?;
+            missing_directories = state.tree.missing_ancestors(&claim);
+        }
+
         Ok(Self {
             queue_path,
             queue,
             items,
             item,
             znode,
+            missing_directories,
         })
     }
 
@@ -60,11 +73,21 @@ impl<'a> QueuedItem<'a> {
 
         let mut warnings = self.in_flight_warnings();
         if !self.is_dead_letter() {
-            warnings.push(Warning::UnknownConsumers);
+            warnings.push(self.unknown_consumers());
         }
 
+        let directories = self
+            .missing_directories
+            .iter()
+            .map(|path| Step::CreateDirectory {
+                path: path.clone(),
+                acl_of: self.queue.items.clone(),
+            });
+
         Ok(Draft {
-            steps: self.try_lock_step(&self.item.name)?.into_iter().collect(),
+            steps: directories
+                .chain(self.try_lock_step(&self.item.name)?)
+                .collect(),
             guards,
             warnings,
             identities: vec![expected_znode(&target.path, self.znode)],
@@ -140,25 +163,26 @@ impl<'a> QueuedItem<'a> {
 
     /// Warns that a consumer may be processing the item although the tree does not show it.
     fn in_flight_warnings(&self) -> Vec<Warning> {
-        let mut warnings = Vec::new();
-        if self.queue.claims.is_some() || self.is_dead_letter() {
-            return warnings;
+        let declared = self.queue.recipe.declared.is_some();
+        let has_claims = self.queue.claims.is_some();
+
+        if self.queue.may_have_unseen_claims && (has_claims || !declared) {
+            vec![Warning::LockPathUnknown]
+        } else if has_claims || self.is_dead_letter() {
+            Vec::new()
+        } else {
+            vec![Warning::InFlightInvisible { declared }]
         }
+    }
 
-        warnings.push(Warning::InFlightInvisible {
-            declared: self.queue.recipe.declared.is_some(),
-        });
-
-        if self
-            .queue
-            .recipe
-            .names
-            .contains(&"curator.DistributedQueue")
-        {
-            warnings.push(Warning::LockPathUnknown);
+    /// Says how little the console knows about the application.
+    pub(super) fn unknown_consumers(&self) -> Warning {
+        match self.queue.recipe.confidence {
+            Confidence::Observed => Warning::ObservedQueue {
+                queue: (&self.queue_path).into(),
+            },
+            _ => Warning::UnknownConsumers,
         }
-
-        warnings
     }
 }
 

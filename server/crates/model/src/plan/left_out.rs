@@ -87,6 +87,11 @@ pub(super) fn check_steps(state: &ClusterState, steps: &[Step]) -> Result<(), Re
 fn left_out_sibling(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
     let has_members = may_hold_members(state.tree.get(directory)?);
 
+    let claims = state.catalog.claim_places.of(directory).cloned();
+    if let Some(top) = successors(claims, ZnodePath::parent).find(|path| is_left_out(state, path)) {
+        return Some(top);
+    }
+
     // Salt's leases are persistent and have no numbers, but only a semaphore has this inner lock.
     let mut siblings = counterparts(directory).into_iter();
     siblings.find(|sibling| {

@@ -46,7 +46,10 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
 
         children.likely_queue = is_likely.then_some(Warning::Protection { protection });
         children.is_consumed = queue.kind != QueueKind::DeadLetter;
-        children.claims = queue.claims.clone();
+        children.claims = queue
+            .claims
+            .clone()
+            .filter(|claims| !state.tree.lacks(claims));
     }
 
     children
@@ -60,7 +63,12 @@ pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
         return None;
     }
 
-    queue.claims.as_ref()?.child(item.name()).ok()
+    // The server removes an empty container, and a claim cannot be tried without it.
+    let claims = queue
+        .claims
+        .as_ref()
+        .filter(|claims| !state.tree.lacks(claims))?;
+    claims.child(item.name()).ok()
 }
 
 impl NewChildren {

@@ -195,8 +195,13 @@ fn owner<'a>(state: &'a ClusterState, znode: &ZnodePath) -> Option<Owner<'a>> {
     None
 }
 
-/// The queue whose consumers claim their items in this directory beside it.
+/// The queue whose consumers claim their items in this directory.
 fn queue_of_claims(state: &ClusterState, directory: &ZnodePath) -> Option<ZnodePath> {
+    let mut known = state.catalog.claim_places.queues(directory);
+    if let Some(path) = known.find(|path| state.queue(path).is_some()) {
+        return Some(path.clone());
+    }
+
     let mut names = LOCK_PATH_SUFFIXES
         .iter()
         .filter_map(|suffix| directory.name().strip_suffix(suffix));

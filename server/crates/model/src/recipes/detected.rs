@@ -66,6 +66,8 @@ pub(crate) struct DetectedQueue {
     pub(crate) item_kind: MemberKind,
     /// The directory in which consumers claim items.
     pub(crate) claims: Option<ZnodePath>,
+    /// Whether consumers can claim items, and neither the layout nor a declaration says where.
+    pub(crate) may_have_unseen_claims: bool,
     pub(crate) depth: u32,
     pub(crate) taken_items: TakenItems,
     pub(crate) oldest: Option<Timestamp>,
@@ -319,6 +321,7 @@ impl DetectedQueue {
             recipe,
             kind,
             item_kind,
+            may_have_unseen_claims: item_kind.may_be_claimed_anywhere(),
             depth: saturating_u32(members.map_or(0, Members::len)),
             taken_items: taken_items.unwrap_or_default(),
             oldest: oldest.map(|item| item.stat().ctime),
@@ -328,6 +331,25 @@ impl DetectedQueue {
             items,
             claims,
         })
+    }
+
+    /// Whether only its shape is known, so that the way its items leave decides. A moved item would no longer be ephemeral.
+    pub(crate) fn is_hand_written(&self, directory: &Directory<'_>) -> bool {
+        let items = directory.members(self.item_kind);
+
+        matches!(
+            self.recipe.confidence,
+            Confidence::Likely | Confidence::Observed
+        ) && self.item_kind == MemberKind::NumberedItem
+            && !self.recipe.is_protected()
+            && items.is_some_and(|items| items.persistent_count == items.len())
+    }
+
+    pub(crate) fn detection_reason(&self) -> DetectionReason {
+        match self.recipe.confidence {
+            Confidence::Observed => DetectionReason::ItemsLeftInOrder,
+            _ => self.recipe.detection_reason(),
+        }
     }
 
     pub(crate) fn has_claims_beside_items(&self) -> bool {
@@ -453,6 +475,51 @@ impl TakenItems {
             consumers: Some(saturating_u32(sessions.len())),
             since: holders.iter().map(|holder| holder.ctime).min(),
             orphans: Vec::new(),
+        })
+    }
+
+    /// Counts the claims in a declared or learned directory, where they can have any names. It may be a container that the server has
+    /// removed. If several queues share it, a claim without an item is no fault.
+    pub(crate) fn scan_place(
+        queue: &Directory<'_>,
+        place: &ZnodePath,
+        is_shared: bool,
+    ) -> Option<Self> {
+        if queue.tree.lacks(place) {
+            return Some(Self::NONE);
+        }
+        let directory = queue
+            .tree
+            .get(place)
+            .filter(|znode| znode.shows_children())?;
+
+        let scanned = directory.children().take(Self::MAX_SCANNED);
+        let (claims, others): (Vec<_>, Vec<_>) = scanned
+            .filter(|(_, znode)| !znode.is_persistent())
+            .partition(|(name, _)| queue.znode.child(name).is_some());
+        let sessions: BTreeSet<SessionId> = claims
+            .iter()
+            .filter_map(|(_, claim)| claim.stat().owner())
+            .collect();
+        let unscanned = directory.child_count().saturating_sub(Self::MAX_SCANNED);
+
+        let orphans = others
+            .into_iter()
+            .filter(|(name, _)| !is_shared && sequence::split(name).is_some())
+            .filter_map(|(name, claim)| {
+                Some(OrphanedClaim {
+                    path: place.child(name).ok()?,
+                    czxid: claim.stat().czxid,
+                })
+            });
+
+        Some(Self {
+            in_flight: Some(saturating_u32(
+                queue.znode.child_count().min(claims.len() + unscanned),
+            )),
+            consumers: Some(saturating_u32(sessions.len())),
+            since: claims.iter().map(|(_, claim)| claim.stat().ctime).min(),
+            orphans: orphans.collect(),
         })
     }
 

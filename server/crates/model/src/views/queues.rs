@@ -54,7 +54,7 @@ pub fn queue_detection_reason(
     revision: &Revision,
     path: &ZnodePath,
 ) -> Option<Statement<DetectionReason>> {
-    Some(revision.queue(path)?.recipe.detection_reason().into())
+    Some(revision.queue(path)?.detection_reason().into())
 }
 
 pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
@@ -72,7 +72,12 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     } else {
         (revision.observations.flows.get(path), queue.oldest)
     };
-    let (in_flight, consumers) = if has_hidden {
+    let has_hidden_claims = queue.claims.as_ref().is_some_and(|claims| {
+        let is_hidden =
+            revision.tree.get(claims).is_none() && revision.full().tree.get(claims).is_some();
+        is_hidden || revision.hidden_children(claims) > 0
+    });
+    let (in_flight, consumers) = if has_hidden || has_hidden_claims {
         (None, None)
     } else {
         (queue.taken_items.in_flight, queue.taken_items.consumers)

@@ -8,6 +8,7 @@ mod applications;
 mod candidates;
 mod causes;
 mod children;
+mod claim_places;
 mod client_names;
 mod compare;
 mod dead_letters;

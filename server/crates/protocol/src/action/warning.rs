@@ -94,7 +94,12 @@ fact!(
         InFlightInvisible {
             declared: bool,
         },
+        /// Consumers can claim items, and neither the layout nor a declaration says where.
         LockPathUnknown,
+        /// Only the way its items have left shows that `queue` is a queue.
+        ObservedQueue {
+            queue: FactPath,
+        },
         /// The console knows the library of a queue, but not the applications that use it.
         UnknownConsumers,
         /// kazoo 2.11 creates the directory of a `Lock` only before its first use (`assured_path`).

@@ -18,6 +18,9 @@ impl Wording for DetectionReason {
             Self::Handovers => {
                 "The console has seen it change hands like a lock at least ten times.".to_owned()
             }
+            Self::ItemsLeftInOrder => {
+                "The console has seen at least ten of its items leave in order.".to_owned()
+            }
             Self::Declared {
                 recipe,
                 path,

@@ -50,8 +50,13 @@ impl Wording for Warning {
             Self::SequenceNumberReused => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),
-            Self::LockPathUnknown => "The item is processed twice if a consumer already has it. The console cannot see that if this queue \
-                 was built with a lock path that it does not know.".into(),
+            Self::LockPathUnknown => "The item is processed twice if a consumer already has it. The console cannot rule that out, \
+                 because it does not know for certain where consumers claim items. A recipe can declare that directory.".into(),
+            Self::ObservedQueue { queue } => format!(
+                "The console does not know the code of these consumers. It takes `{}` for a queue because it saw at least ten items \
+                 leave in order. The application may depend on an item's name or position.",
+                queue.text()
+            ),
             Self::UnknownConsumers => "The application may depend on the item's name or position. The console knows only the layout of \
                  this queue, not its producers and consumers.".into(),
             Self::LockMayBeReused => "A running kazoo client that reuses its object for one of these locks fails until it creates a new one.".into(),

@@ -1,6 +1,6 @@
-//! The parts of declarations that describe no layout: notes, runbooks, `actions = false`, and the kind of a detected lock.
+//! The parts of declarations that describe no layout: notes, runbooks, `actions = false`, the kind of a detected lock, and the claims of a queue.
 //!
-//! Only the kind is stored in the catalogue. The others are looked up by path, so they also apply to idle locks and to plain znodes.
+//! Only the last two are stored in the catalogue. The others are looked up by path, so they also apply to idle locks and to plain znodes.
 
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::protection::Protection;
@@ -15,6 +15,7 @@ const MAX_RUNBOOK_BYTES: usize = 500;
 pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError> {
     let Declaration {
         kind,
+        claims,
         note,
         runbook,
         ..
@@ -25,7 +26,12 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
     let describes_members = declaration.persistent
         || declaration.unique_names
         || declaration.identity != IdentityDecoder::default();
-    let has_effect = is_mark || !declaration.actions || note.is_some() || runbook.is_some();
+    let has_effect =
+        is_mark || !declaration.actions || note.is_some() || runbook.is_some() || claims.is_some();
+    let may_be_queue = matches!(
+        kind,
+        None | Some(DeclaredKind::Queue | DeclaredKind::PriorityQueue)
+    );
 
     let problems = [
         (
@@ -45,6 +51,17 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
             "the recipe has no effect; add member names, a type, a note or a runbook, or disable actions",
         ),
         (
+            claims.is_some() && !may_be_queue,
+            "claims",
+            "only a queue has claims; remove their directory, or change the type",
+        ),
+        (
+            claims.is_some() && !has_valid_claims(declaration),
+            "claims",
+            "the directory of the claims must be a path without `*` that differs from the queue's, for example `/app/locks` or \
+             `{parent}/locks/{name}`",
+        ),
+        (
             note.as_deref().is_some_and(|note| !is_note(note)),
             "note",
             "the note must be one line of 1 to 1000 characters",
@@ -60,6 +77,21 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
         Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
         None => Ok(()),
     }
+}
+
+fn has_valid_claims(declaration: &Declaration) -> bool {
+    const MAX_BYTES: usize = 500;
+
+    let example =
+        ZnodePath::parse(&declaration.path.replace(['*', '{', '}'], "x")).unwrap_or_default();
+    let is_valid =
+        |claims: ZnodePath| claims != example && !claims.as_str().contains(['*', '{', '}']);
+
+    declaration
+        .claims
+        .as_ref()
+        .is_some_and(|text| text.len() <= MAX_BYTES)
+        && declaration.claims_of(&example).is_some_and(is_valid)
 }
 
 fn is_note(text: &str) -> bool {
@@ -117,6 +149,18 @@ impl Declarations {
             recipe: Verbatim::new(&declared.declaration.name),
             note: note.map(|note| Verbatim::new(note.to_string())),
         })
+    }
+
+    /// The directory of claims that the first declaration names for a queue at exactly this path.
+    pub(crate) fn claims_of(&self, queue: &ZnodePath) -> Option<ZnodePath> {
+        let mut all = self.0.iter();
+        let declared = all.find(|declared| {
+            declared.declaration.claims.is_some() && declared.path.matches(queue)
+        })?;
+        declared
+            .declaration
+            .claims_of(queue)
+            .filter(|claims| claims != queue)
     }
 
     /// The kind with which the first annotation marks the lock at exactly this path.

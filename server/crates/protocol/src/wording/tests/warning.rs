@@ -139,6 +139,9 @@ fn item_warnings() -> Vec<Warning> {
         Warning::InFlightInvisible { declared: false },
         Warning::InFlightInvisible { declared: true },
         Warning::LockPathUnknown,
+        Warning::ObservedQueue {
+            queue: path("jobs"),
+        },
         Warning::UnknownConsumers,
         Warning::LockMayBeReused,
         Warning::BesideApplication {

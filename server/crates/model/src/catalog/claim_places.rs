@@ -1,0 +1,63 @@
+//! The directories of claims that were declared or learned. They can be anywhere, so no name leads from them to their queues.
+
+use std::collections::BTreeSet;
+
+use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::ZnodePath;
+
+use crate::set_entry;
+
+/// A clone costs two pointers.
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct ClaimPlaces {
+    pub(super) by_queue: OrdMap<ZnodePath, ZnodePath>,
+    by_directory: OrdMap<ZnodePath, OrdSet<ZnodePath>>,
+}
+
+impl ClaimPlaces {
+    pub(crate) fn of(&self, queue: &ZnodePath) -> Option<&ZnodePath> {
+        self.by_queue.get(queue)
+    }
+
+    /// The queues, empty or not, whose items are claimed in a directory.
+    pub(crate) fn queues<'a>(
+        &'a self,
+        directory: &ZnodePath,
+    ) -> impl Iterator<Item = &'a ZnodePath> + use<'a> {
+        self.by_directory.get(directory).into_iter().flatten()
+    }
+
+    pub(crate) fn contains(&self, directory: &ZnodePath) -> bool {
+        self.by_directory.contains_key(directory)
+    }
+
+    /// Adds the old and the new directory to `changed`.
+    pub(super) fn set(
+        &mut self,
+        queue: &ZnodePath,
+        directory: Option<ZnodePath>,
+        changed: &mut BTreeSet<ZnodePath>,
+    ) {
+        if let Some(old) = self.by_queue.remove(queue) {
+            let others = self
+                .by_directory
+                .get(&old)
+                .map(|queues| queues.without(queue));
+            set_entry(
+                &mut self.by_directory,
+                &old,
+                others.filter(|others| !others.is_empty()),
+            );
+            changed.insert(old);
+        }
+
+        if let Some(new) = directory {
+            self.by_directory
+                .entry(new.clone())
+                .or_default()
+                .insert(queue.clone());
+            self.by_queue.insert(queue.clone(), new.clone());
+            changed.insert(new);
+        }
+    }
+}

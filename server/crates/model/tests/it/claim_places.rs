@@ -1,0 +1,260 @@
+//! Directories of claims that are learned or declared, and hand-written queues.
+
+use std::ops::Range;
+use std::sync::Arc;
+
+use zooscope_model::{Catalog, DeclaredRecipe, Revision, views};
+use zooscope_protocol::action::Requeue;
+use zooscope_protocol::{Action, Declaration, Plan, RefusalCode, SessionId, Step, Target};
+
+use crate::restricted::NameRules;
+use crate::support::{all_locks, all_queues, at, codes, declarations, framed, item, try_plan};
+use crate::test_tree::TestTree;
+
+/// A tree whose every change the console sees. Items with the prefix `queue-` are Curator's.
+struct Scene {
+    zk: TestTree,
+    now: Revision,
+    prefix: &'static str,
+}
+
+impl Scene {
+    /// Each queue gets 20 items.
+    fn new(prefix: &'static str, queues: &[&str]) -> Self {
+        let zk = TestTree::default();
+        let mut scene = Self {
+            now: zk.revision(),
+            zk,
+            prefix,
+        };
+        for queue in queues {
+            (0..20).for_each(|number| scene.create(queue, number, 0));
+        }
+        scene
+    }
+
+    fn create(&mut self, directory: &str, number: i64, session: i64) {
+        let path = format!("{directory}/{}{number:010}", self.prefix);
+        self.zk.create(&path, session, &framed(path.as_bytes()));
+        self.now = self.zk.after(&self.now);
+    }
+
+    fn delete(&mut self, directory: &str, number: i64) {
+        self.zk
+            .delete(&format!("{directory}/{}{number:010}", self.prefix));
+        self.now = self.zk.after(&self.now);
+    }
+
+    /// Two sessions take turns. Each item is claimed in `places`, and then its namesakes are deleted in this order.
+    fn work(&mut self, numbers: Range<i64>, places: &[&str], deletions: &[&str]) {
+        for number in numbers {
+            for place in places {
+                self.create(place, number, 1 + number % 2);
+            }
+            for directory in deletions {
+                self.delete(directory, number);
+            }
+        }
+    }
+
+    fn requeue(&self, queue: &str) -> Result<Plan, RefusalCode> {
+        let target = Target::from(&item(&self.now, queue, 0));
+        try_plan(&self.now, &Action::Requeue(Requeue::from(target)))
+    }
+
+    fn consumer(&self, queue: &str) -> Option<i64> {
+        item(&self.now, queue, 0).taken_by.map(|SessionId(id)| id)
+    }
+
+    fn declare(&mut self, all: impl IntoIterator<Item = Declaration>) {
+        self.now = self.now.with_declarations(declarations(all), self.now.at);
+    }
+}
+
+fn claims(path: &str, place: &str) -> Declaration {
+    Declaration {
+        claims: Some(place.to_owned()),
+        ..Declaration::new("jobs".to_owned(), path.to_owned())
+    }
+}
+
+#[test]
+fn three_items_show_the_place_which_outlasts_a_restart() {
+    for prefix in ["queue-", "task-", "n_"] {
+        for (count, expected) in [(2, None), (3, Some(7))] {
+            let mut scene = Scene::new(prefix, &["/jobs"]);
+            scene.work(0..count, &["/a/b"], &["/jobs", "/a/b"]);
+            scene.create("/a/b", count, 7);
+            assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
+
+            let saved = scene.now.usual_holds().clone();
+            scene.now = scene.zk.revision().with_usual_holds(saved, scene.zk.now());
+            assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
+        }
+    }
+}
+
+#[test]
+fn siblings_in_lockstep_are_not_confused() {
+    let [a, b, of_a, of_b] = ["/queue-1", "/queue-2", "/busy-1", "/busy-2"];
+
+    for prefix in ["queue-", "task-", "element"] {
+        for (deletions, expected) in [
+            ([a, of_a, b, of_b], [Some(7), Some(8)]),
+            ([of_a, a, of_b, b], [Some(7), Some(8)]),
+            ([a, b, of_a, of_b], [None, None]),
+        ] {
+            let mut scene = Scene::new(prefix, &[a, b]);
+            scene.work(0..15, &[of_a, of_b], &deletions);
+            scene.create(of_a, 15, 7);
+            scene.create(of_b, 15, 8);
+            scene.create(of_b, 16, 9);
+
+            assert_eq!(
+                [a, b].map(|queue| scene.consumer(queue)),
+                expected,
+                "{prefix} {deletions:?}"
+            );
+            assert_eq!(all_locks(&scene.now), []);
+            assert_eq!(all_queues(&scene.now).len(), 2);
+        }
+    }
+}
+
+#[test]
+fn busy_queue_does_not_get_the_claims_of_another() {
+    let mut scene = Scene::new("queue-", &["/a", "/b"]);
+    scene.work(0..10, &["/locks"], &["/a", "/locks", "/b"]);
+    scene.create("/locks", 10, 7);
+
+    assert_eq!(scene.requeue("/a"), Err(RefusalCode::Taken));
+    assert_eq!(scene.consumer("/b"), None);
+}
+
+#[test]
+fn learned_place_follows_the_consumers() {
+    let mut scene = Scene::new("queue-", &["/jobs"]);
+    scene.work(0..3, &["/old"], &["/jobs", "/old"]);
+    scene.work(3..6, &["/new"], &["/jobs", "/new"]);
+    scene.create("/new", 6, 7);
+
+    assert_eq!(scene.consumer("/jobs"), Some(7));
+}
+
+#[test]
+fn plans_warn_until_the_place_is_declared() {
+    for prefix in [
+        "queue-",
+        "queue-100000005",
+        "queue-|order-7|",
+        "queue-|18BCFE56800|",
+    ] {
+        let mut scene = Scene::new(prefix, &["/app/jobs"]);
+        let warns = |scene: &Scene| {
+            codes(&scene.requeue("/app/jobs").unwrap().warnings).contains(&"lock_path_unknown")
+        };
+        assert!(warns(&scene), "{prefix}");
+
+        scene.declare([claims("/app/*", "{parent}/busy/{name}")]);
+        assert!(!warns(&scene), "{prefix}");
+
+        scene.create("/app/busy/jobs", 0, 7);
+        assert_eq!(scene.requeue("/app/jobs"), Err(RefusalCode::Taken));
+        assert_eq!(
+            scene.now.catalog,
+            Catalog::of(&scene.zk.tree, scene.now.declarations().clone())
+        );
+
+        scene.declare([]);
+        assert!(warns(&scene), "{prefix}");
+    }
+}
+
+#[test]
+fn invalid_place_is_refused() {
+    for place in ["locks", "/jobs", "/locks/*", "/locks/{queue}"] {
+        let error = DeclaredRecipe::new(claims("/jobs", place)).unwrap_err();
+        assert_eq!(error.key(), "claims", "{place}");
+    }
+}
+
+#[test]
+fn vanished_container_is_created_before_the_claim_is_tried() {
+    let mut scene = Scene::new("queue-", &["/jobs"]);
+    scene.work(0..3, &["/locks"], &["/jobs", "/locks"]);
+    scene.zk.delete("/locks");
+    scene.now = scene.zk.after(&scene.now);
+
+    let expected = [
+        Step::CreateDirectory {
+            path: at("/locks"),
+            acl_of: at("/jobs"),
+        },
+        Step::TryLock {
+            path: at("/locks/queue-0000000003"),
+        },
+    ];
+    assert_eq!(scene.requeue("/jobs").unwrap().work.steps[..2], expected);
+}
+
+#[test]
+fn rules_of_the_place_apply() {
+    let mut scene = Scene::new("queue-", &["/jobs"]);
+    let frozen = Declaration {
+        actions: false,
+        ..Declaration::new("frozen".to_owned(), "/locks".to_owned())
+    };
+    scene.declare([claims("/jobs", "/locks"), frozen]);
+    assert!(scene.requeue("/jobs").is_err());
+
+    scene.create("/locks", 0, 7);
+    let full = Arc::new(scene.now);
+    for (hidden, in_flight) in [("other", Some(1)), ("locks", None)] {
+        let visible = Revision::restricted(
+            &full,
+            &NameRules {
+                hidden,
+                ..NameRules::default()
+            },
+            None,
+        );
+
+        assert_eq!(
+            views::queue(&visible, &at("/jobs")).unwrap().in_flight,
+            in_flight
+        );
+        assert_eq!(
+            item(&visible, "/jobs", 0).taken_by.is_some(),
+            in_flight.is_some()
+        );
+    }
+}
+
+#[test]
+fn hand_written_queue_can_be_requeued_after_ten_items() {
+    for prefix in ["element", "task-", "n_"] {
+        let mut scene = Scene::new(prefix, &["/work"]);
+        scene.work(0..9, &[], &["/work"]);
+        assert!(scene.requeue("/work").is_err(), "{prefix}");
+
+        scene.delete("/work", 9);
+        let warnings = codes(&scene.requeue("/work").unwrap().warnings);
+        assert!(
+            warnings.contains(&"observed_queue") && warnings.contains(&"lock_path_unknown"),
+            "{warnings:?}"
+        );
+    }
+}
+
+#[test]
+fn trimmed_log_and_stack_are_not_confirmed() {
+    let mut scene = Scene::new("event-", &["/feed", "/stack"]);
+    for number in 0..18 {
+        scene.create("/feed", 20 + number, 0);
+        scene.delete("/feed", number);
+        scene.delete("/stack", 19 - number);
+    }
+
+    assert!(scene.requeue("/feed").is_err());
+    assert!(scene.requeue("/stack").is_err());
+}

@@ -1,0 +1,72 @@
+//! A queue that is written by hand, with its claims in a directory of an unrelated name.
+
+use harness::api::confirmation;
+use harness::queue_fixture::{refusal_code, requeue_action};
+use harness::zookeeper::{EPHEMERAL, PERSISTENT_SEQUENTIAL, create_sequential, put};
+use harness::{Fixture, TIMEOUT, eventually};
+use zooscope_protocol::RefusalCode;
+
+const QUEUE: &str = "/shop/orders";
+const CLAIMS: &str = "/busy";
+
+#[tokio::test]
+async fn learned_queue_is_requeued_after_a_restart() {
+    let mut fixture = Fixture::start().await;
+    let client = fixture.client().await;
+    put(&client, QUEUE, b"").await;
+    put(&client, CLAIMS, b"").await;
+    for number in 0..14 {
+        create_sequential(
+            &client,
+            &PERSISTENT_SEQUENTIAL,
+            &format!("{QUEUE}/task-"),
+            &[number],
+        )
+        .await;
+    }
+
+    let console = &mut fixture.console;
+    let items = console.wait_for_items(QUEUE, 14).await;
+    let requeue = requeue_action(&items[12]);
+    assert!(console.plan(&requeue).await.is_err());
+
+    // The consumer keeps the last of these.
+    for (index, item) in items[..=12].iter().enumerate() {
+        let claim = format!("{CLAIMS}/{}", item.name);
+        client.create(&claim, b"", &EPHEMERAL).await.unwrap();
+        console.wait_for_znode(&claim).await;
+
+        if index < 12 {
+            client.delete(item.path.as_str(), None).await.unwrap();
+            client.delete(&claim, None).await.unwrap();
+        }
+    }
+
+    console.stop().await;
+    console.restart().await;
+    console.wait_until_live(TIMEOUT).await;
+    console.wait_for_plan(&requeue_action(&items[13])).await;
+    assert_eq!(refusal_code(console, &requeue).await, RefusalCode::Taken);
+
+    // Like a container, the directory goes with its last claim.
+    let claim = format!("{CLAIMS}/{}", items[12].name);
+    client.delete(&claim, None).await.unwrap();
+    client.delete(CLAIMS, None).await.unwrap();
+    eventually("the directory is gone", TIMEOUT, async || {
+        console.node(CLAIMS).await.map_or(Ok(()), Err)
+    })
+    .await;
+
+    let plan = console.wait_for_plan(&requeue).await;
+    let untyped = console
+        .execute(&plan.digest, &confirmation("", "untyped"))
+        .await;
+    assert!(untyped.is_err());
+    console.execute_action(&requeue).await;
+
+    let (data, _) = client
+        .get_data(&format!("{QUEUE}/task-0000000014"))
+        .await
+        .unwrap();
+    assert_eq!(data, [12]);
+}
