@@ -75,7 +75,7 @@ pub(crate) struct Members {
     /// The number of readers before the first writer.
     pub(crate) leading_readers: usize,
     pub(crate) persistent_count: usize,
-    shape_counts: [usize; 5],
+    shape_counts: [usize; 6],
 }
 
 impl MemberIndex {

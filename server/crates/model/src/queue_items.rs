@@ -260,7 +260,10 @@ impl<'a> QueueItems<'a> {
     }
 
     fn not_before(&self, child: &ClassifiedChild) -> Option<Timestamp> {
-        let has_time = matches!(child.shape, ItemNameShape::Delay | ItemNameShape::Hex);
+        let has_time = matches!(
+            child.shape,
+            ItemNameShape::Delay | ItemNameShape::Hex | ItemNameShape::LikelyId
+        );
         (self.queue.kind == QueueKind::Delay && has_time)
             .then_some(Timestamp(child.position.primary))
     }

@@ -139,6 +139,8 @@ pub(crate) enum ItemNameShape {
     Delay,
     /// A time in another century, or an id.
     Hex,
+    /// It has the length of a time in this century, but is more likely an id.
+    LikelyId,
     Priority,
 }
 

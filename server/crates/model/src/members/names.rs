@@ -4,7 +4,7 @@
 
 use std::net::IpAddr;
 
-use zooscope_protocol::{Item, LockMode, SessionId, ZnodePath};
+use zooscope_protocol::{Item, LockMode, SessionId, Timestamp, ZnodePath};
 
 use super::sequence;
 use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, is_claim_directory};
@@ -34,7 +34,7 @@ pub(crate) fn claimed_item(claim: &str) -> Option<&str> {
         .find_map(|suffix| claim.strip_suffix(suffix))
 }
 
-/// A number in this range is the time of an item in a delay queue, not an id: the years 2001 to 2100, in milliseconds.
+/// A number in this range can be the time of an item in a delay queue: the years 2001 to 2100, in milliseconds.
 pub(crate) const DELAY_QUEUE_TIMES: std::ops::Range<i64> = 978_307_200_000..4_133_980_800_000;
 
 pub(crate) const DEAD_LETTER_PREFIX: &str = "letter-";
@@ -391,7 +391,7 @@ impl NamedZnode<'_> {
             return Some(item(MemberKind::CuratorGrown, 0, number));
         }
 
-        let (shape, primary, number) = parse_curator_item(rest)?;
+        let (shape, primary, number) = parse_curator_item(rest, self.znode.stat().ctime)?;
         let kind = if self.is_claim() {
             MemberKind::CuratorItemLock
         } else if is_framed || !self.znode.readable() {
@@ -577,7 +577,7 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
 }
 
 /// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence number.
-fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
+fn parse_curator_item(rest: &str, created: Timestamp) -> Option<(ItemNameShape, i64, i32)> {
     // Curator compares names as texts. The first nine characters of a number or a priority have the same order as texts and as a hexadecimal
     // number.
     let sort_key = || {
@@ -592,8 +592,7 @@ fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
     {
         let number = sequence::parse(number)?;
         return Some(match parse_curator_time(field) {
-            Some(time) if DELAY_QUEUE_TIMES.contains(&time) => (ItemNameShape::Delay, time, number),
-            Some(time) => (ItemNameShape::Hex, time, number),
+            Some(time) => (time_shape(field, time, created), time, number),
             None => (ItemNameShape::Id, 0, number),
         });
     }
@@ -615,7 +614,26 @@ fn parse_curator_item(rest: &str) -> Option<(ItemNameShape, i64, i32)> {
 /// The time of a Curator delay queue: milliseconds as `%08X`, so at least eight digits. An id may look the same; the other items of the
 /// queue decide. Curator reads numbers of more than 64 bits as 0.
 fn parse_curator_time(field: &str) -> Option<i64> {
-    (field.len() >= 8 && is_upper_hex(field)).then(|| i64::from_str_radix(field, 16).unwrap_or(0))
+    let has_time_width = field.len() == 8 || (field.len() > 8 && !field.starts_with('0'));
+    (has_time_width && is_upper_hex(field)).then(|| i64::from_str_radix(field, 16).unwrap_or(0))
+}
+
+/// Decimal ids, such as phone numbers, also read as hexadecimal times. Fewer than one time in a hundred has no letter, so such a field
+/// counts as a time only near the creation of its item.
+fn time_shape(field: &str, time: i64, created: Timestamp) -> ItemNameShape {
+    const TIME_DIGITS: usize = 11;
+    const MAX_DISTANCE_MS: u64 = 30 * 24 * 3_600_000;
+
+    let has_letter = field.bytes().any(|byte| byte.is_ascii_uppercase());
+    let is_near = time.abs_diff(created.0) <= MAX_DISTANCE_MS;
+
+    if DELAY_QUEUE_TIMES.contains(&time) && (has_letter || is_near) {
+        ItemNameShape::Delay
+    } else if field.len() == TIME_DIGITS {
+        ItemNameShape::LikelyId
+    } else {
+        ItemNameShape::Hex
+    }
 }
 
 fn is_hex(text: &str) -> bool {

@@ -316,15 +316,19 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
 };
 
 /// `DistributedIdQueue`. Consumers sort by number. An id of eight or more upper-case hexadecimal digits looks like a time; another id, or a
-/// time of another century, shows that they are ids.
+/// majority of implausible times, shows that they are ids.
 pub(super) const ID_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedIdQueue"],
     evidence: Evidence::Run,
     structure: Structure::Queue(QueueKind::Id, QueueLayout::Curator),
     layout: "`queue-|<id>|<seq>` persistent, data framed.",
     matches: |directory| {
-        let has = |shape| count_of_shape(directory, shape) > 0;
-        has(ItemNameShape::Id) || (has(ItemNameShape::Hex) && !has(ItemNameShape::Delay))
+        let count = |shape| count_of_shape(directory, shape);
+        let times = count(ItemNameShape::Delay);
+
+        count(ItemNameShape::Id) > 0
+            || count(ItemNameShape::LikelyId) > times
+            || (count(ItemNameShape::Hex) > 0 && times == 0)
     },
     ..Recipe::DEFAULT
 };

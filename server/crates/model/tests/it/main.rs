@@ -23,6 +23,7 @@ mod held_locks;
 mod hidden_details;
 mod holder_check;
 mod hostile_input;
+mod item_ids;
 mod item_plans;
 mod kafka;
 mod late_console;
