@@ -510,6 +510,9 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
         view! { <span class="chip priority">"priority " {priority}</span> }
     });
     let delay = item.not_before.map(delay_chip);
+    let messages = item.messages.map(|messages| {
+        view! { <span class="chip" title="The preview shows the first one">{messages.to_string()}</span> }
+    });
 
     let taken = item.taken_by.map(|session| {
         view! { <span class="chip only-narrow" title=session.to_string()>"taken"</span> }
@@ -520,7 +523,7 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
         view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
     });
 
-    view! { {taken} {priority} {delay} {from} }
+    view! { {taken} {priority} {delay} {messages} {from} }
 }
 
 /// Without a stat, the console only knows when it first saw the item.
@@ -678,7 +681,8 @@ fn preview_data(item: Option<&Item>) -> ZnodeData {
     let size = item.map_or(0, |item| item.size as usize);
 
     let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
-    item_data(preview, is_longer)
+    let has_more_messages = item.is_some_and(|item| item.messages.is_some());
+    item_data(preview, is_longer || has_more_messages)
 }
 
 fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {

@@ -10,6 +10,7 @@ use miniz_oxide::inflate::core::inflate_flags::{
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use zooscope_protocol::Item;
 use zooscope_protocol::protobuf;
+use zooscope_protocol::queue::MessageCount;
 
 use super::{ZnodeData, java};
 
@@ -72,7 +73,9 @@ impl Compression {
 impl ZnodeData {
     #[must_use]
     pub fn decoded(mut self) -> Self {
+        // Several messages keep their framing, so that all of them are shown.
         if self.is_queue_item
+            && MessageCount::of(&self.bytes, self.bytes.len()).is_none()
             && let Some(item) = Item::without_curator_frame(&self.bytes)
         {
             self.bytes = item.to_vec();

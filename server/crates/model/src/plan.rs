@@ -22,6 +22,7 @@ mod holder;
 mod item_name;
 mod items;
 mod left_out;
+mod messages;
 mod new_children;
 mod protection;
 mod put;
@@ -39,6 +40,7 @@ pub use checks::target;
 pub(crate) use fix::fixes;
 pub use holder::unchecked_locks;
 pub use left_out::check_mirrored;
+pub use messages::messages_warning;
 pub use new_children::{NewChildren, item_claim, new_children};
 pub use protection::{
     application_warning, check_change, check_reserved, enclosing_lock, lock_of_member,
@@ -103,7 +105,16 @@ pub(crate) fn assess(state: &ClusterState, action: &Action) -> Result<Vec<Warnin
 }
 
 fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Draft, Refusal> {
-    complete(state, draft_without_notes(state, action, taken)?)
+    let mut draft = draft_without_notes(state, action, taken)?;
+
+    let znodes = draft.identities.iter().map(|znode| &znode.path);
+    if !matches!(action, Action::Create(_) | Action::SetAcl(_))
+        && let Some(warning) = messages_warning(state, znodes)
+    {
+        draft.warnings.insert(0, warning);
+    }
+
+    complete(state, draft)
 }
 
 /// Applies the checks of all plans, and adds the notes.

@@ -4,6 +4,7 @@ use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Unbounded};
 
 use serde_json::Value;
+use zooscope_protocol::queue::MessageCount;
 use zooscope_protocol::{
     Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
 };
@@ -142,6 +143,7 @@ impl<'a> QueueItems<'a> {
             owner: taken_by.and_then(|_| self.job_owner(name)),
             client: None,
             preview: Bytes(data[..data.len().min(Item::PREVIEW_BYTES)].to_vec()),
+            messages: message_count(visible),
             czxid: stat.czxid,
             version: stat.version,
             dead_letter_origin: self.dead_letter_origin(visible),
@@ -269,7 +271,13 @@ impl<'a> QueueItems<'a> {
     }
 }
 
-/// The data of an item without Curator's framing. If several items share a znode, the first one.
+/// `None` unless the znode has several messages.
+pub(crate) fn message_count(znode: &Znode) -> Option<MessageCount> {
+    let size = usize::try_from(znode.stat().data_length).ok()?;
+    MessageCount::of(znode.data(), size)
+}
+
+/// The data of an item without Curator's framing. If several messages share a znode, the first one.
 pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
     match kind {
         MemberKind::CuratorItem | MemberKind::DeadLetter => {

@@ -32,8 +32,8 @@ pub use plan::{
 pub use refusal::{Refusal, RefusalCode};
 pub use transfer::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 pub use warning::{
-    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, SubtreeChange,
-    Warning, WarningCode,
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,
+    SubtreeChange, Warning, WarningCode,
 };
 pub use znodes::{Create, CreateMode, SetAcl, SetData};
 

@@ -1,6 +1,7 @@
 //! Queues and their items.
 
 use std::cmp::Ordering;
+use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
@@ -74,6 +75,8 @@ pub struct Item {
     pub client: Option<String>,
     /// The first bytes of its data, without the recipe's framing.
     pub preview: Bytes,
+    /// Set if its znode has several messages and its data is not masked. Depth and rates count such a znode once.
+    pub messages: Option<MessageCount>,
     /// The transaction that created it.
     pub czxid: Zxid,
     /// Its data version.
@@ -100,6 +103,57 @@ impl From<&Item> for Target {
             version: *version,
             session: None,
         }
+    }
+}
+
+/// The number of messages in one znode, as Curator's `putMulti` writes them.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct MessageCount {
+    /// At least 2.
+    pub count: u32,
+    /// False if there may be more, because the console has only the beginning of the data.
+    pub is_exact: bool,
+}
+
+impl MessageCount {
+    /// `data` is the beginning of a znode's data, and `size` its whole length. `None` unless it has several messages.
+    pub fn of(data: &[u8], size: usize) -> Option<Self> {
+        // Each message begins with the byte 1 and its length. The byte 2 follows the last one.
+        const HEADER_BYTES: usize = 5;
+
+        if !data.starts_with(&Item::CURATOR_FRAME) {
+            return None;
+        }
+
+        let mut offset = Item::CURATOR_FRAME.len();
+        let mut count = 0;
+        while let Some([1, rest @ ..]) = data.get(offset..)
+            && let Some(length) = rest.first_chunk::<4>()
+        {
+            let length = u32::from_be_bytes(*length) as usize;
+            offset = (offset + HEADER_BYTES).saturating_add(length);
+            count += 1;
+        }
+
+        let remaining = size.saturating_sub(offset);
+        let is_exact = match data.get(offset) {
+            None => remaining == 1,
+            Some(1) => false,
+            Some(2) => true,
+            Some(_) => return None,
+        };
+        // The size shows that another message follows, although its header is cut off.
+        count += u32::from(!is_exact && remaining > HEADER_BYTES);
+
+        (count > 1).then_some(Self { count, is_exact })
+    }
+}
+
+impl fmt::Display for MessageCount {
+    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
+        let bound = if self.is_exact { "" } else { "at least " };
+        write!(f, "{bound}{} messages", self.count)
     }
 }
 

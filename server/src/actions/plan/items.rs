@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zooscope_changes::{common_ancestor, to_u32};
 use zooscope_host::secret::sha256_hex;
-use zooscope_model::{Revision, plan, views};
+use zooscope_model::{Revision, messages_warning, plan, views};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
@@ -119,6 +119,9 @@ fn plan_items(
         };
         return Err(refusal.into());
     };
+
+    let paths = items.iter().filter_map(|item| item.action.path());
+    warnings.splice(0..0, Statement::all(messages_warning(revision, paths)));
 
     Ok(JobDraft {
         effects: Vec::from_iter(Effect::of_job(&action)),
@@ -265,7 +268,11 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
 fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Warning>>) {
     for warning in more {
         let is_known = warnings.iter().any(|known| known.code() == warning.code());
-        if !is_known && warning.code() != WarningCode::ProcessedAgain {
+        let is_about_one_item = matches!(
+            warning.code(),
+            WarningCode::ProcessedAgain | WarningCode::SeveralMessages
+        );
+        if !is_known && !is_about_one_item {
             warnings.push(warning);
         }
     }

@@ -5,6 +5,7 @@ use zooscope_protocol::finding::{FindingRole, FixKind};
 use zooscope_protocol::problem::{
     Blocker, Cause, CausesQuery, Caveats, CaveatsQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };
+use zooscope_protocol::queue::MessageCount;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
     Action, Bytes, Finding, FindingCode, FindingScope, Member, Target, ZnodePath,
@@ -226,20 +227,18 @@ fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
 
     let (data, is_whole) = if let Some(item) = state.tree.get(znode) {
         let record = Some(item.record()).filter(|record| record.readable)?;
-        (
-            item_data(state.queue(queue)?.item_kind, &record.data),
-            item.has_whole_data(),
-        )
+        (&*record.data, item.has_whole_data())
     } else {
         // A returning item has no znode while a consumer has it.
         let items = state.observations.returning_items.get(queue)?;
         let mut items = items.returning(state.thresholds.returns, state.at);
         let item = items.find(|item| &*item.znode.name == znode.name())?;
-        (
-            item_data(state.queue(queue)?.item_kind, item.data.as_deref()?),
-            true,
-        )
+        (item.data.as_deref()?, true)
     };
+
+    // Only the first of several messages is shown.
+    let is_whole = is_whole && MessageCount::of(data, data.len()).is_none();
+    let data = item_data(state.queue(queue)?.item_kind, data);
 
     Some(ProblemItem {
         znode: znode.clone(),

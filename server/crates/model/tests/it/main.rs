@@ -24,6 +24,7 @@ mod hidden_details;
 mod holder_check;
 mod hostile_input;
 mod item_ids;
+mod item_messages;
 mod item_plans;
 mod kafka;
 mod late_console;

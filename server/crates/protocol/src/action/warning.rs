@@ -5,6 +5,8 @@ use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, fact};
 use crate::files::Certainty;
 use crate::finding::directories::QuotaUnit;
 use crate::protection::{Protection, RecipeDirectory};
+use crate::queue::MessageCount;
+use crate::redact::{Reader, Redact};
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(
@@ -111,6 +113,11 @@ fact!(
         /// `reason` is why the item became a dead letter.
         ProcessedAgain {
             reason: Excerpt,
+        },
+        /// Items have several messages each: those in `named`, which have the most, and `more`.
+        SeveralMessages {
+            named: Vec<ItemMessages>,
+            more: u32,
         },
         /// The plan is refused unless a rule of the policy allows the action by name.
         Protection {
@@ -317,3 +324,25 @@ fact!(
         pub count: u32,
     }
 );
+
+/// An item with several messages.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct ItemMessages {
+    pub item: FactPath,
+    /// `null` if the item is masked or hidden.
+    pub messages: Option<MessageCount>,
+}
+
+impl Redact for ItemMessages {
+    fn redact(&mut self, reader: &dyn Reader) {
+        if !self
+            .item
+            .path()
+            .is_some_and(|path| reader.can_see_data(path))
+        {
+            self.messages = None;
+        }
+        self.item.redact(reader);
+    }
+}

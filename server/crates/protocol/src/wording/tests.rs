@@ -133,6 +133,7 @@ fn assert_redacted<F: Fact>(statement: &Statement<F>) {
     let expected = statement.to_string();
     let expected = expected.replace(CLIENT_NAME, "(masked)");
     let expected = expected.replace(DATA_TIME, "(masked)");
+    let expected = expected.replace("137 messages", "several messages");
     assert_eq!(
         without_session(&masked.to_string()),
         without_session(&expected.replace(DATA, "(masked)"))

@@ -3,8 +3,8 @@
 use super::{Wording, counted};
 use crate::LockKind;
 use crate::action::{
-    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
-    SubtreeChange, Warning,
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,
+    ReturnPosition, SubtreeChange, Warning,
 };
 use crate::duration::format_duration;
 use crate::fact::{FactPath, RecipeText};
@@ -63,6 +63,7 @@ impl Wording for Warning {
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
+            Self::SeveralMessages { named, more } => several_messages(named, *more),
             Self::Protection { protection } => protection.sentence(),
             Self::BesideApplication { application } => format!("{} keeps its data at the top of this tree, and this znode may be part of it.", application.text()),
             Self::UsedByClients { owner } => format!("Clients of {} may depend on this znode.", owner.phrase()),
@@ -436,6 +437,28 @@ fn contains_recipes(named: &[RecipeDirectory], more: u32, change: SubtreeChange)
         SubtreeChange::SetAcl => "Clients fail unless the new ACL gives them access.",
     };
     format!("The subtree contains {directories}. {risk}")
+}
+
+fn several_messages(named: &[ItemMessages], more: u32) -> String {
+    let count = |item: &ItemMessages| match item.messages {
+        Some(messages) => messages.to_string(),
+        None => "several messages".to_owned(),
+    };
+    if let ([only], 0) = (named, more) {
+        return format!(
+            "`{}` contains {}, and the action applies to all of them.",
+            only.item.name(),
+            count(only)
+        );
+    }
+
+    let items = named
+        .iter()
+        .map(|item| format!("`{}` ({})", item.item.name(), count(item)));
+    format!(
+        "These items contain several messages each, and the action applies to all of them: {}.",
+        list(items, more)
+    )
 }
 
 fn moves_recipes(named: &[RecipeDirectory], more: u32, is_in_use: bool) -> String {

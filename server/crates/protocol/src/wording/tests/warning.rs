@@ -1,12 +1,13 @@
 use super::{assert_sentences, excerpt, path, session};
 use crate::action::{
-    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, MissingWatches, ReturnPosition,
-    SubtreeChange, Warning,
+    Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,
+    ReturnPosition, SubtreeChange, Warning,
 };
 use crate::fact::{Guidance, RecipeText, Verbatim};
 use crate::files::Certainty;
 use crate::finding::directories::QuotaUnit;
 use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
+use crate::queue::MessageCount;
 use crate::{LockKind, Timestamp};
 
 pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);
@@ -27,8 +28,35 @@ pub(super) fn directory(kind: DirectoryKind) -> RecipeDirectory {
 
 #[test]
 fn warnings() {
-    let examples = [lock_warnings(), item_warnings(), znode_warnings()];
+    let examples = [
+        lock_warnings(),
+        item_warnings(),
+        message_warnings(),
+        znode_warnings(),
+    ];
     assert_sentences("warnings", examples.concat());
+}
+
+fn message_warnings() -> Vec<Warning> {
+    let item = |name: &str| ItemMessages {
+        item: path(name),
+        messages: Some(MessageCount {
+            count: 137,
+            is_exact: true,
+        }),
+    };
+    let items = ["jobs/queue-0000000003", "jobs/queue-0000000004"].map(item);
+
+    vec![
+        Warning::SeveralMessages {
+            named: items[..1].to_vec(),
+            more: 0,
+        },
+        Warning::SeveralMessages {
+            named: items.to_vec(),
+            more: 4,
+        },
+    ]
 }
 
 fn lock_warnings() -> Vec<Warning> {
