@@ -5,7 +5,7 @@ use zooscope_protocol::finding::directories::{
     Creator, ForeignChild, ForeignChildEffect, SequenceEnd,
 };
 use zooscope_protocol::finding::items::GrowingName;
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, ZnodePath};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, QueueKind, Severity, ZnodePath};
 
 use crate::members::{Directory, MemberKind};
 use crate::tree::Znode;
@@ -56,8 +56,46 @@ pub(crate) fn foreign_item(
     queue: &Directory<'_>,
     items: &ZnodePath,
     kind: MemberKind,
+    queue_kind: QueueKind,
 ) -> Option<Finding> {
-    let (count, name) = queue.other(items)?.foreign_children(&[kind])?;
+    let kinds = [kind];
+    let directory = queue.other(items)?;
+    let (count, first) = directory.foreign_children(&kinds)?;
+
+    // The stat decides, because a change further down does not update this finding.
+    let has_children = |name: &str| {
+        let child = directory.znode.child(name);
+        child.is_some_and(|child| child.stat().num_children > 0)
+    };
+    let effect_of = |name: Option<&str>| {
+        let is_parent = name.is_some_and(has_children);
+        let has_item_prefix = name.is_some_and(|name| name.starts_with("queue-"));
+
+        match kind {
+            // Observed with kazoo 2.11. `LockingQueue`, whose items are in `entries`, continues with the next item.
+            MemberKind::KazooEntry if is_parent && items == queue.path => {
+                (Severity::Warn, ForeignChildEffect::StopsKazooQueue)
+            }
+            MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
+            // A child that was not sampled sorts between the items, so it has their prefix.
+            MemberKind::CuratorItem if (has_item_prefix && !is_parent) || name.is_none() => {
+                (Severity::Info, ForeignChildEffect::DeletedByCurator)
+            }
+            MemberKind::CuratorItem if queue_kind == QueueKind::Delay => {
+                (Severity::Warn, ForeignChildEffect::StopsDelayQueue)
+            }
+            MemberKind::CuratorItem | MemberKind::SimpleItem => {
+                (Severity::Info, ForeignChildEffect::IgnoredByConsumers)
+            }
+            kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
+            _ => (Severity::Info, ForeignChildEffect::Unknown),
+        }
+    };
+
+    let blocker = directory
+        .foreign_names(&kinds)
+        .find(|&name| effect_of(Some(name)).1.stops_queue());
+    let name = blocker.or(first);
     let scope = FindingScope::Queue(queue.path.clone());
     let child = name.and_then(|name| items.child(name).ok());
 
@@ -67,14 +105,7 @@ pub(crate) fn foreign_item(
         return Some(Finding::new(fact, Severity::Warn, scope, members));
     }
 
-    let (severity, effect) = match kind {
-        MemberKind::KazooEntry => (Severity::Warn, ForeignChildEffect::TakenAsItem),
-        kind if kind.is_declared() => (Severity::Info, ForeignChildEffect::NotDeclared),
-        MemberKind::CuratorItem | MemberKind::SimpleItem => {
-            (Severity::Info, ForeignChildEffect::IgnoredByConsumers)
-        }
-        _ => (Severity::Info, ForeignChildEffect::Unknown),
-    };
+    let (severity, effect) = effect_of(name);
     let fact = ForeignChild {
         example: child.as_ref().map(Into::into),
         is_only: count == 1,

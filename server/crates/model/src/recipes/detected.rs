@@ -325,7 +325,7 @@ impl DetectedQueue {
             depth: saturating_u32(members.map_or(0, Members::len)),
             taken_items: taken_items.unwrap_or_default(),
             oldest: oldest.map(|item| item.stat().ctime),
-            findings: directory_findings::foreign_item(directory, &items, item_kind)
+            findings: directory_findings::foreign_item(directory, &items, item_kind, kind)
                 .into_iter()
                 .collect(),
             items,

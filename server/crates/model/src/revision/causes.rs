@@ -403,7 +403,11 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
 fn precedence(finding: &Finding) -> impl Ord + use<> {
     let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;
-    let is_explanation = is_serious && role == FindingRole::ExplainsStall;
+    let stops_queue = matches!(
+        finding.statement.fact(),
+        Some(FindingFact::ForeignChild(child)) if child.effect.stops_queue()
+    );
+    let is_explanation = is_serious && (role == FindingRole::ExplainsStall || stops_queue);
 
     // The holder explains the wait, although a wait becomes critical sooner.
     let is_hold = role == FindingRole::Hold;

@@ -18,6 +18,7 @@ mod families;
 mod findings;
 mod fixture;
 mod foreign_children;
+mod foreign_items;
 mod handovers;
 mod held_locks;
 mod hidden_details;

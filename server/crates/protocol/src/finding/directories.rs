@@ -76,6 +76,18 @@ impl FindingType for ForeignChild {
             ForeignChildEffect::TakenAsItem => {
                 "kazoo's consumers treat it as an item. Delete the child."
             }
+            ForeignChildEffect::StopsDelayQueue => {
+                "Curator's consumers take it for overdue and set no timer, so a due item waits until \
+                 another child is created or deleted. Move or delete the child."
+            }
+            ForeignChildEffect::StopsKazooQueue => {
+                "It has children, so kazoo's consumers cannot delete it. Once they reach it, each \
+                 get() fails with NotEmptyError. Move or delete the child."
+            }
+            ForeignChildEffect::DeletedByCurator => {
+                "Curator's consumers treat it as an item. Unless its data is in Curator's format, \
+                 they delete it without delivering it."
+            }
             ForeignChildEffect::IgnoredByConsumers => "Consumers ignore such children.",
             ForeignChildEffect::NotDeclared => {
                 "Its name does not match the member pattern of the declared recipe, or its number \
@@ -99,6 +111,9 @@ impl FindingType for ForeignChild {
     }
 
     fn summary(&self) -> impl Into<Summary> {
+        if self.effect.stops_queue() {
+            return "A child that is not an item keeps consumers from taking items.".to_owned();
+        }
         "This directory has children that its clients did not create.".to_owned()
     }
 
@@ -143,6 +158,9 @@ impl FindingType for ForeignChild {
             in_lock(ForeignChildEffect::Unknown),
             in_lock(ForeignChildEffect::MayBeContender),
             only_child(Creator::Producer, ForeignChildEffect::TakenAsItem),
+            only_child(Creator::Producer, ForeignChildEffect::StopsDelayQueue),
+            only_child(Creator::Producer, ForeignChildEffect::StopsKazooQueue),
+            only_child(Creator::Producer, ForeignChildEffect::DeletedByCurator),
             ignored(false, Some(path("jobs/config"))),
             ignored(false, None),
             ignored(true, None),
@@ -178,8 +196,21 @@ fact!(
         Unknown,
         /// It has a sequence number, so it may hold the lock for an unknown application.
         MayBeContender,
+        /// It counts as overdue in Curator's delay queue, so consumers set no timer.
+        StopsDelayQueue,
+        /// It has children, so consumers of kazoo's `Queue` fail to delete it.
+        StopsKazooQueue,
+        /// Its name begins like that of a Curator item.
+        DeletedByCurator,
     }
 );
+
+impl ForeignChildEffect {
+    /// Whether running consumers stop taking items because of the child.
+    pub fn stops_queue(&self) -> bool {
+        matches!(self, Self::StopsDelayQueue | Self::StopsKazooQueue)
+    }
+}
 
 fact!(
     /// A directory has many empty directories of unused locks.
