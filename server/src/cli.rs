@@ -95,6 +95,42 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
+    /// Return a taken item to its queue.
+    ///
+    /// Needs a running console.
+    Return {
+        /// The znode of the item.
+        #[arg(value_parser = ZnodePath::parse_openable)]
+        path: ZnodePath,
+        /// Move it to the end of the queue.
+        #[arg(long)]
+        to_end: bool,
+        /// Return it even if its consumer may still be running. The item may then be processed twice.
+        #[arg(long)]
+        force: bool,
+        #[command(flatten)]
+        flags: ActionFlags,
+    },
+    /// Move an item to the dead letters.
+    ///
+    /// Needs a running console.
+    DeadLetter {
+        /// The znode of the item, or a queue for its first item.
+        #[arg(value_parser = ZnodePath::parse_openable)]
+        path: ZnodePath,
+        #[command(flatten)]
+        flags: ActionFlags,
+    },
+    /// Put a dead letter back into its queue.
+    ///
+    /// Needs a running console.
+    PutBack {
+        /// The znode of the dead letter, or a dead-letter queue for its first one.
+        #[arg(value_parser = ZnodePath::parse_openable)]
+        path: ZnodePath,
+        #[command(flatten)]
+        flags: ActionFlags,
+    },
     /// Save a znode and everything below it in a file.
     ///
     /// Exits with 4 if the file lacks some.
@@ -323,6 +359,14 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             flags,
         } => return actions::release(&path, session, &flags).await,
         Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
+        Command::Return {
+            path,
+            to_end,
+            force,
+            flags,
+        } => return actions::give_back(&path, to_end, force, &flags).await,
+        Command::DeadLetter { path, flags } => return actions::dead_letter(&path, &flags).await,
+        Command::PutBack { path, flags } => return actions::put_back(&path, &flags).await,
         Command::Ensemble(flags) => return until_interrupted(ensemble::show(&flags)).await,
         Command::Export(flags) => return until_interrupted(trees::export(&flags)).await,
         Command::Diff(flags) => return until_interrupted(trees::diff(&flags)).await,

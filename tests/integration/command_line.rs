@@ -9,7 +9,8 @@ use harness::user::token_config;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually, private};
 use serde_json::{Value, json};
-use zookeeper_client::CreateMode;
+use zookeeper_client::{Client, CreateMode};
+use zooscope_protocol::SessionId;
 
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
@@ -267,6 +268,35 @@ async fn actions_obey_roles_confirmations_and_approvals() {
         client.get_data(&format!("/queue/{last}")).await.unwrap().0,
         first.preview.0
     );
+
+    check_item_commands(&client, operator).await;
+}
+
+/// Returns a taken item, moves it to the dead letters, and puts it back.
+async fn check_item_commands(client: &Client, operator: &[(&str, &str)]) {
+    let name = "entry-100-0000000000";
+    create_items(client, "/mail/entries", "mail", 1).await;
+    zookeeper::put(client, "/mail/taken", b"").await;
+    let claim = format!("/mail/taken/{name}");
+    client.create(&claim, b"worker", &EPHEMERAL).await.unwrap();
+
+    let consumer = SessionId(client.session_id().0).last8();
+    let give_back = format!("return /mail/entries/{name} --confirm {consumer}");
+    let to_end = format!("{give_back} --force --to-end --dry-run --json");
+    expect(&to_end, operator, 0, r#""to":"tail""#).await;
+    expect(&give_back, operator, 1, "(consumer_alive)").await;
+    expect(&format!("{give_back} --force"), operator, 0, "Done").await;
+    assert!(child_names(client, "/mail/taken").await.is_empty());
+    assert_eq!(child_names(client, "/mail/entries").await, [name]);
+
+    let hint = "To undo: zooscope put-back /mail-dead-letter/letter-";
+    expect("dead-letter /mail --reason bad --yes", operator, 0, hint).await;
+    assert!(child_names(client, "/mail/entries").await.is_empty());
+
+    expect("put-back /mail-dead-letter --yes", operator, 0, "Done").await;
+    assert!(child_names(client, "/mail-dead-letter").await.is_empty());
+    let item = client.get_data("/mail/entries/entry-100-0000000001").await;
+    assert_eq!(item.unwrap().0, b"mail 0");
 }
 
 #[tokio::test]

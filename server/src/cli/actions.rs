@@ -1,4 +1,4 @@
-//! `release`, `requeue` and `undo`, and the steps of every change: show a plan, prompt for the required input, and execute it.
+//! `release`, `undo`, the commands for items, and the steps of every change: show a plan, prompt for the required input, and execute it.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal as _};
@@ -9,8 +9,11 @@ use serde_json::json;
 use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
-use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
+use zooscope_protocol::action::{
+    DeadLetter, ExecutionResult, GiveBack, OperationPlan, Restore, ReturnPosition,
+};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
+use zooscope_protocol::escape::quote_for_shell;
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
 use zooscope_protocol::request::{LockRequest, NodeRequest, QueueItemsRequest};
@@ -108,6 +111,43 @@ pub(super) async fn release(
 }
 
 pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
+    act_on_item(path, flags, |target| Action::Requeue(target.into())).await
+}
+
+pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
+    let action = |target| Action::DeadLetter(DeadLetter { target, to: None });
+    act_on_item(path, flags, action).await
+}
+
+pub(super) async fn put_back(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
+    act_on_item(path, flags, Action::Replay).await
+}
+
+/// Takes no queue, because its first item may be with a healthy consumer.
+pub(super) async fn give_back(
+    path: &ZnodePath,
+    to_end: bool,
+    force: bool,
+    flags: &ActionFlags,
+) -> Result<(), Failure> {
+    let client = connect_for_action(flags, None).await?;
+    let target = target_of(&read_live_node(&client, path).await?);
+    let to = if to_end {
+        ReturnPosition::Tail
+    } else {
+        ReturnPosition::Same
+    };
+
+    let action = Action::GiveBack(GiveBack { target, to, force });
+    execute_action(&client, action, flags).await
+}
+
+/// The path of a queue stands for its first item.
+async fn act_on_item(
+    path: &ZnodePath,
+    flags: &ActionFlags,
+    action: fn(Target) -> Action,
+) -> Result<(), Failure> {
     let client = connect_for_action(flags, None).await?;
     let node = read_live_node(&client, path).await?;
 
@@ -123,7 +163,7 @@ pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(),
     } else {
         target_of(&node)
     };
-    execute_action(&client, Action::Requeue(target.into()), flags).await
+    execute_action(&client, action(target), flags).await
 }
 
 pub(super) async fn undo(
@@ -242,7 +282,7 @@ pub(super) async fn execute(
     let (last_line, undo_arguments) = match job {
         Some(job) => (
             jobs::report(client, &job, &answer, omissions, completeness).await?,
-            Some(format!("--job {}", job.digest)),
+            Some(format!("undo --job {}", job.digest)),
         ),
         None if needs_approval => {
             return Err(Failure::runtime(
@@ -253,7 +293,7 @@ pub(super) async fn execute(
             let result: ExecutionResult = from_json(&answer)?;
             let line = report(&result, &body.plan, &omissions, completeness)?;
             let is_done = result.outcome == Outcome::Done;
-            (line, is_done.then_some(result.audit_id))
+            (line, undo_command(&body.plan, &result).filter(|_| is_done))
         }
     };
     if flags.json {
@@ -265,10 +305,20 @@ pub(super) async fn execute(
         && let Some(arguments) = undo_arguments
     {
         let connection = flags.connection.repeated();
-        let hint = format!("To undo: zooscope undo {arguments}{connection}");
+        let hint = format!("To undo: zooscope {arguments}{connection}");
         note_unwrapped(&Tone::Muted.paint(one_line(&hint)));
     }
     Ok(())
+}
+
+fn undo_command(plan: &OperationPlan, result: &ExecutionResult) -> Option<String> {
+    match plan.transaction().map(|work| &work.action) {
+        Some(Action::DeadLetter(_)) => {
+            let letter = quote_for_shell(result.created.as_ref()?.as_str());
+            Some(format!("put-back {letter}"))
+        }
+        _ => Some(format!("undo {}", result.audit_id)),
+    }
 }
 
 /// A command that has nothing to write is no failure, so that a script can run twice.

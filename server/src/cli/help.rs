@@ -35,7 +35,17 @@ const GROUPS: [(&str, &[&str]); 7] = [
     (
         "Make changes, through a running console",
         &[
-            "create", "set", "rm", "copy", "import", "release", "requeue", "undo",
+            "create",
+            "set",
+            "rm",
+            "copy",
+            "import",
+            "release",
+            "requeue",
+            "return",
+            "dead-letter",
+            "put-back",
+            "undo",
         ],
     ),
     ("Give access", &["link", "invite", "hash-password"]),

@@ -113,6 +113,17 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("Show the first item and the plan", "zooscope requeue /jobs/mail --dry-run"),
         ("Move it to the end", "zooscope requeue /jobs/mail --reason 'The first item blocks the others'"),
     ]),
+    ("return", &[
+        ("The item of a disconnected consumer", "zooscope return /jobs/mail/queue-0000000007"),
+        ("Show the risks if its consumer hangs", "zooscope return /jobs/mail/queue-0000000007 --force --dry-run"),
+    ]),
+    ("dead-letter", &[
+        ("Show the first item and the plan", "zooscope dead-letter /jobs/mail --dry-run"),
+        ("Move one item", "zooscope dead-letter /jobs/mail/queue-0000000007 --reason 'Bad address'"),
+    ]),
+    ("put-back", &[
+        ("The first dead letter", "zooscope put-back /jobs/mail-dead-letter --reason 'The bug is fixed'"),
+    ]),
     ("undo", &[
         ("An action, by the audit entry that its command printed", "zooscope undo AUDIT_ID"),
         ("Show how an import or a copy would be undone", "zooscope undo --job DIGEST --dry-run"),
