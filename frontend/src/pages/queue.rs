@@ -8,6 +8,7 @@ mod selection_bar;
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::duration::{Bound, Elapsed};
+use zooscope_protocol::link::LinkClient;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::summary::Phrase;
@@ -18,17 +19,17 @@ use zooscope_protocol::{
 
 use crate::browser::{has_modifier, is_narrow};
 use crate::components::{
-    ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, ListHandle, ListState, REPLAY,
-    REQUEUE, absence_state, age, application_chip, countdown, date_and_time, detection_note,
-    duration, dynamic, elapsed, empty_state, error_state, figure, finding_list, icon, item_button,
-    latest, level_class, level_mark, level_of, live_data_text, loading_state, local_and_utc,
-    name_text, no_matches, path_links, path_suffix, problem_level, prose, protection_note,
-    recipe_disabled_reason, recipe_facts, span_control, text_of, unless_left_out, when,
-    worst_level,
+    ChartMark, DEAD_LETTER, DetailState, FilterField, Icon, Lines, LinkSubject, ListHandle,
+    ListState, REPLAY, REQUEUE, absence_state, age, application_chip, configured_links, countdown,
+    date_and_time, detection_note, duration, dynamic, elapsed, empty_state, error_state, figure,
+    finding_list, icon, item_button, latest, level_class, level_mark, level_of, live_data_text,
+    loading_state, local_and_utc, name_text, no_matches, path_links, path_suffix, problem_level,
+    prose, protection_note, recipe_disabled_reason, recipe_facts, span_control, text_of,
+    unless_left_out, when, worst_level,
 };
 use crate::format::{
     Level, UNKNOWN, ZnodeData, escape_invisible, format_number, format_preview, format_size,
-    or_unknown,
+    location_facts, or_unknown,
 };
 use crate::memo::memo;
 use crate::pages::charts::queue_chart;
@@ -119,6 +120,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                 {dynamic(move || protection.get().map(protection_note))}
                 {dynamic(move || findings.with(|findings| finding_list(findings)))}
                 {queue_fix(context.path.get_value())}
+                {consumer_links(context)}
             </div>
             {charts}
             // Keep the tools while the number of rows changes, because they contain a text field.
@@ -131,6 +133,22 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         </section>
     }
     .into_any()
+}
+
+fn consumer_links(context: QueueContext) -> AnyView {
+    let clients = context.view.select(|detail: &QueueDetail| {
+        let taken = detail.items.iter().filter(|item| item.taken_by.is_some());
+        taken.map(LinkClient::from).collect::<Vec<_>>()
+    });
+
+    configured_links(move || {
+        let clients = clients.get();
+        (!clients.is_empty()).then_some(LinkSubject {
+            clients,
+            since: None,
+            until: None,
+        })
+    })
 }
 
 fn item_tools(context: QueueContext) -> impl IntoView {
@@ -523,7 +541,14 @@ fn item_chips(item: &Item) -> impl IntoView + use<> {
         view! { <span class="chip" title=letter.origin.to_string()>"From " {from}</span> }
     });
 
-    view! { {taken} {priority} {delay} {messages} {from} }
+    let consumer = item.owner.as_deref().unwrap_or_default();
+    let places = location_facts(item.location.as_deref(), consumer);
+    let place = places
+        .into_iter()
+        .rfind(|(label, _)| matches!(*label, "Host" | "Pod"));
+    let place = place.map(|(label, name)| view! { <span class="chip">{label} " " {name}</span> });
+
+    view! { {taken} {place} {priority} {delay} {messages} {from} }
 }
 
 /// Without a stat, the console only knows when it first saw the item.

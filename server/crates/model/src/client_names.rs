@@ -46,7 +46,7 @@ pub(crate) struct ClientName {
 struct SessionNames {
     /// The names of its members, the oldest first.
     names: Vec<ClientName>,
-    /// The name of a member that may as well be a claim, so that it may be a key or the data of a job.
+    /// The name in a claim, or in a member that may as well be one. It may be a key or the data of a job.
     doubtful: Option<ClientName>,
     /// The host and port under which it has registered.
     address: Option<ClientName>,
@@ -187,6 +187,10 @@ impl<'a> ClientNames<'a> {
         if self.is_masked(&member.path) {
             return None;
         }
+        if self.state.queue_by_claim.contains_key(&member.path) {
+            return self.written_for_consumer(member);
+        }
+
         if self.is_plain_contender(member) {
             let text = member.identity.as_ref()?;
             return Some(ClientName::new(text, &member.path));
@@ -216,6 +220,32 @@ impl<'a> ClientNames<'a> {
             }
             own => known.best().or(own),
         }
+    }
+
+    fn written_for_consumer(self, consumer: &Member) -> Option<ClientName> {
+        let known = consumer
+            .session
+            .map(|session| self.scan(session))
+            .unwrap_or_default();
+
+        match self.claim_name(consumer) {
+            Some(own) if known.is_chosen(&own) => Some(known.with_address(own)),
+            own => known.best().or(own),
+        }
+    }
+
+    /// The queue counts as a source, so that its rules also apply to claims outside of it.
+    fn claim_name(self, consumer: &Member) -> Option<ClientName> {
+        if let Some(name) = self.recorded.get(&consumer.path) {
+            return ClientName::recorded(name, &consumer.path);
+        }
+
+        let queue = self.state.queue_by_claim.get(&consumer.path)?;
+        let text = consumer.identity.clone()?;
+        (!self.is_masked(queue)).then(|| ClientName {
+            text,
+            sources: vec![consumer.path.clone(), queue.clone()],
+        })
     }
 
     /// Whether the name of a member is simply that in its data, because its session only contends for locks of a library and no other
@@ -271,6 +301,11 @@ impl<'a> ClientNames<'a> {
         let mut known = SessionNames::default();
         let mut others = Vec::new();
         for (path, znode) in znodes {
+            if let Some(consumer) = self.state.consumer(path) {
+                known.doubtful = known.doubtful.take().or_else(|| self.claim_name(&consumer));
+                continue;
+            }
+
             let Some((lock_path, lock, member)) = self.state.contender(path) else {
                 others.push((path, znode));
                 continue;

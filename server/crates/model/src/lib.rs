@@ -4,6 +4,7 @@ mod applications;
 mod catalog;
 mod client_names;
 mod compare;
+mod consumers;
 mod directory_findings;
 mod estimated_holds;
 mod families;

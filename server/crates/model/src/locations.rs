@@ -57,7 +57,8 @@ impl ClusterState {
         })
     }
 
-    /// The first holders of at most `limit` locks with waiters, the longest hold first. Linear in the number of locks.
+    /// At most `limit` sessions: the first holders of locks with waiters, the longest hold first, and then consumers with long claims.
+    /// Linear in the number of locks and claims.
     pub fn blocking_sessions(&self, limit: usize) -> Vec<SessionId> {
         let locks = self.catalog.locks.iter();
         let mut contended: Vec<_> = locks
@@ -75,11 +76,19 @@ impl ClusterState {
                 .first()?
                 .session
         });
-        holders.collect()
+        holders
+            .chain(self.slow_consumers(self.at))
+            .take(limit)
+            .collect()
     }
 
-    /// The address that a contender gives as its name. In other znodes it may be that of any server.
+    /// The address that a contender or a claim gives as its name. In other znodes it may be that of any server.
     fn written_address(&self, path: &ZnodePath) -> Option<IpAddr> {
+        if self.queue_by_claim.contains_key(path) {
+            let text = str::from_utf8(self.tree.get(path)?.data()).ok()?;
+            return routable_address(text).filter(|_| text.parse::<IpAddr>().is_ok());
+        }
+
         let (_, lock, member) = self.contender(path)?;
         if matches!(lock.rule, HolderRule::Znode { .. }) || lock.has_free_data() {
             return None;

@@ -3,7 +3,6 @@
 use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use serde_json::Value;
 use zooscope_protocol::queue::MessageCount;
 use zooscope_protocol::{
     Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
@@ -11,7 +10,7 @@ use zooscope_protocol::{
 
 use crate::members::{
     CLAIM_SUFFIXES, ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind,
-    Members, Position, displayable, request_priority,
+    Members, Position, request_priority,
 };
 use crate::recipes::{DetectedQueue, item_lock_holder};
 use crate::tree::{Name, Tree, Znode};
@@ -22,9 +21,8 @@ pub(crate) struct QueueItems<'a> {
     member_index: &'a MemberIndex,
     members: &'a Members,
     claims: Option<&'a Znode>,
-    /// `directory` and `claims` without hidden znodes and masked data.
+    /// `directory` without hidden znodes and masked data.
     visible_directory: &'a Znode,
-    visible_claims: Option<&'a Znode>,
 }
 
 impl<'a> QueueItems<'a> {
@@ -39,7 +37,6 @@ impl<'a> QueueItems<'a> {
         let claims = queue.claims.as_ref().and_then(|path| tree.get(path));
         let directory = tree.get(&queue.items)?;
         let visible_directory = directory;
-        let visible_claims = claims;
 
         Some(Self {
             queue,
@@ -48,16 +45,13 @@ impl<'a> QueueItems<'a> {
             members,
             claims,
             visible_directory,
-            visible_claims,
         })
     }
 
     /// Omits items that a restricted tree does not contain.
     pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
-        let visible_claims = self.queue.claims.as_ref().and_then(|path| tree.get(path));
         Some(Self {
             visible_directory: tree.get(&self.queue.items)?,
-            visible_claims,
             ..self
         })
     }
@@ -121,10 +115,7 @@ impl<'a> QueueItems<'a> {
         let visible = self.visible_directory.child(name)?;
         let child = self.classify(name, znode)?;
         let stat = znode.stat();
-        let visible_claim = self
-            .visible_claims
-            .and_then(|claims| claims.child(&self.claim_name(name)));
-        let taken_by = visible_claim.and_then(|_| self.claim(name)?.1);
+        let taken_by = self.claim(name).and_then(|(_, session)| session);
         let declared = self.queue.recipe.declared.as_ref();
         let is_numbered =
             self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
@@ -140,7 +131,8 @@ impl<'a> QueueItems<'a> {
             size: u32::try_from(stat.data_length).unwrap_or(0),
             created: stat.ctime,
             taken_by,
-            owner: taken_by.and_then(|_| self.job_owner(name)),
+            owner: None,
+            location: None,
             client: None,
             preview: Bytes(data[..data.len().min(Item::PREVIEW_BYTES)].to_vec()),
             messages: message_count(visible),
@@ -178,14 +170,6 @@ impl<'a> QueueItems<'a> {
         let [usual, others @ ..] = CLAIM_SUFFIXES.map(|suffix| format!("{name}{suffix}"));
         let exists = |claim: &String| self.directory.child(claim).is_some();
         Cow::Owned(others.into_iter().find(exists).unwrap_or(usual))
-    }
-
-    fn job_owner(&self, name: &str) -> Option<String> {
-        (self.queue.item_kind == MemberKind::TaskflowJob).then_some(())?;
-        let claim: Value =
-            serde_json::from_slice(self.visible_claims?.child(&self.claim_name(name))?.data())
-                .ok()?;
-        claim.get("owner")?.as_str().and_then(displayable)
     }
 
     /// The first taken items: the item, its claim, and the stat of the claim.

@@ -395,6 +395,8 @@ impl Revision {
         differences: &[Difference],
         is_complete: bool,
     ) {
+        self.state.update_consumers(old, changed, differences);
+
         let ClusterState {
             tree,
             catalog,
@@ -669,6 +671,11 @@ impl Revision {
             .and_then(|session| self.session_report.client_address(session));
         member.client = client.map(str::to_owned);
         Some(self.visible_names().named(member))
+    }
+
+    /// The consumer of a claim, with its name. `None` if the znode is hidden, or is no claim.
+    pub(crate) fn visible_consumer(&self, claim: &ZnodePath) -> Option<Member> {
+        self.visible_member(self.full().consumer(claim)?)
     }
 
     /// Whether a znode of the full revision is in this one, too.

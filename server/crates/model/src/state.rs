@@ -53,6 +53,8 @@ pub struct ClusterState {
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
     /// The names of contenders in a recorded revision, which may lack their sources. Empty in a live one.
     pub(crate) recorded_names: OrdMap<ZnodePath, RecordedName>,
+    /// Not restricted.
+    pub(crate) queue_by_claim: OrdMap<ZnodePath, ZnodePath>,
     /// The pods and hosts of sessions. A session keeps its entry for some time after its last znode.
     pub(crate) locations: OrdMap<SessionId, Arc<Location>>,
 }

@@ -42,19 +42,20 @@ pub struct Cause {
     pub fix: Option<Fix>,
     /// Its locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
-    /// The holders that keep its waiters blocked, one for each lock.
+    /// The holders that keep its waiters blocked, one for each lock, or the consumers of its stuck items.
     pub blockers: Vec<Blocker>,
     /// Its poison item.
     pub item: Option<ProblemItem>,
 }
 
-/// A holder that kept other clients waiting.
+/// A holder that kept other clients waiting, or a consumer that kept an item for too long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct Blocker {
     pub client: ProblemClient,
     /// The transaction that created its znode.
     pub czxid: Zxid,
+    /// The lock, or the item of a consumer.
     pub lock: ZnodePath,
     pub since: Timestamp,
     /// The event at `since`.
@@ -199,7 +200,7 @@ pub struct ProblemRow {
     pub summary: Summary,
     /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
     pub blocker: Option<String>,
-    /// The client that `blocker` names, if it is one holder or contender.
+    /// The client that `blocker` names, if it is one holder, contender or consumer.
     pub blocking_client: Option<ProblemClient>,
     /// The first eight sessions of its deadlock, also after its end. Empty for other problems.
     pub cycle: Vec<CycleWait>,
@@ -562,10 +563,10 @@ impl Blocker {
         }
     }
 
-    /// Without its name and its location if they are masked. `None` if its znode is hidden.
+    /// Without its name and its location if they are masked. `None` if its znode or its item is hidden.
     pub fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         self.client.redact_name(reader);
-        reader.can_see(&self.client.znode).then_some(self)
+        (reader.can_see(&self.client.znode) && reader.can_see(&self.lock)).then_some(self)
     }
 
     /// Whether both are the same hold.

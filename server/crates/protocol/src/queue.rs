@@ -8,6 +8,7 @@ use serde::{Deserialize, Serialize};
 use crate::fact::Statement;
 use crate::finding::HarmLevel;
 use crate::kind::QueueKind;
+use crate::location::Location;
 use crate::path_pattern::DEAD_LETTER_SUFFIX;
 use crate::protection::Protection;
 use crate::{
@@ -69,8 +70,11 @@ pub struct Item {
     pub created: Timestamp,
     /// The session of the consumer that has taken it.
     pub taken_by: Option<SessionId>,
-    /// The name of the consumer that has taken it, if the recipe stores one, or else that of its session.
+    /// The name of the consumer that has taken it, from its claim or from other znodes of its session. The name of its location
+    /// replaces a mere address.
     pub owner: Option<String>,
+    /// The pod or host of that consumer, if a look-up has found one.
+    pub location: Option<Box<Location>>,
     /// The address of that consumer, if a server reported it.
     pub client: Option<String>,
     /// The first bytes of its data, without the recipe's framing.

@@ -376,10 +376,14 @@ fn blocker(
 
     let name = finding.blocker();
     let is_contender = finding.has_holders() || finding.code() == FindingCode::ReleasedHolderAlive;
-    let znode = finding
-        .members
-        .first()
-        .filter(|_| is_contender && name.is_some());
+    let znode = match finding.code() {
+        // The claim follows its item.
+        FindingCode::TakenLong | FindingCode::ConsumerDisconnected => finding.members.get(1),
+        _ => finding
+            .members
+            .first()
+            .filter(|_| is_contender && name.is_some()),
+    };
 
     let holders = cause
         .blockers

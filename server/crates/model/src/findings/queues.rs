@@ -1,6 +1,5 @@
 //! Stalled and growing queues, items that are taken for too long, and poison items.
 
-use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::Period;
 use zooscope_protocol::finding::items::{
     ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
@@ -240,12 +239,12 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 continue;
             }
 
-            let address = session.and_then(|session| state.session_report.client_address(session));
+            let consumer = state.consumer(&claim_path);
             let claim = ItemClaim {
                 item: (&item).into(),
                 since: stat.ctime,
                 session,
-                address: address.map(Verbatim::new),
+                consumer: consumer.map(|consumer| state.client(&consumer)),
                 activity,
             };
             let (fact, severity) = if is_long(stat.ctime) {

@@ -3,12 +3,10 @@
 use zooscope_protocol::{LockKind, MemberState, SessionId, Timestamp, ZnodePath};
 
 use super::Revision;
-
-/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
-const LONG_HOLD_MS: u64 = 10_000;
+use crate::consumers::LONG_HOLD_MS;
 
 impl Revision {
-    /// The session of the first holder of each followed lock. Linear in the number of held locks.
+    /// The session of the first holder of each followed lock, and of each long claim. Linear in the number of held locks and claims.
     ///
     /// `now` may be later than this revision, because an unchanged tree gets no new one.
     pub fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
@@ -16,13 +14,15 @@ impl Revision {
         tenures
             .filter(move |(lock, _)| self.is_followed_lock(lock, now))
             .filter_map(|(_, tenure)| self.tree.get(&tenure.holder)?.stat().owner())
+            .chain(self.slow_consumers(now))
     }
 
-    /// Whether a znode holds a followed lock.
+    /// Whether a znode holds a followed lock, or is a long claim.
     pub fn is_followed_holder(&self, znode: &ZnodePath, now: Timestamp) -> bool {
-        self.contender(znode).is_some_and(|(lock, _, member)| {
-            member.state == MemberState::Holding && self.is_followed_lock(&lock, now)
-        })
+        self.slow_consumer(znode, now).is_some()
+            || self.contender(znode).is_some_and(|(lock, _, member)| {
+                member.state == MemberState::Holding && self.is_followed_lock(&lock, now)
+            })
     }
 
     /// About how many lines the servers' answer to `dump` has.

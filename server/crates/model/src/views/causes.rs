@@ -78,6 +78,8 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
     for cause in causes.iter_mut().take(MAX_WITH_CLIENTS) {
         cause.clients = clients(revision, cause);
         cause.blockers = blockers(revision, cause);
+        let consumers = stuck_consumers(revision, cause);
+        cause.blockers.extend(consumers);
         cause.item = poison_item(revision, cause);
 
         let blockers = cause.blockers.iter_mut().map(|blocker| &mut blocker.client);
@@ -217,6 +219,36 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
         .collect()
 }
 
+fn stuck_consumers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
+    let blocker = |finding: &Finding| {
+        let [item, claim, ..] = finding.members.as_slice() else {
+            return None;
+        };
+        let consumer = revision.visible_consumer(claim)?;
+        let start = if consumer.has_stat() {
+            HoldStart::Acquired
+        } else {
+            HoldStart::Found
+        };
+
+        Some(Blocker {
+            czxid: consumer.czxid,
+            since: consumer.created,
+            client: contender(consumer, false),
+            lock: item.clone(),
+            start,
+            until: revision.at,
+            end: None,
+            blocked: 0,
+        })
+    };
+
+    let stuck = cause
+        .findings()
+        .filter(|finding| finding.code() == FindingCode::TakenLong);
+    stuck.take(MAX_HOLDERS).filter_map(blocker).collect()
+}
+
 fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
     let state = revision.full();
     let finding = cause
@@ -278,6 +310,10 @@ fn released_client(revision: &Revision, holder: &ReleasedHolder) -> ProblemClien
 }
 
 fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
+    if let Some(consumer) = revision.visible_consumer(path) {
+        return Some(contender(consumer, false));
+    }
+
     let session = revision.tree.get(path)?.stat().owner()?;
     let address = revision.session_report.client_address(session);
     let name = revision.visible_names().of_session(session);

@@ -219,16 +219,30 @@ fn queue_items(
         .full()
         .items(queue)
         .and_then(|items| items.visible_in(&revision.tree));
-    let mut items = visible.map(|items| select(&items)).unwrap_or_default();
+    let Some(visible) = visible else {
+        return Some(Vec::new());
+    };
 
+    let mut items = select(&visible);
     for item in &mut items {
-        let Some(session) = item.taken_by else {
-            continue;
-        };
-
-        let address = revision.session_report.client_address(session);
-        item.client = address.map(str::to_owned);
-        item.owner = item.owner.take().or_else(|| revision.session_name(session));
+        if let Some((claim, _)) = visible.claim(&item.name) {
+            add_consumer(revision, item, &claim);
+        }
     }
     Some(items)
+}
+
+/// A hidden claim does not show who has taken the item.
+fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
+    let full = revision.full();
+    let holder = full
+        .consumer(claim)
+        .or_else(|| Some(full.contender(claim)?.2));
+
+    item.taken_by.take_if(|_| !revision.shows(claim));
+    if let Some(consumer) = holder.and_then(|holder| revision.visible_member(holder)) {
+        item.owner = consumer.identity;
+        item.client = consumer.client;
+        item.location = consumer.location;
+    }
 }

@@ -4,7 +4,7 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
-use crate::fact::{FactPath, Verbatim, fact};
+use crate::fact::{Client, FactPath, fact};
 use crate::summary::Summary;
 use crate::{SessionId, Timestamp};
 
@@ -146,18 +146,19 @@ fact!(
         pub since: Timestamp,
         /// `null` if the claim is persistent, or its owner is unknown.
         pub session: Option<SessionId>,
-        /// The address of the consumer, if a server reported it.
-        pub address: Option<Verbatim>,
+        /// `null` in the incidents of older versions.
+        #[serde(default)]
+        pub consumer: Option<Client>,
         pub activity: ConsumerActivity,
     }
 );
 
 impl ItemClaim {
     fn sentence(&self, state: &str) -> String {
-        let consumer = match (self.session, &self.address) {
-            (Some(session), Some(address)) => format!("{} (session {session})", address.text()),
+        let consumer = match (self.session, self.consumer_name()) {
+            (Some(session), Some(name)) => format!("{name} (session {session})"),
             (Some(session), None) => format!("session {session}"),
-            (None, _) => "an unknown consumer".to_owned(),
+            (None, name) => name.unwrap_or("an unknown consumer").to_owned(),
         };
 
         let explanation = match self.activity {
@@ -182,10 +183,14 @@ impl ItemClaim {
         )
     }
 
-    /// Its address, or else its session.
+    fn consumer_name(&self) -> Option<&str> {
+        self.consumer.as_ref()?.visible_name_or_address()
+    }
+
+    /// Its name or its address, or else its session.
     fn consumer(&self) -> Option<String> {
-        match &self.address {
-            Some(address) => Some(address.text().to_owned()),
+        match self.consumer_name() {
+            Some(name) => Some(name.to_owned()),
             None => self.session.map(|session| session.to_string()),
         }
     }
@@ -200,7 +205,9 @@ impl ItemClaim {
             item: path(ITEM),
             since: SINCE,
             session,
-            address: address.map(Verbatim::new),
+            consumer: path(ITEM)
+                .path()
+                .map(|claim| Client::new(claim, None, session).with_address(address)),
             activity,
         }
     }
