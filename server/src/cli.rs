@@ -214,7 +214,7 @@ pub(crate) enum ViewCommand {
         #[command(flatten)]
         flags: ViewFlags,
     },
-    /// Show who held a lock earlier, and how each hold ended.
+    /// Show who held a lock or a queue's items, and how each hold ended.
     ///
     /// Needs a running console or --from.
     #[command(mut_args(hide_direct_flags))]

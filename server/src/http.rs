@@ -257,7 +257,7 @@ fn history_routes() -> Routes {
         )
         .read::<request::RecordedPeriodRequest>("Get the recorded period")
         .read::<request::HistoryStepRequest>("Find the nearest change")
-        .read::<request::LockTimelineRequest>("Get the timeline of a lock")
+        .read::<request::LockTimelineRequest>("Get the timeline of a lock or queue")
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
         .read::<request::LoadHistoryRequest>("Get the history of the servers")
         .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")

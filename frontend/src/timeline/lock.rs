@@ -242,6 +242,7 @@ pub(super) mod tests {
     /// ann holds from 100 to 700; bob waits from 200, cid from 300.
     pub(in crate::timeline) fn timeline() -> LockTimeline {
         LockTimeline {
+            is_queue: false,
             path: ZnodePath::root(),
             from: Timestamp(0),
             to: NOW,

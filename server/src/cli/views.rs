@@ -628,12 +628,15 @@ fn history(mut timeline: LockTimeline) -> String {
             }
         };
 
-        let waited = measured(row.joined, row.acquired.unwrap_or(end));
+        let claim_or_wait = match timeline.is_queue {
+            true => cell(Some(&row.name)),
+            false => measured(row.joined, row.acquired.unwrap_or(end)),
+        };
         let held = cell(row.acquired.map(|at| measured(at, end)));
         [
             cell(&row.identity),
             cell(row.session),
-            waited,
+            claim_or_wait,
             time(row.acquired),
             held,
             time(row.ended.filter(|_| !is_cut_off)),
@@ -641,9 +644,16 @@ fn history(mut timeline: LockTimeline) -> String {
         ]
     });
 
+    let claim_or_wait = if timeline.is_queue { "CLAIM" } else { "WAITED" };
     let holds = table(
         [
-            "CLIENT", "SESSION", "WAITED", "ACQUIRED", "HELD", "ENDED", "RESULT",
+            "CLIENT",
+            "SESSION",
+            claim_or_wait,
+            "ACQUIRED",
+            "HELD",
+            "ENDED",
+            "RESULT",
         ],
         rows,
     );

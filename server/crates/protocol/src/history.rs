@@ -146,11 +146,14 @@ pub struct QueueHistory {
     pub gaps: Vec<RecordingGap>,
 }
 
-/// The holders and waiters of a lock.
+/// The holders and waiters of a lock, or the consumers of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockTimeline {
     pub path: ZnodePath,
+    /// Whether the contenders are the claims of a queue. Their names contain those of their items.
+    #[serde(default)]
+    pub is_queue: bool,
     /// The start of the range.
     pub from: Timestamp,
     /// Its end.

@@ -14,7 +14,7 @@ use zooscope_protocol::request::{
     ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, LoadHistoryRequest,
     LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
-use zooscope_protocol::view::{IsLockQuery, MemberQuery};
+use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, QueueQuery};
 use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
@@ -74,14 +74,28 @@ impl Read for LockTimelineRequest {
 
         let mut records = recorder.lock_records(lock.clone(), from, to).await?;
 
+        let query = QueueQuery {
+            path: &lock,
+            start: ItemStart::Index(0),
+            limit: 0,
+        };
+        let is_queue = records.has_claims()
+            || records.is_empty() && source.visible.revision().get(&query).queue.is_some();
+
+        // Claims have the names of their items.
+        let sees_children = source.visible.visibility.can_see_children(&lock);
+        if is_queue && !sees_children {
+            return Err(not_recorded(&source, &lock, from, to));
+        }
+
         // The recording is up to a second behind the mirror, so a new lock is not in it yet.
-        if records.is_empty() && source.visible.revision().get(&IsLockQuery(&lock)) {
+        if records.is_empty() && (is_queue || source.visible.revision().get(&IsLockQuery(&lock))) {
             let now = source.visible.now();
             recorder.wait_until_written(to.min(now)).await;
             records = recorder.lock_records(lock.clone(), from, to).await?;
         }
 
-        if !source.visible.visibility.can_see_children(&lock) {
+        if is_queue || !sees_children {
             records.redact_missed();
         }
 
@@ -91,7 +105,7 @@ impl Read for LockTimelineRequest {
             let visible = |revision| {
                 VisibleRevisions::default().get(Arc::new(revision), &source.visible.visibility)
             };
-            if !visible(records.revision()).get(&IsLockQuery(&lock)) {
+            if !is_queue && !visible(records.revision()).get(&IsLockQuery(&lock)) {
                 return Err(not_recorded(&source, &lock, from, to));
             }
 
@@ -101,6 +115,7 @@ impl Read for LockTimelineRequest {
                 move |member: &ZnodePath| revision.get(&MemberQuery { lock, member })
             };
             Ok(LockTimeline {
+                is_queue,
                 marks: source.unredacted.summary().marks(from, to),
                 long_wait_ms: Some(long_wait_s * 1_000),
                 ..records.timeline(limit, members_of)

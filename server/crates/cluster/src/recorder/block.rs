@@ -38,7 +38,9 @@ pub(super) struct Row {
     pub(super) path: ZnodePath,
     /// A block keeps only the fields that a `RecordedZnode` has.
     pub(super) record: Record,
+    /// For a claim, its queue.
     pub(super) lock: Option<ZnodePath>,
+    pub(super) is_claim: bool,
     /// The id in the table `value` of a `LockRecipe`.
     pub(super) recipe: Option<i64>,
     /// The id in the table `value` of a `RecordedName`.
@@ -79,6 +81,7 @@ impl Row {
             self.acquired.is_some(),
             self.held_since.is_some(),
             self.stalled_since.is_some(),
+            self.is_claim,
         ];
         let flags = flags
             .iter()
@@ -167,6 +170,7 @@ impl Row {
             name: (name != 0).then_some(name),
             since: Timestamp(since),
             is_observed: has_flag(1),
+            is_claim: has_flag(6),
             until: time(2, until),
             acquired: time(3, acquired),
             held_since: time(4, held_since),
@@ -411,6 +415,8 @@ mod tests {
                 is_observed,
                 end: end_of(end, deleter),
                 missed: version.cast_unsigned(),
+                timed_out: cversion.cast_unsigned(),
+                is_claim: num_children < 0,
             }
         })
     }

@@ -294,7 +294,8 @@ impl RecordingFile {
         let row = Row {
             path: path.clone(),
             record: znode.record.clone(),
-            lock: znode.lock.clone(),
+            lock: znode.lock.clone().or_else(|| znode.queue.clone()),
+            is_claim: znode.queue.is_some(),
             recipe: self.intern_json(znode.recipe.as_ref())?,
             name: self.intern_json(znode.name.as_ref())?,
             since: row.since,
@@ -333,6 +334,7 @@ impl RecordingFile {
             let lock = znode.lock.clone();
             (
                 lock,
+                znode.queue.clone(),
                 znode.held_since,
                 znode.stalled_since,
                 stat.cversion,
@@ -346,7 +348,10 @@ impl RecordingFile {
 
         let name = self.intern_json(after.name.as_ref())?;
         if let Some(row) = self.edit(id) {
-            row.lock = after.lock.clone().or(row.lock.take());
+            if let Some(held) = after.lock.as_ref().or(after.queue.as_ref()) {
+                row.lock = Some(held.clone());
+                row.is_claim = after.queue.is_some();
+            }
             row.name = name.or(row.name);
             row.held_since = after.held_since.or(row.held_since);
             row.stalled_since = after.stalled_since.or(row.stalled_since);

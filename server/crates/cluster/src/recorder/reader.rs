@@ -193,6 +193,7 @@ pub(super) fn change_times(
             let mut changes = times.filter_map(|at| Some((distance(at)?, at))).peekable();
 
             if changes.peek().is_some()
+                && !row.is_claim
                 && row.lock.as_ref().is_some_and(is_wanted)
                 && is_visible(&row.path)
             {
@@ -377,10 +378,18 @@ impl<'a> RecordBuilder<'a> {
 
     pub(super) fn record(&mut self, row: Row) -> rusqlite::Result<ZnodeRecord> {
         let end = self.late_cause(&row)?.or(row.end);
+
+        // A consumer does not wait, and its claim may be recognised only later.
+        let (lock, queue, acquired) = match row.is_claim {
+            true => (None, row.lock, Some(row.since)),
+            false => (row.lock, None, row.acquired),
+        };
+
         let znode = RecordedZnode {
             record: row.record,
             recipe: read_value(self.file, row.recipe, &mut self.recipes)?,
-            lock: row.lock,
+            lock,
+            queue,
             held_since: row.held_since,
             stalled_since: row.stalled_since,
             timed_out: row.timed_out,
@@ -392,7 +401,7 @@ impl<'a> RecordBuilder<'a> {
             znode,
             since: row.since,
             until: row.until,
-            acquired: row.acquired,
+            acquired,
             end,
             is_observed: row.is_observed,
             is_end_observed: true,

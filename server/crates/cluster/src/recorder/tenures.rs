@@ -163,6 +163,7 @@ mod tests {
         let znode = RecordedZnode {
             record: Record::default(),
             recipe: None,
+            queue: None,
             lock: Some(path("/l-7")),
             held_since: None,
             stalled_since: None,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use zooscope_model::views::Query;
 use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
 use zooscope_protocol::fact::Wording as _;
-use zooscope_protocol::gap::{GapCause, GapCauseCode};
+use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::redact::Unrestricted;
@@ -19,6 +19,7 @@ use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
 use super::queues::QueueColumns;
 use super::reader::{nearest_change, read_lock, read_moment};
+use super::thinning::thin_out;
 use super::timeline::LockRecords;
 
 fn path(text: &str) -> ZnodePath {
@@ -552,4 +553,60 @@ fn file_from_the_future_does_not_keep_older_ones() {
             .collect::<Vec<_>>(),
         [400, 9, 10]
     );
+}
+
+#[test]
+fn claims_have_a_timeline_but_are_no_locks() {
+    let folder = tempfile::tempdir().unwrap();
+    let db = folder.path().join("000001.db");
+    let mut file = RecordingFile::create(&db, Timestamp(1_500), None).unwrap();
+    let (queue, claim) = (path("/q"), path("/q/taken/entry-100-0000000000"));
+    let mut tree = Tree::default();
+    for znode in [
+        "/q",
+        "/q/taken",
+        "/q/entries",
+        "/q/entries/entry-100-0000000000",
+    ] {
+        put(&mut tree, &path(znode), 1, 0);
+    }
+
+    // Two consumers take the same item, the first one briefly.
+    let [mut now, ..] = revisions();
+    for (at, session) in [(2_000, Some(11)), (2_100, Some(12)), (90_000, None)] {
+        tree.remove(&claim);
+        if let Some(session) = session {
+            put(&mut tree, &claim, session, session);
+        }
+        let next = now.next(tree.clone(), now.info.clone(), Timestamp(at));
+        record(&mut file, &now, &next);
+        now = next;
+    }
+    file.commit(Timestamp(91_000)).unwrap();
+    drop(file);
+
+    let holds = || {
+        let range = (Timestamp(0), Timestamp(91_000));
+        let mut records = LockRecords::new(queue.clone(), range.0, range.1);
+        records.add(read_lock(&db, &queue, range).unwrap(), range.0);
+        let timeline = records.timeline(10, |revision| {
+            let queue = queue.clone();
+            move |path| views::lock_member(&revision, &queue, path)
+        });
+        let holds = timeline.contenders.into_iter();
+        Vec::from_iter(holds.map(|hold| {
+            (
+                hold.session.unwrap().0,
+                hold.acquired.unwrap().0,
+                hold.ended.unwrap().0,
+            )
+        }))
+    };
+    assert_eq!(holds(), [(11, 2_000, 2_100), (12, 2_100, 90_000)]);
+
+    let step = nearest_change(&db, Timestamp(0), Direction::Next, None, &|_| true);
+    assert_eq!(step.unwrap(), None);
+
+    thin_out(&db, KeptHolds::Contended).unwrap();
+    assert_eq!(holds(), [(12, 2_100, 90_000)]);
 }

@@ -85,6 +85,10 @@ impl Anchors {
     }
 
     fn keeps(&self, row: &ZnodeRecord, kept: KeptHolds) -> bool {
+        if row.znode.queue.is_some() {
+            return is_anchor(row, kept);
+        }
+
         let Some(lock) = &row.znode.lock else {
             return owning_lock(&row.path, row.znode.recipe.is_some())
                 .is_some_and(|lock| self.overlaps(self.hash(&lock), row));
@@ -206,6 +210,7 @@ mod tests {
             znode: RecordedZnode {
                 record: Record::default(),
                 recipe: None,
+                queue: None,
                 lock: path.parent(),
                 held_since: None,
                 stalled_since: None,

@@ -1,4 +1,4 @@
-//! Builds the timeline of a lock from consecutive recording files.
+//! Builds the timeline of a lock, or of the claims of a queue, from consecutive recording files.
 
 use std::collections::BTreeMap;
 
@@ -51,6 +51,14 @@ impl LockRecords {
     /// Whether the range has no znode of the lock.
     pub fn is_empty(&self) -> bool {
         self.moment.znodes.is_empty()
+    }
+
+    /// Whether the path was that of a queue whose consumers claimed items.
+    pub fn has_claims(&self) -> bool {
+        self.moment
+            .znodes
+            .values()
+            .any(|znode| znode.queue.is_some())
     }
 
     /// Whether a contender has not ended yet, so that later files must be read.
@@ -141,6 +149,7 @@ impl LockRecords {
         members_of: impl Fn(Revision) -> F,
     ) -> LockTimeline {
         let member = members_of(self.revision());
+        let is_queue = self.has_claims();
         let Self {
             lock,
             from,
@@ -161,19 +170,25 @@ impl LockRecords {
             missed.retain(|(at, _)| is_full(*at));
         }
 
-        // The directory of a single znode also counts its siblings.
+        // The directory of a single znode also counts its siblings. Short claims are not counted.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
-        let missed = missed.as_deref().filter(|_| !is_single_znode);
+        let missed = missed.as_deref().filter(|_| !is_single_znode && !is_queue);
 
-        // All holders of a single znode have the same path, so each client needs a revision of its own.
+        // All holders of a single znode have the same path, as have all claims of one item. So each client needs a revision of its own.
         let mut clients = BTreeMap::new();
         let mut single_holder = |record: &ZnodeRecord| {
             let znode = &record.znode.record;
+            let name = record.znode.name.as_ref().map(|name| name.text.clone());
             let holder = clients
-                .entry((znode.stat.owner(), znode.data.clone()))
+                .entry((
+                    record.path.clone(),
+                    znode.stat.owner(),
+                    znode.data.clone(),
+                    name,
+                ))
                 .or_insert_with(|| {
-                    let alone = moment.with_only(&lock, &record.znode);
-                    members_of(Revision::recorded(ClusterInfo::default(), to, alone))(&lock)
+                    let alone = moment.with_only(&record.path, &record.znode);
+                    members_of(Revision::recorded(ClusterInfo::default(), to, alone))(&record.path)
                 });
             holder.clone().map(|holder| Member {
                 created: znode.stat.ctime,
@@ -185,7 +200,9 @@ impl LockRecords {
             .into_iter()
             .chain(contenders.into_values())
             .filter_map(|contender| {
-                let member = match contender.path == lock {
+                let is_replaced =
+                    is_queue && moment.znodes.get(&contender.path) != Some(&contender.znode);
+                let member = match contender.path == lock || is_replaced {
                     true => single_holder(&contender)?,
                     false => member(&contender.path)?,
                 };
@@ -219,6 +236,7 @@ impl LockRecords {
         let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
         LockTimeline {
             path: lock,
+            is_queue,
             from,
             to,
             contenders,
@@ -286,9 +304,10 @@ fn merge_semaphore_znodes(
     lock: &ZnodePath,
     contenders: Vec<(ZnodeRecord, Member)>,
 ) -> Vec<(ZnodeRecord, Member)> {
-    let (requests, mut merged): (Vec<_>, Vec<_>) = contenders
-        .into_iter()
-        .partition(|(contender, _)| is_semaphore_request(&contender.path, lock));
+    let (requests, mut merged): (Vec<_>, Vec<_>) =
+        contenders.into_iter().partition(|(contender, _)| {
+            contender.znode.queue.is_none() && is_semaphore_request(&contender.path, lock)
+        });
     let leases = merged.iter().enumerate();
     let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> = leases
         .map(|(index, (lease, member))| ((member.session, lease.since), index))

@@ -25,7 +25,7 @@ use crate::state::{ClusterState, RecordedName};
 use crate::tree::{Record, Tree, Znode, diff};
 use crate::usual_holds::UsualHolds;
 
-/// The directory of a lock, a child of it, or any ephemeral znode.
+/// The directory of a lock, a child of it, a claim, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedZnode {
     /// Only the fields that views of locks and sessions need.
@@ -34,6 +34,8 @@ pub struct RecordedZnode {
     pub recipe: Option<LockRecipe>,
     /// The lock for which it contends. `None` for a member of a group, which has nothing to hold.
     pub lock: Option<ZnodePath>,
+    /// The queue whose item it claims. It then has no lock.
+    pub queue: Option<ZnodePath>,
     /// When it became the first holder of its lock, if the console saw that. For a holder out of turn: when it was created.
     pub held_since: Option<Timestamp>,
     /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
@@ -105,6 +107,7 @@ impl RecordedChanges {
             .sessions()
             .flat_map(|session| ephemerals.owned_by(session));
         let mut paths: BTreeSet<ZnodePath> = owned.map(|(_, path)| path.clone()).collect();
+        paths.extend(revision.queue_by_claim.keys().cloned());
         for (path, lock) in revision.locks() {
             add_znodes(revision, path, lock, &mut paths);
         }
@@ -121,6 +124,9 @@ impl RecordedChanges {
         let renamed = paths.iter().flat_map(|path| named_by(after, path));
         let renamed: Vec<ZnodePath> = renamed.collect();
         paths.extend(renamed);
+
+        let claims = changed_entries(&before.queue_by_claim, &after.queue_by_claim);
+        paths.extend(claims.map(|(claim, _)| claim.clone()));
 
         let old = &before.observations;
         let new = &after.observations;
@@ -190,7 +196,7 @@ impl RecordedChanges {
 }
 
 impl RecordedZnode {
-    /// `None` if the znode belongs to neither a lock nor a session.
+    /// `None` if the znode is no claim, and belongs to neither a lock nor a session.
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
         let znode = state.tree.get(path)?;
         let is_directory = is_lock_directory(state, path);
@@ -198,11 +204,17 @@ impl RecordedZnode {
             || path
                 .parent()
                 .is_some_and(|parent| is_lock_directory(state, &parent));
-        if !is_in_lock && !znode.is_ephemeral() {
+        let consumer = state.consumer(path);
+        if !is_in_lock && !znode.is_ephemeral() && consumer.is_none() {
             return None;
         }
 
-        let contender = state.contender(path);
+        // The data of a claim is not recorded, so its name always is.
+        let consumer_name = consumer
+            .as_ref()
+            .map(|consumer| written_name(state, consumer));
+
+        let contender = state.contender(path).filter(|_| consumer.is_none());
         let lock = contender.as_ref().map(|(lock, ..)| lock);
         let tenure = lock.and_then(|lock| state.observations.tenures.get(lock));
         let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
@@ -229,7 +241,9 @@ impl RecordedZnode {
             timed_out: timeouts.map_or(0, |timeouts| timeouts.client_count),
             name: contender
                 .as_ref()
-                .and_then(|(.., member)| recorded_name(state, member)),
+                .and_then(|(.., member)| recorded_name(state, member))
+                .or(consumer_name),
+            queue: state.queue_by_claim.get(path).cloned(),
             lock: contender
                 .filter(|(.., member)| member.state != MemberState::Present)
                 .map(|(lock, ..)| lock),
@@ -309,6 +323,10 @@ impl Revision {
                 .into_iter()
                 .map(|queue| (queue.path.clone(), Arc::new(queue)))
                 .collect(),
+            queue_by_claim: znodes
+                .iter()
+                .filter_map(|(path, znode)| Some((path.clone(), znode.queue.clone()?)))
+                .collect(),
             recorded_names: znodes
                 .into_iter()
                 .filter_map(|(path, znode)| Some((path, znode.name?)))
@@ -328,14 +346,17 @@ impl Revision {
 
 /// `None` if the znode of the member has the name itself. Locations are recorded by session.
 fn recorded_name(state: &ClusterState, member: &Member) -> Option<RecordedName> {
+    Some(written_name(state, member)).filter(|name| name.text != member.identity)
+}
+
+fn written_name(state: &ClusterState, member: &Member) -> RecordedName {
     let name = state.client_names().written_for_member(member);
     let sources = name.as_ref().map(|name| name.sources_beside(&member.path));
-    let text = name.map(|name| name.text);
 
-    (text != member.identity).then_some(RecordedName {
-        text,
+    RecordedName {
+        text: name.map(|name| name.text),
         sources: sources.unwrap_or_default(),
-    })
+    }
 }
 
 /// The contenders that may get their name from a znode: the leader of an election, or the first znodes of a session that registers.

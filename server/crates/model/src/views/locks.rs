@@ -228,6 +228,10 @@ fn lease_finding(
 }
 
 pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> Option<Member> {
+    if revision.queue_by_claim.get(path) == Some(lock) {
+        return revision.visible_consumer(path);
+    }
+
     let directory = revision.full().directory(lock)?;
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }

@@ -11,6 +11,7 @@ mod children;
 mod claim_places;
 mod client_names;
 mod compare;
+mod consumers;
 mod dead_letters;
 mod declared;
 mod failed_attempts;

@@ -56,7 +56,7 @@ impl Request for NearbyChangesRequest {
     type Answer = NearbyChanges;
 }
 
-/// The holders and waiters of a lock in a time range.
+/// The holders and waiters of a lock in a time range, or the claims of a queue.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]

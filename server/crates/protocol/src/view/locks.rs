@@ -58,7 +58,7 @@ pub struct LockQuery<'a> {
 #[derive(Debug, Clone, Copy)]
 pub struct IsLockQuery<'a>(pub &'a ZnodePath);
 
-/// One holder or waiter.
+/// One holder or waiter. If `lock` is a queue, the consumer of one claim.
 #[derive(Debug, Clone, Copy)]
 pub struct MemberQuery<'a> {
     pub lock: &'a ZnodePath,

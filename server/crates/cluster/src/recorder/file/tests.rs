@@ -74,6 +74,7 @@ fn znode(czxid: i64, created: i64, session: i64, data: &str) -> RecordedZnode {
             ..Record::default()
         },
         recipe: None,
+        queue: None,
         lock: None,
         held_since: None,
         stalled_since: None,
