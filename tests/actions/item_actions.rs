@@ -8,6 +8,8 @@ use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{
     EffectCode, GiveBack, QueueEnd, Requeue, Restore, ReturnPosition, WarningCode,
 };
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{Action, QueueKind, RefusalCode, Target};
 
 #[tokio::test]
@@ -332,4 +334,57 @@ async fn item_with_partly_visible_acl_is_not_moved() {
     );
     let names = zookeeper::wait_for_children(&client, "/owned/queue", 2).await;
     assert!(names.contains(&item.name), "{names:?}");
+}
+
+#[tokio::test]
+async fn history_of_a_queue_tells_how_claims_ended() {
+    let fixture = Fixture::start().await;
+    let kazoo = fixture.kazoo().await;
+    let console = &fixture.console;
+    let old = kazoo
+        .create_client("old", "LockingQueue", "/jobs", json!({}))
+        .await;
+    let new = kazoo
+        .create_client("new", "LockingQueue", "/jobs", json!({}))
+        .await;
+    kazoo.put("old", "first").await;
+    kazoo.put("old", "second").await;
+    let items = console.wait_for_items("/jobs", 2).await;
+
+    let wait_for_claims = async |expected: &[(&String, Option<ContenderEnd>)]| {
+        eventually("the claims are recorded", TIMEOUT, async || {
+            let timeline: LockTimeline = console
+                .get_json("/clusters/test/history/lock?path=/jobs")
+                .await;
+            let claims = timeline
+                .contenders
+                .iter()
+                .map(|claim| (claim.session.unwrap().to_string(), claim.end));
+            let are_equal = claims.eq(expected
+                .iter()
+                .map(|&(session, end)| (session.clone(), end)));
+            are_equal.then_some(()).ok_or(timeline)
+        })
+        .await;
+    };
+
+    assert_eq!(kazoo.take("old").await, "first");
+    wait_for_claims(&[(&old, None)]).await;
+
+    let give_back = GiveBack {
+        target: Target::from(&items[0]),
+        to: ReturnPosition::Same,
+        force: true,
+    };
+    console.execute_action(&Action::GiveBack(give_back)).await;
+    let returned = (&old, Some(ContenderEnd::ConsoleAction));
+    assert_eq!(kazoo.take("new").await, "first");
+    wait_for_claims(&[returned, (&new, None)]).await;
+
+    // This claim has the path of the returned one.
+    assert!(kazoo.finish("new").await);
+    assert_eq!(kazoo.take("new").await, "second");
+    let finished = (&new, Some(ContenderEnd::Released));
+    wait_for_claims(&[returned, finished, (&new, None)]).await;
+    assert!(console.locks().await.is_empty());
 }

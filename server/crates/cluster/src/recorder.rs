@@ -52,7 +52,7 @@ use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::gap::{GapCause, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::blocked_time::BlockedTime;
 use self::budget::Growth;
@@ -88,6 +88,8 @@ pub struct Recorder {
     pub(crate) blocked: Mutex<BlockedTime>,
     /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
+    /// The last znodes that actions have deleted, each with its czxid, because a successor may have the same path.
+    removed: Mutex<VecDeque<(ZnodePath, Zxid)>>,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
     /// Set if the cluster shows a data directory. Earlier revisions then come from there.
@@ -148,9 +150,19 @@ impl Recorder {
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             blocked: Mutex::default(),
             expired: Mutex::default(),
+            removed: Mutex::default(),
             cache: Mutex::default(),
             files,
         })
+    }
+
+    /// Notes that an action has deleted a znode, as the cause of the end of its hold.
+    pub(crate) fn record_removal(&self, znode: &ZnodePath, czxid: Zxid) {
+        const MAX_REMOVED: usize = 1_000;
+
+        let mut removed = self.removed.lock();
+        removed.truncate(MAX_REMOVED - 1);
+        removed.push_front((znode.clone(), czxid));
     }
 
     /// The time range of the recording, which may have gaps.

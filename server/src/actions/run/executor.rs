@@ -647,20 +647,24 @@ async fn record_result(
         cluster.record_action(path.clone(), note.clone());
     }
 
+    // The recorder decides within a second why a hold has ended, so this does not wait for the audit log.
+    if result.is_ok()
+        && let Some(plan) = plan
+    {
+        // The action on a taken item deletes its claim.
+        let is_return = matches!(plan.work.action, Action::GiveBack(_));
+        let deleted = plan.work.deleted_znodes();
+        for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
+            cluster.add_release_to_incidents(znode, user_name(entry));
+        }
+    }
+
     let skipped = result.iter().flat_map(|commit| &commit.skipped);
     let unchanged = skipped.map(|(path, _)| path.clone()).collect();
     app.audit
         .conclude_action(entry, outcome, detail, created, unchanged)
         .await;
 
-    if result.is_ok()
-        && let Some(plan) = plan
-    {
-        let deleted = plan.work.deleted_znodes();
-        for znode in deleted.filter(|znode| paths.contains(&znode.path)) {
-            cluster.add_release_to_incidents(znode, user_name(entry));
-        }
-    }
     for path in &paths {
         cluster.add_action_to_incidents(path);
     }

@@ -162,7 +162,7 @@ impl EndTracker {
         &mut self,
         newest: &Revision,
         now: Timestamp,
-        removed: impl FnOnce() -> HashSet<ZnodePath>,
+        removed: impl FnOnce() -> HashSet<(ZnodePath, Zxid)>,
     ) -> Vec<KnownEnd> {
         let deleted = std::mem::take(&mut self.recent[1]);
         self.recent.swap(0, 1);
@@ -303,7 +303,7 @@ impl Verdict {
 /// The cause of each deletion, as far as the other znodes of its session show it.
 fn causes_in_tree(
     deleted: &[DeletedZnode],
-    removed: &HashSet<ZnodePath>,
+    removed: &HashSet<(ZnodePath, Zxid)>,
     owns_others: impl Fn(SessionId) -> bool,
 ) -> Vec<Option<ContenderEnd>> {
     // ZooKeeper deletes all znodes of a session in one transaction.
@@ -317,7 +317,7 @@ fn causes_in_tree(
     }
 
     let cause = |znode: &DeletedZnode| {
-        if removed.contains(&znode.hold.znode) {
+        if removed.contains(&(znode.hold.znode.clone(), znode.hold.czxid)) {
             return Some(ContenderEnd::ConsoleAction);
         }
 

@@ -2,7 +2,7 @@
 //!
 //! After an error it starts a new file with a full snapshot.
 
-use std::collections::{HashMap, HashSet};
+use std::collections::HashMap;
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -13,15 +13,12 @@ use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
-use zooscope_protocol::audit::{AuditKind, AuditOutcome};
-use zooscope_protocol::event::{ContenderEnd, EventNote};
+use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::{
-    ClusterStatus, Event, PathPattern, Queue, SessionId, Timestamp, ZnodePath,
-};
+use zooscope_protocol::{ClusterStatus, PathPattern, Queue, SessionId, Timestamp, ZnodePath};
 
 use super::Recorder;
 use super::ends::{EndTracker, EndedHold};
@@ -361,11 +358,7 @@ impl RecordingThread {
             return Ok(());
         }
 
-        let removed = || -> HashSet<ZnodePath> {
-            let actions = self.mirror.journal().latest(None, 1_000, is_removal).events;
-            actions.into_iter().filter_map(|event| event.path).collect()
-        };
-
+        let removed = || self.recorder.removed.lock().iter().cloned().collect();
         for end in self.ends.take(&self.newest, self.seen_until, removed) {
             if let Some((recording, row)) = self.recording.as_mut().zip(end.row) {
                 recording.file.set_cause(row, end.cause)?;
@@ -698,22 +691,6 @@ fn add_locations(
     Ok(())
 }
 
-/// Whether an action has deleted the znode of the event. After a request to release, the holder deletes its znode itself.
-fn is_removal(event: &Event) -> bool {
-    matches!(
-        event.fact(),
-        Some(EventNote::Action {
-            kind: AuditKind::Release
-                | AuditKind::Evict
-                | AuditKind::Fix
-                | AuditKind::Delete
-                | AuditKind::DeleteTree,
-            outcome: Some(AuditOutcome::Done),
-            ..
-        })
-    )
-}
-
 fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeChange {
     let is_masked = |path: &ZnodePath| masks.iter().any(|mask| mask.covers(path));
     let is_own_masked = is_masked(&change.path);
@@ -736,7 +713,6 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::EventKind;
     use zooscope_protocol::location::{AddressSource, Location};
 
     use super::super::reader::read_moment;
@@ -767,33 +743,5 @@ mod tests {
 
         let written = read_moment(&db, at).unwrap().locations;
         assert_eq!(Vec::from_iter(written.into_keys()), [SessionId(2)]);
-    }
-
-    #[test]
-    fn request_to_release_is_not_a_removal() {
-        let event = |kind, outcome| {
-            let note = EventNote::Action {
-                kind,
-                user: None,
-                outcome: Some(outcome),
-                reason: None,
-                detail: None,
-            };
-
-            Event {
-                seq: 1,
-                at: Timestamp(0),
-                kind: EventKind::Action,
-                path: Some(ZnodePath::parse("/lock/holder").unwrap()),
-                zxid: None,
-                previous_zxid: None,
-                note: Some(Box::new(note.into())),
-            }
-        };
-
-        assert!(is_removal(&event(AuditKind::Release, AuditOutcome::Done)));
-        assert!(is_removal(&event(AuditKind::Evict, AuditOutcome::Done)));
-        assert!(!is_removal(&event(AuditKind::Revoke, AuditOutcome::Done)));
-        assert!(!is_removal(&event(AuditKind::Fix, AuditOutcome::Refused)));
     }
 }

@@ -192,7 +192,11 @@ fn cause_of_end_follows_from_other_znodes_of_session() {
         znode("/b/other", 3, 9),
         znode("/b/removed", 4, 9),
     ];
-    let removed = HashSet::from([deleted[5].hold.znode.clone()]);
+    let predecessor = (deleted[0].hold.znode.clone(), Zxid(-1));
+    let removed = HashSet::from([
+        predecessor,
+        (deleted[5].hold.znode.clone(), deleted[5].hold.czxid),
+    ]);
     let causes = causes_in_tree(&deleted, &removed, |session| session == SessionId(1));
 
     let expected = [
