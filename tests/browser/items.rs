@@ -12,6 +12,7 @@ use crate::helpers::{
 };
 
 const QUEUE: &str = "/items/mail";
+const ITEMS: &str = "/items/mail/entries";
 
 /// For the last row.
 const MENU_IS_AT_ITS_BUTTON: &str = "
@@ -27,13 +28,13 @@ async fn item_is_added_moved_deleted_and_restored() {
     let browser = Browser::start().await;
     let observer = fixture.client().await;
     kazoo
-        .create_client("sender", "Queue", QUEUE, json!({}))
+        .create_client("sender", "LockingQueue", QUEUE, json!({}))
         .await;
     for data in ["first", "second"] {
         kazoo.put("sender", data).await;
     }
 
-    let names = zookeeper::wait_for_children(&observer, QUEUE, 2).await;
+    let names = zookeeper::wait_for_children(&observer, ITEMS, 2).await;
     open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
     wait_for_rows(&browser, "item", &names).await;
 
@@ -47,7 +48,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     check_appearance(&browser, "put-review").await;
     confirm_plan(&browser, "test the workers", "mail").await;
 
-    let names = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
+    let names = zookeeper::wait_for_children(&observer, ITEMS, 3).await;
     wait_for_rows(&browser, "item", &names).await;
 
     click_in_row(&browser, "item", &names[2], "item-menu-button").await;
@@ -60,7 +61,7 @@ async fn item_is_added_moved_deleted_and_restored() {
 
     let head = browser
         .wait_for("the moved item is first", async || {
-            let mut stored = zookeeper::wait_for_children(&observer, QUEUE, 3).await;
+            let mut stored = zookeeper::wait_for_children(&observer, ITEMS, 3).await;
             let shown = row_paths(&browser, "item").await;
             if shown == stored && !names.contains(&stored[0]) {
                 Ok(stored.remove(0))
@@ -89,7 +90,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     check_appearance(&browser, "restored").await;
 
     let restored = observer
-        .get_data(&format!("{QUEUE}/{head}"))
+        .get_data(&format!("{ITEMS}/{head}"))
         .await
         .unwrap()
         .0;

@@ -110,6 +110,17 @@ impl QueueContext {
         self.queue.read().as_ref().is_some_and(by_kind) || self.view.read(by_items) == Some(true)
     }
 
+    pub(crate) fn supports_move_to_front(self) -> bool {
+        let is_locking = |queue: &Queue| {
+            queue
+                .recipe
+                .0
+                .iter()
+                .any(|name| name == "kazoo.LockingQueue")
+        };
+        self.queue.read().as_ref().is_some_and(is_locking)
+    }
+
     pub(crate) fn supports_delays(self) -> bool {
         self.queue
             .read()

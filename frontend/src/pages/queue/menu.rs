@@ -131,7 +131,9 @@ fn queue_choices(context: QueueContext, item: Memo<Option<Item>>) -> AnyView {
 
     view! {
         {choice(MOVE_TO_END, |target| Action::Requeue(target.into()))}
-        {choice(MOVE_TO_FRONT, |target| Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() }))}
+        {context.supports_move_to_front().then(|| {
+            choice(MOVE_TO_FRONT, |target| Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() }))
+        })}
         {context.supports_priorities().then(|| priority_choice(context, actionable))}
         {context.supports_delays().then(|| delay_choices(context, actionable))}
         {context.records_consumers().then(|| give_back_choices(context, item))}

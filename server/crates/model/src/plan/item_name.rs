@@ -2,8 +2,7 @@
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Due, Put, Warning};
-use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Item, QueueKind, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::items::{QueuedItem, not_item};
 use crate::members::{DELAY_QUEUE_TIMES, MemberKind};
@@ -68,8 +67,12 @@ pub(super) fn tail_prefix(
     item.sibling_path(&name)
 }
 
-/// The name that puts an item first, and a warning if that changes its priority or time.
+/// The name that puts an item of kazoo's `LockingQueue` first, and a warning if that changes its priority.
 pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warning>), Refusal> {
+    if !item.queue.recipe.names.contains(&"kazoo.LockingQueue") {
+        return Err(ItemRefusal::HeadUnsupported.into());
+    }
+
     let prefix = item.name_prefix()?;
     let first = item
         .items
@@ -78,12 +81,8 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
     if first.name == item.item.name {
         return Err(ItemRefusal::AlreadyFirst.into());
     }
-    if item.queue.kind == QueueKind::Delay {
-        return earlier_time(item, &first);
-    }
 
-    let is_comparable =
-        item.queue.kind == QueueKind::Id || item.queue.item_prefix(&first.name) == Some(prefix);
+    let is_comparable = item.queue.item_prefix(&first.name) == Some(prefix);
     if let Some(number) = first.sequence.filter(|number| is_comparable && *number > 0) {
         let path = item.sibling_path(&format!("{prefix}{:010}", number - 1))?;
         return Ok((NewName::Free(path), None));
@@ -92,11 +91,7 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
     let lower = first
         .priority
         .and_then(|priority| i32::try_from(priority).ok()?.checked_sub(1));
-    let name = lower.and_then(|lower| match item.queue.item_kind {
-        MemberKind::KazooEntry => Some((lower, kazoo_prefix(lower).ok()?)),
-        MemberKind::CuratorItem => Some((lower, priority_prefix(lower))),
-        _ => None,
-    });
+    let name = lower.and_then(|lower| Some((lower, kazoo_prefix(lower).ok()?)));
     let Some((priority, name)) = name else {
         return Err(ItemRefusal::NoLowerNumber {
             first: first.path.into(),
@@ -110,28 +105,6 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
     };
 
     Ok((NewName::Numbered(item.sibling_path(&name)?), Some(warning)))
-}
-
-/// A name that sorts right before the first item of a delay queue.
-fn earlier_time(
-    item: &QueuedItem<'_>,
-    first: &Item,
-) -> Result<(NewName, Option<Warning>), Refusal> {
-    let time = first.not_before.map(|time| Timestamp(time.0 - 1));
-    let Some(time) = time.filter(|time| DELAY_QUEUE_TIMES.contains(&time.0)) else {
-        return Err(ItemRefusal::NoEarlierTime {
-            first: FactPath::from(&first.path),
-        }
-        .into());
-    };
-
-    let path = item.sibling_path(&time_prefix(time))?;
-    let warning = Warning::DueTimeChanges {
-        time,
-        first: FactPath::from(&first.path),
-    };
-
-    Ok((NewName::Numbered(path), Some(warning)))
 }
 
 /// Refuses a priority or a time if the recipe has none.
@@ -167,14 +140,10 @@ fn priority_prefix(priority: i32) -> String {
 }
 
 /// Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
-fn time_prefix(time: Timestamp) -> String {
-    format!("queue-|{:08X}|", time.0)
-}
-
 fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
     let time = due.time().unwrap_or(now);
     if DELAY_QUEUE_TIMES.contains(&time.0) {
-        return Ok(time_prefix(time));
+        return Ok(format!("queue-|{:08X}|", time.0));
     }
     Err(ItemRefusal::BadDueTime.into())
 }

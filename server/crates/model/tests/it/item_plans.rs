@@ -27,11 +27,10 @@ fn requeue(
     try_plan(revision, &Action::Requeue(requeue))
 }
 
-fn head(revision: &Revision, queue: &str, index: usize) -> Result<Step, RefusalCode> {
+fn head(revision: &Revision, queue: &str, index: usize) -> Result<Plan, RefusalCode> {
     requeue(revision, queue, index, |requeue| {
         requeue.to = QueueEnd::Head;
     })
-    .map(|plan| plan.work.steps.last().unwrap().clone())
 }
 
 fn prefix(plan: &Plan) -> &str {
@@ -139,93 +138,48 @@ fn requeue_of_holder_and_release_of_item_are_refused() {
 
 #[test]
 fn requeue_to_head_lowers_number_or_priority() {
-    let kazoo = fixture("kazoo-2.11-queue");
-    let queue = "/r/kazoo-2.11/queue";
+    let kazoo = fixture("kazoo-2.11-locking-queue");
+    let queue = "/r/kazoo-2.11/lqueue";
+
+    // Within one priority, the item gets the number before the first one.
+    let plan = head(&kazoo, queue, 1).unwrap();
+    let Some(Step::Rename { path, .. }) = plan.work.steps.last() else {
+        panic!("{:?}", plan.work.steps)
+    };
+    assert_eq!(path.name(), "entry-010-0000000000");
+    assert!(codes(&plan.work.guards).contains(&"name_is_free"));
+    assert!(!codes(&plan.warnings).contains(&"priority_changes"));
 
     // The first item has another priority, so the item gets a lower one.
-    let Step::Move { prefix, .. } = head(&kazoo, queue, 2).unwrap() else {
-        panic!("expected a move")
-    };
-
-    assert_eq!(prefix.name(), "entry-049-");
+    let urgent = format!("{queue}/entries/entry-005-0000000007");
+    let more = with_znode(&kazoo, &urgent, 900, b"x");
+    let plan = head(&more, queue, 2).unwrap();
+    assert_eq!(prefix(&plan), "entry-004-");
+    assert!(codes(&plan.warnings).contains(&"priority_changes"));
     assert_eq!(
-        head(&kazoo, queue, 0),
+        head(&more, queue, 0),
         Err(RefusalCode::NotAllowed),
         "it is the first item"
     );
-
-    // Within one priority, the item gets the number before the first one.
-    let more = with_znode(
-        &kazoo,
-        "/r/kazoo-2.11/queue/entry-050-0000000007",
-        900,
-        b"x",
-    );
-    let Step::Rename { path, .. } = head(&more, queue, 1).unwrap() else {
-        panic!("expected a new name")
-    };
-
-    assert_eq!(path.name(), "entry-050-0000000000");
-
-    let curator = fixture("curator-5.7-priority-queue");
-    let Step::Move { prefix, .. } = head(&curator, "/r/curator-5.7/pqueue", 3).unwrap() else {
-        panic!()
-    };
-
-    assert_eq!(prefix.name(), "queue-0FFFFFFFC");
-    let delay = fixture("curator-5.7-delay-queue");
-    let Step::Move { prefix, .. } = head(&delay, "/r/curator-5.7/dqueue", 2).unwrap() else {
-        panic!()
-    };
-
-    assert_eq!(prefix.name(), "queue-|1A20A70803D|");
-    // No number is lower than 0.
-    for (file, queue) in [
-        ("curator-5.7-queue", "/r/curator-5.7/queue"),
-        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
-        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
-    ] {
-        assert_eq!(
-            head(&fixture(file), queue, 2),
-            Err(RefusalCode::NotAllowed),
-            "{file}"
-        );
-    }
 }
 
 #[test]
-fn requeue_to_head_uses_number_before_first_item() {
-    for (file, queue, name) in [
-        (
-            "curator-5.7-queue",
-            "/r/curator-5.7/queue",
-            "queue-0000000000",
-        ),
-        (
-            "curator-5.7-id-queue",
-            "/r/curator-5.7/idqueue",
-            "queue-|order-17|0000000000",
-        ),
-        (
-            "curator-5.7-simple-queue",
-            "/r/curator-5.7/simple-queue",
-            "qn-0000000000",
-        ),
+fn requeue_to_head_is_refused_in_other_queues() {
+    for (file, queue) in [
+        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue"),
+        ("curator-5.7-queue", "/r/curator-5.7/queue"),
+        ("curator-5.7-id-queue", "/r/curator-5.7/idqueue"),
+        ("curator-5.7-priority-queue", "/r/curator-5.7/pqueue"),
+        ("curator-5.7-delay-queue", "/r/curator-5.7/dqueue"),
+        ("curator-5.7-simple-queue", "/r/curator-5.7/simple-queue"),
     ] {
+        // Without the first item, a lower number is free.
         let recorded = fixture(file);
-        let first = item(&recorded, queue, 0).path;
         let mut tree = recorded.tree.clone();
-        assert!(tree.remove(&first));
+        assert!(tree.remove(&item(&recorded, queue, 0).path));
 
-        let moved = with_tree(&recorded, tree);
-        let plan = requeue(&moved, queue, 1, |requeue| requeue.to = QueueEnd::Head).unwrap();
-        let Some(Step::Rename { path, .. }) = plan.work.steps.last() else {
-            panic!("{file}: {:?}", plan.work.steps)
-        };
-
-        assert_eq!(path.name(), name, "{file}");
-        assert!(codes(&plan.work.guards).contains(&"name_is_free"), "{file}");
-        assert_eq!(codes(&plan.effects)[0], "item_moved_to_head");
+        let planned = head(&with_tree(&recorded, tree), queue, 1);
+        assert_eq!(planned, Err(RefusalCode::NotAllowed), "{file}");
     }
 }
 

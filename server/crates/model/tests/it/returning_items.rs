@@ -1,7 +1,7 @@
 //! Items that keep coming back: their findings, and actions that follow them.
 
 use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
-use zooscope_protocol::action::{DeadLetter, QueueEnd, Requeue};
+use zooscope_protocol::action::{DeadLetter, Requeue};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, DeadLetterOrigin, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
@@ -284,7 +284,7 @@ fn action_follows_item_to_current_znode() {
     }
 
     let other = Action::Requeue(Requeue {
-        to: QueueEnd::Head,
+        priority: Some(1),
         ..seen.clone().into()
     });
     assert_ne!(

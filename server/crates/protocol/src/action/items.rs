@@ -35,7 +35,7 @@ pub enum QueueEnd {
     /// After all others with the same priority or time.
     #[default]
     Tail,
-    /// Before all others.
+    /// Before all others. Only in kazoo's `LockingQueue`.
     Head,
 }
 

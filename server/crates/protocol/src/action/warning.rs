@@ -86,11 +86,6 @@ fact!(
             priority: i32,
             first: FactPath,
         },
-        /// `first` is the first item of the queue.
-        DueTimeChanges {
-            time: Timestamp,
-            first: FactPath,
-        },
         SequenceNumberReused,
         /// Consumers do not claim items. `declared` is true for a declared recipe.
         InFlightInvisible {

@@ -46,7 +46,6 @@ impl Wording for Warning {
                 "The item's priority changes permanently to {priority}. This places it before `{}`, the current first item.",
                 first.name()
             ),
-            Self::DueTimeChanges { time, first } => format!("The item's due time becomes {time}, right before that of `{}`.", first.name()),
             Self::SequenceNumberReused => "The new name has a lower number than ZooKeeper would assign, so an earlier item may have had \
                  the same name.".into(),
             Self::InFlightInvisible { declared } => in_flight_invisible(*declared).into(),

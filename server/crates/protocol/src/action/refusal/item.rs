@@ -62,7 +62,7 @@ reasons! {
         #[refusal(ConsumerAlive, "{}", consumer_alive(*session, *certain))]
         ConsumerAlive { session: SessionId, certain: bool },
 
-        #[refusal(BadRequest, "if `to` is `head`, the item gets the priority or time that it needs; omit `priority` and `not_before`")]
+        #[refusal(BadRequest, "if `to` is `head`, the item gets the priority that it needs; omit `priority` and `not_before`")]
         HeadWithOptions,
 
         #[refusal(NotAllowed, "the item is already at the head of the queue")]
@@ -76,8 +76,12 @@ reasons! {
         )]
         NoLowerNumber { first: FactPath },
 
-        #[refusal(NotAllowed, "the item cannot go before `{}`, because that item has no due time", first.name())]
-        NoEarlierTime { first: FactPath },
+        #[refusal(
+            NotAllowed,
+            "only items of kazoo's `LockingQueue` can be moved to the front, because running consumers of other queues may not notice the \
+             new order. Instead, requeue the items ahead of it"
+        )]
+        HeadUnsupported,
 
         #[refusal(Exists, "`{path}` already exists, and no other name sorts before the first item")]
         HeadNameExists { path: FactPath },

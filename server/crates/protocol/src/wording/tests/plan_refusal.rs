@@ -109,9 +109,7 @@ fn item_refusals() {
         ItemRefusal::NoLowerNumber {
             first: path("jobs/entry-0000000000"),
         },
-        ItemRefusal::NoEarlierTime {
-            first: path("jobs/entry-0000000000"),
-        },
+        ItemRefusal::HeadUnsupported,
         ItemRefusal::HeadNameExists {
             path: path("jobs/entry-0000000000"),
         },

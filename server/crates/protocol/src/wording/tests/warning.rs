@@ -144,7 +144,6 @@ fn lock_warnings() -> Vec<Warning> {
 
 fn item_warnings() -> Vec<Warning> {
     let consumer = |library, position| Warning::OldConsumerReaction { library, position };
-    let first = || path("jobs/entry-0000000000");
 
     vec![
         Warning::ProcessedTwice {
@@ -157,11 +156,7 @@ fn item_warnings() -> Vec<Warning> {
         Warning::AgeResets,
         Warning::PriorityChanges {
             priority: 99,
-            first: first(),
-        },
-        Warning::DueTimeChanges {
-            time: TIME,
-            first: first(),
+            first: path("jobs/entry-0000000000"),
         },
         Warning::SequenceNumberReused,
         Warning::InFlightInvisible { declared: false },
