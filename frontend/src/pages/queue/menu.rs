@@ -130,7 +130,7 @@ fn queue_choices(context: QueueContext, item: Memo<Option<Item>>) -> AnyView {
     };
 
     view! {
-        {choice(MOVE_TO_END, |target| Action::Requeue(target.into()))}
+        {(!context.supports_delays()).then(|| choice(MOVE_TO_END, |target| Action::Requeue(target.into())))}
         {context.supports_move_to_front().then(|| {
             choice(MOVE_TO_FRONT, |target| Action::Requeue(Requeue { to: QueueEnd::Head, ..target.into() }))
         })}
@@ -156,7 +156,7 @@ fn give_back_choices(context: QueueContext, item: Memo<Option<Item>>) -> impl In
 
     view! {
         {choice(GIVE_BACK, ReturnPosition::Same)}
-        {choice(GIVE_BACK_TO_END, ReturnPosition::Tail)}
+        {(!context.supports_delays()).then(|| choice(GIVE_BACK_TO_END, ReturnPosition::Tail))}
     }
 }
 

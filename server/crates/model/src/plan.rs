@@ -11,6 +11,7 @@ use crate::state::ClusterState;
 
 mod batch;
 mod checks;
+mod consumers;
 mod dead_letter;
 mod delete;
 mod draft;
@@ -120,6 +121,11 @@ fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Dr
 /// Applies the checks of all plans, and adds the notes.
 fn complete(state: &ClusterState, mut draft: Draft) -> Result<Draft, Refusal> {
     left_out::check_steps(state, &draft.steps)?;
+
+    let order_warning = consumers::order_warning(state, &draft.steps);
+    if let Some(warning) = order_warning.filter(|warning| !draft.warnings.contains(warning)) {
+        draft.warnings.push(warning);
+    }
 
     let znodes = draft.identities.iter().map(|znode| &znode.path);
     let created = draft.steps.iter().filter_map(Step::creates);

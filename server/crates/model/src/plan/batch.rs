@@ -4,7 +4,7 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::action::refusal::BatchRefusal;
 use zooscope_protocol::action::{
-    Batch, ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd,
+    Batch, ComparedVersion, Confirmation, Effect, Guard, Prompt, QueueEnd, TailPosition,
 };
 use zooscope_protocol::fact::Fact as _;
 use zooscope_protocol::{Action, Refusal, Step, ZnodePath};
@@ -62,6 +62,12 @@ fn combine(
             }
         }
 
+        for effect in plan.effects {
+            if changes_priority_or_time(&effect) && !draft.effects.contains(&effect) {
+                draft.effects.push(effect);
+            }
+        }
+
         draft.identities.extend(plan.identities);
         for warning in plan.warnings {
             if !draft
@@ -77,6 +83,15 @@ fn combine(
     let count = saturating_u32(actions.len());
     draft.effects.push(Effect::AtomicBatch { count });
     Ok(draft)
+}
+
+fn changes_priority_or_time(effect: &Effect) -> bool {
+    matches!(
+        effect,
+        Effect::ItemMovedToTail {
+            position: TailPosition::NewPriority { .. } | TailPosition::NewTime { .. }
+        }
+    )
 }
 
 fn check_action(action: &Action) -> Result<(), Refusal> {

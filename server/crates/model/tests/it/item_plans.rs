@@ -276,6 +276,53 @@ fn priority_and_time_are_written_like_the_recipe() {
     assert_eq!(both, Err(RefusalCode::BadRequest));
 }
 
+#[test]
+fn overtaking_item_warns_if_consumers_keep_a_list() {
+    for (file, queue, priority, warns) in [
+        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", 1, true),
+        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", 999, false),
+        ("kazoo-2.11-locking-queue", "/r/kazoo-2.11/lqueue", 1, false),
+        (
+            "curator-5.7-priority-queue",
+            "/r/curator-5.7/pqueue",
+            -9,
+            true,
+        ),
+        (
+            "curator-5.7-priority-queue",
+            "/r/curator-5.7/pqueue",
+            i32::MAX,
+            false,
+        ),
+    ] {
+        let change = |requeue: &mut Requeue| requeue.priority = Some(priority);
+        let plan = requeue(&fixture(file), queue, 1, change).unwrap();
+        assert_eq!(
+            codes(&plan.warnings).contains(&"taken_late"),
+            warns,
+            "{file} {priority}"
+        );
+    }
+}
+
+#[test]
+fn batch_states_a_new_priority() {
+    let recorded = fixture("kazoo-2.11-queue");
+    let effects = |priority| {
+        let target = Target::from(&item(&recorded, "/r/kazoo-2.11/queue", 0));
+        let actions = vec![Action::Requeue(Requeue {
+            priority,
+            ..target.into()
+        })];
+        try_plan(&recorded, &Action::Batch(Batch { actions }))
+            .unwrap()
+            .effects
+    };
+
+    assert!(effects(Some(7))[0].to_string().contains("priority 7"));
+    assert_eq!(codes(&effects(None)), ["atomic_batch"]);
+}
+
 fn give_back(
     revision: &Revision,
     queue: &str,

@@ -32,7 +32,7 @@ pub struct Requeue {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueEnd {
-    /// After all others with the same priority or time.
+    /// After all others with the same priority. In a delay queue, only the time decides.
     #[default]
     Tail,
     /// Before all others. Only in kazoo's `LockingQueue`.

@@ -81,6 +81,8 @@ fact!(
             position: ReturnPosition,
         },
         AgeResets,
+        /// The item goes ahead of others, and consumers do not list the children again for each item.
+        TakenLate,
         /// `first` is the first item of the queue.
         PriorityChanges {
             priority: i32,

@@ -68,12 +68,18 @@ impl Wording for Effect {
             Self::AclsInherited => "New znodes get the ACL of their parent.".into(),
             Self::AclsRestored { count: 1 } => "The old ACL is written back.".into(),
             Self::AclsRestored { count } => format!("The old ACLs of {count} znodes are written back."),
-            Self::ItemsRequeued => "The items move to the tail of the queue, in their current order.".into(),
+            Self::ItemsRequeued => "The items move to the tail of the queue, in their current order. \
+                 A priority or a due time is kept, and still decides the position.".into(),
+            Self::ItemsGetPriority { priority } => format!("The items get priority {priority} and become the last ones with it."),
+            Self::ItemsGetTime { time: Some(time) } => format!("The items become available at {time}, and are taken in any order."),
+            Self::ItemsGetTime { time: None } => "The items become available now, and are taken in any order.".into(),
             Self::ItemsGivenBack { position: ReturnPosition::Same } => "The items become available again at their current positions.".into(),
-            Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue.".into(),
+            Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue. \
+                 A priority or a due time is kept, and still decides the position.".into(),
             Self::ItemsDeadLettered => "The items move to the dead-letter queue, with their origin, your name and your reason. You can \
                  replay them later.".into(),
-            Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again.".into(),
+            Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again. \
+                 A priority or a due time is kept, and still decides the position.".into(),
             Self::ItemsDeleted => "The items are deleted, and no consumer takes them.".into(),
             Self::AclsReplacedOneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
                  before that are skipped.".into(),
@@ -137,19 +143,19 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
         TailPosition::OnlyItem => "The item remains the only one, with a new number.".into(),
         TailPosition::SamePriority => "The item becomes the last one with its priority.".into(),
         TailPosition::SameTime => {
-            "The item keeps its time and is taken after others with the same time.".into()
+            "The item keeps its due time, so it does not go to the tail.".into()
         }
         TailPosition::NewPriority { priority } => {
             format!("The item gets priority {priority} and becomes the last one with it.")
         }
         TailPosition::NewTime { time } => {
-            format!("The item becomes available at {time}, after others due at the same time.")
+            format!("The item becomes available at {time}.")
         }
         TailPosition::GivenBack => {
-            "The item becomes available at the tail, with a new number.".into()
+            "The item becomes available at the tail, unless it has a priority or a due time, which it keeps.".into()
         }
         TailPosition::Replayed { directory } => format!(
-            "The item goes to the tail of `{}`, with a new number.",
+            "The item goes to the tail of `{}`, unless it has a priority or a due time, which it keeps.",
             directory.text()
         ),
     }

@@ -42,6 +42,7 @@ impl Wording for Warning {
             Self::ProcessedTwice { disconnected } => processed_twice(*disconnected).into(),
             Self::OldConsumerReaction { library, position } => old_consumer_reaction(*library, *position).into(),
             Self::AgeResets => "The new znode has a new number and creation time, so the item's age starts again.".into(),
+            Self::TakenLate => "A running consumer may first take the other items that it has already listed, even those behind this one.".into(),
             Self::PriorityChanges { priority, first } => format!(
                 "The item's priority changes permanently to {priority}. This places it before `{}`, the current first item.",
                 first.name()
@@ -60,7 +61,8 @@ impl Wording for Warning {
                  this queue, not its producers and consumers.".into(),
             Self::LockMayBeReused => "A running kazoo client that reuses its object for one of these locks fails until it creates a new one.".into(),
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
-            Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, before newer items.".into(),
+            Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, but a running \
+                 consumer may first take the items that it has already listed.".into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
             Self::SeveralMessages { named, more } => several_messages(named, *more),
             Self::Protection { protection } => protection.sentence(),

@@ -175,6 +175,13 @@ fact!(
             count: u32,
         },
         ItemsRequeued,
+        ItemsGetPriority {
+            priority: i32,
+        },
+        /// `time` is `null` for the time of the execution.
+        ItemsGetTime {
+            time: Option<Timestamp>,
+        },
         ItemsGivenBack {
             position: ReturnPosition,
         },
@@ -269,6 +276,16 @@ impl Effect {
     /// The action that a job applies to the items of a queue. `None` for the jobs that work on trees.
     pub fn of_job(action: &JobAction) -> Option<Self> {
         Some(match action {
+            JobAction::Requeue {
+                priority: Some(priority),
+                ..
+            } => Self::ItemsGetPriority {
+                priority: *priority,
+            },
+            JobAction::Requeue {
+                not_before: Some(due),
+                ..
+            } => Self::ItemsGetTime { time: due.time() },
             JobAction::Requeue { .. } => Self::ItemsRequeued,
             JobAction::GiveBack { to, .. } => Self::ItemsGivenBack { position: *to },
             JobAction::DeadLetter {} => Self::ItemsDeadLettered,

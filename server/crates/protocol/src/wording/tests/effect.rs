@@ -188,6 +188,9 @@ fn job_effects() -> Vec<Effect> {
     vec![
         Effect::CreatesMarkerDirectory,
         Effect::ItemsRequeued,
+        Effect::ItemsGetPriority { priority: 5 },
+        Effect::ItemsGetTime { time: Some(TIME) },
+        Effect::ItemsGetTime { time: None },
         given_back(ReturnPosition::Same),
         given_back(ReturnPosition::Tail),
         Effect::ItemsDeadLettered,

@@ -154,6 +154,7 @@ fn item_warnings() -> Vec<Warning> {
         consumer(ConsumerLibrary::Kazoo, ReturnPosition::Tail),
         consumer(ConsumerLibrary::Curator, ReturnPosition::Same),
         Warning::AgeResets,
+        Warning::TakenLate,
         Warning::PriorityChanges {
             priority: 99,
             first: path("jobs/entry-0000000000"),

@@ -1,0 +1,47 @@
+//! How running consumers react to a change of their queue. Seen with kazoo 2.11 and Curator 5.9.
+
+use zooscope_protocol::action::{ConsumerLibrary, Warning};
+use zooscope_protocol::{QueueKind, Step, ZnodePath};
+
+use super::items::queue_with_items;
+use crate::members::MemberKind;
+use crate::recipes::DetectedQueue;
+use crate::state::ClusterState;
+
+/// `None` for other queues, including Curator's `SimpleDistributedQueue`, whose consumers keep no state.
+pub(super) fn library(queue: &DetectedQueue) -> Option<ConsumerLibrary> {
+    match queue.item_kind {
+        MemberKind::KazooEntry => Some(ConsumerLibrary::Kazoo),
+        MemberKind::CuratorItem => Some(ConsumerLibrary::Curator),
+        _ => None,
+    }
+}
+
+/// Warns if a step puts an item ahead of others that a consumer may already have listed.
+pub(super) fn order_warning(state: &ClusterState, steps: &[Step]) -> Option<Warning> {
+    steps.iter().find_map(|step| match step {
+        Step::Move { prefix, .. } | Step::Create { prefix, .. } => {
+            overtaking_warning(state, prefix)
+        }
+        _ => None,
+    })
+}
+
+fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warning> {
+    let (_, queue) = queue_with_items(state, &prefix.parent()?)?;
+    let may_miss_it = match library(queue)? {
+        // A `LockingQueue` lists the children again for each item.
+        ConsumerLibrary::Kazoo => !queue.recipe.names.contains(&"kazoo.LockingQueue"),
+        // In the other kinds, a new item is always the last.
+        ConsumerLibrary::Curator => matches!(queue.kind, QueueKind::Priority | QueueKind::Delay),
+    };
+
+    let items = state.items(queue)?;
+    let last_name = format!("{}{}", prefix.name(), i32::MAX);
+    let (next, _) = state
+        .tree
+        .get(&queue.items)?
+        .children_after(&last_name)
+        .next()?;
+    (may_miss_it && items.item(next).is_some()).then_some(Warning::TakenLate)
+}
