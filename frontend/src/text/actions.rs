@@ -129,7 +129,6 @@ pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
 pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
     match code {
         WarningCode::AgeResets
-        | WarningCode::OldConsumerReaction
         | WarningCode::SequenceNumberReused
         | WarningCode::UnknownApplication
         | WarningCode::UnknownConsumers => None,
@@ -147,6 +146,7 @@ pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
         | WarningCode::MoveBetweenClusters
         | WarningCode::NoUndo
         | WarningCode::NoWaiters
+        | WarningCode::OldConsumerReaction
         | WarningCode::OldHolderFenced
         | WarningCode::OldHolderNotNotified
         | WarningCode::OldHolderReactionUnknown

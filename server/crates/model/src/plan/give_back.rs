@@ -13,6 +13,7 @@ use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Confidence, Refusal, SessionId, Step};
 
 use super::checks::{expected_znode, identity_guards};
+use super::consumers::library;
 use super::draft::Draft;
 use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
@@ -82,7 +83,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         None => Confirmation::by_name(Prompt::ItemName, &item.item.name),
     };
 
-    Ok(Draft {
+    let mut draft = Draft {
         steps: vec![
             Step::Touch {
                 path: claim.clone(),
@@ -102,7 +103,16 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             expected_znode(&claim, claim_znode),
         ],
         ..Draft::new(item.queue_path, confirm)
-    })
+    };
+
+    // Curator's consumers watch the items but not the claims. Raising the counter creates and deletes a child, which wakes them.
+    if action.to == ReturnPosition::Same && library(item.queue) == Some(ConsumerLibrary::Curator) {
+        let path = item.queue.items.clone();
+        draft.steps.push(Step::RaiseCounter { path, by: 1 });
+        draft.warnings.push(Warning::TakenLate);
+    }
+
+    Ok(draft)
 }
 
 fn consumer_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
@@ -114,22 +124,16 @@ fn consumer_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusa
 }
 
 fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec<Warning> {
-    let library = if item.queue.recipe.names.contains(&"kazoo.LockingQueue") {
-        ConsumerLibrary::Kazoo
-    } else {
-        ConsumerLibrary::Curator
-    };
+    let reaction = library(item.queue).map(|library| Warning::OldConsumerReaction {
+        library,
+        position: action.to,
+    });
 
-    let mut warnings = vec![
-        Warning::ProcessedTwice { disconnected },
-        Warning::OldConsumerReaction {
-            library,
-            position: action.to,
-        },
-        Warning::NoUndo {
-            change: IrreversibleChange::GiveBack,
-        },
-    ];
+    let mut warnings = vec![Warning::ProcessedTwice { disconnected }];
+    warnings.extend(reaction);
+    warnings.push(Warning::NoUndo {
+        change: IrreversibleChange::GiveBack,
+    });
     if action.to == ReturnPosition::Tail {
         warnings.push(Warning::AgeResets);
     }

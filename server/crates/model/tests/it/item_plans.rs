@@ -410,8 +410,13 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
 
         let plan = return_item(&with_connection(false), Same, false).unwrap();
         let item = item(&recorded, queue, 0).path;
+        let wake_up = file.starts_with("curator").then(|| Step::RaiseCounter {
+            path: at(queue),
+            by: 1,
+        });
+        assert_eq!(plan.work.steps.get(3), wake_up.as_ref(), "{file}");
         assert_eq!(
-            plan.work.steps,
+            plan.work.steps[..3],
             [
                 Step::Touch {
                     path: at(claim),

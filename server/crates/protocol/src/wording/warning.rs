@@ -401,16 +401,18 @@ fn processed_twice(is_disconnected: bool) -> &'static str {
 fn old_consumer_reaction(library: ConsumerLibrary, position: ReturnPosition) -> &'static str {
     match (library, position) {
         (ConsumerLibrary::Kazoo, ReturnPosition::Same) => {
-            "In the old kazoo consumer, `holds_lock()` and `consume()` raise NoNodeError, or `consume()` returns False once \
-             another one has taken the item, and its `get()` returns the same item again and again until it releases it."
+            "Restart the old kazoo consumer afterwards. Its `get()` returns this item for ever, because `consume()` and `release()` \
+             raise NoNodeError, or return False while another consumer has the item."
         }
         (ConsumerLibrary::Kazoo, ReturnPosition::Tail) => {
-            "In the old kazoo consumer, `consume()` raises NoNodeError, and its `get()` returns the old item again and again \
-             until it releases it."
+            "Restart the old kazoo consumer afterwards. Its `get()` returns this item for ever, because `consume()` and `release()` \
+             raise NoNodeError."
         }
-        (ConsumerLibrary::Curator, _) => {
-            "The old Curator consumer notices nothing. Both consumers finish without an error, and a running consumer looks for \
-             items again only when the queue's children change."
+        (ConsumerLibrary::Curator, ReturnPosition::Same) => {
+            "The old Curator consumer notices nothing. If it finishes, it deletes the item, even while another consumer has it."
+        }
+        (ConsumerLibrary::Curator, ReturnPosition::Tail) => {
+            "The old Curator consumer notices nothing. Even if it finishes, the item is delivered again."
         }
     }
 }

@@ -43,8 +43,8 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "there is nothing to return, because consumers of this queue delete an item before they process it. If an item was lost, add \
-             it again"
+            "there is nothing to return, because the console knows of no claims in this queue. If a consumer has deleted an item without \
+             processing it, add the item again"
         )]
         QueueWithoutClaims,
 

@@ -153,6 +153,7 @@ fn item_warnings() -> Vec<Warning> {
         consumer(ConsumerLibrary::Kazoo, ReturnPosition::Same),
         consumer(ConsumerLibrary::Kazoo, ReturnPosition::Tail),
         consumer(ConsumerLibrary::Curator, ReturnPosition::Same),
+        consumer(ConsumerLibrary::Curator, ReturnPosition::Tail),
         Warning::AgeResets,
         Warning::TakenLate,
         Warning::PriorityChanges {
