@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use zooscope_model::{check_mirrored, checked_data_warning, enclosing_lock};
 use zooscope_protocol::action::refusal::{TreeRefusal, ZnodeRefusal};
-use zooscope_protocol::action::{Restore, Warning};
-use zooscope_protocol::{Action, Refusal, Stat, ZnodePath};
+use zooscope_protocol::action::{ConsumerLibrary, Restore, Warning};
+use zooscope_protocol::{Action, Item, Refusal, Stat, ZnodePath};
 
 use super::saved_in;
 use crate::builder::TreeBuilder;
@@ -149,6 +149,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return Ok(reverted.transpose().map(Decision::from_check));
         }
         let Some(lock) = self.left_lock(&znode) else {
+            draft.warn(self.stopped_consumers(&znode));
             return self.recreate(znode).await;
         };
 
@@ -163,6 +164,15 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return Ok(None);
         }
         Ok(Some(Decision::leave_out(refusal)))
+    }
+
+    /// The warning for an item of a Curator queue that was deleted with its directory.
+    fn stopped_consumers(&self, znode: &ZnodeSnapshot) -> Option<Warning> {
+        let is_item = znode.path.name().starts_with("queue-")
+            && znode.data.as_ref()?.starts_with(&Item::CURATOR_FRAME);
+        let library = ConsumerLibrary::Curator;
+        (is_item && self.deleted.contains(&znode.path.parent()?))
+            .then_some(Warning::ConsumersStop { library })
     }
 
     fn will_exist(&self, path: &ZnodePath) -> bool {

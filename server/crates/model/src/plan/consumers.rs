@@ -4,9 +4,11 @@ use zooscope_protocol::action::{ConsumerLibrary, Warning};
 use zooscope_protocol::{QueueKind, Step, ZnodePath};
 
 use super::items::queue_with_items;
+use super::protection::recipe_directory;
 use crate::members::MemberKind;
 use crate::recipes::DetectedQueue;
 use crate::state::ClusterState;
+use crate::tree::Znode;
 
 /// `None` for other queues, including Curator's `SimpleDistributedQueue`, whose consumers keep no state.
 pub(super) fn library(queue: &DetectedQueue) -> Option<ConsumerLibrary> {
@@ -44,4 +46,27 @@ fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warnin
         .children_after(&last_name)
         .next()?;
     (may_miss_it && items.item(next).is_some()).then_some(Warning::TakenLate)
+}
+
+/// One warning for each library whose queues lose a directory with this subtree. The top comes first in `znodes`.
+pub(super) fn deletion_warnings(
+    state: &ClusterState,
+    znodes: &[(ZnodePath, &Znode)],
+) -> Vec<Warning> {
+    let outer = znodes.first().and_then(|(top, _)| {
+        let (_, path) = recipe_directory(state, top)?;
+        let queue = state.queue(&path)?;
+        (queue.items == *top || queue.claims.as_ref() == Some(top)).then_some(queue)
+    });
+    let inner = znodes.iter().filter_map(|(path, _)| state.queue(path));
+
+    let mut warnings = Vec::new();
+    for library in inner.chain(outer).filter_map(library) {
+        let warning = Warning::ConsumersStop { library };
+        if !warnings.contains(&warning) {
+            warnings.push(warning);
+        }
+    }
+
+    warnings
 }

@@ -13,6 +13,7 @@ use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 use super::protection::{LockOrQueue, check_change, enclosing_lock};
 
 use super::checks::{current_znode, expected_znode, identity_guards, watchers_effect};
+use super::consumers::deletion_warnings;
 use super::draft::Draft;
 use super::left_out::check_whole;
 use crate::saturating_u32;
@@ -147,6 +148,7 @@ pub fn deletable_tree<'a>(
 
     warnings.extend(check_unused(state, znodes)?);
     warnings.extend(recipe_warnings(state, znodes, SubtreeChange::Delete));
+    warnings.extend(deletion_warnings(state, znodes));
 
     warnings.extend(ephemerals_warning(znodes));
     Ok(tree)

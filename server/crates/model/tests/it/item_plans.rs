@@ -14,7 +14,9 @@ use zooscope_protocol::{
 };
 
 use crate::fixture::fixture;
-use crate::support::{at, client_report, codes, first_lock, item, record, try_plan, with_tree};
+use crate::support::{
+    at, client_report, codes, first_lock, item, record, target, try_plan, with_tree,
+};
 
 fn requeue(
     revision: &Revision,
@@ -484,6 +486,28 @@ fn item_is_not_returned_without_claims() {
         give_back(&flat, "/r/curator-5.7/queue", 0, Same, true),
         Err(RefusalCode::NotAllowed)
     );
+}
+
+#[test]
+fn deletion_of_queue_warns_if_consumers_stop() {
+    for (file, path, warns) in [
+        ("kazoo-2.11-queue", "/r/kazoo-2.11/queue", true),
+        ("curator-5.7-queue", "/r/curator-5.7/queue", true),
+        ("curator-5.7-delay-queue", "/r/curator-5.7", true),
+        (
+            "curator-5.7-simple-queue",
+            "/r/curator-5.7/simple-queue",
+            false,
+        ),
+    ] {
+        let recorded = fixture(file);
+        let plan = try_plan(&recorded, &Action::DeleteTree(target(&recorded, path))).unwrap();
+        assert_eq!(
+            codes(&plan.warnings).contains(&"consumers_stop"),
+            warns,
+            "{file}"
+        );
+    }
 }
 
 /// The prefix and the data of the new item.

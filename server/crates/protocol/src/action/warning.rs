@@ -107,6 +107,10 @@ fact!(
         ItemConsumed {
             restored: bool,
         },
+        /// A directory of a queue is deleted, or restored after that.
+        ConsumersStop {
+            library: ConsumerLibrary,
+        },
         /// `reason` is why the item became a dead letter.
         ProcessedAgain {
             reason: Excerpt,
@@ -297,7 +301,7 @@ fact!(
 );
 
 fact!(
-    /// A library whose consumers claim items.
+    /// A library whose consumers react to changes in a known way.
     #[derive(Copy)]
     pub enum ConsumerLibrary {
         Kazoo,

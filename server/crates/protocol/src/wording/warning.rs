@@ -63,6 +63,7 @@ impl Wording for Warning {
             Self::ItemConsumed { restored: false } => "A consumer processes the item like any other, so make sure that it does no harm.".into(),
             Self::ItemConsumed { restored: true } => "A consumer takes the item again. It returns to its old position, but a running \
                  consumer may first take the items that it has already listed.".into(),
+            Self::ConsumersStop { library } => consumers_stop(*library).into(),
             Self::ProcessedAgain { reason } => processed_again(reason.text()),
             Self::SeveralMessages { named, more } => several_messages(named, *more),
             Self::Protection { protection } => protection.sentence(),
@@ -413,6 +414,19 @@ fn old_consumer_reaction(library: ConsumerLibrary, position: ReturnPosition) -> 
         }
         (ConsumerLibrary::Curator, ReturnPosition::Tail) => {
             "The old Curator consumer notices nothing. Even if it finishes, the item is delivered again."
+        }
+    }
+}
+
+fn consumers_stop(library: ConsumerLibrary) -> &'static str {
+    match library {
+        ConsumerLibrary::Kazoo => {
+            "Running kazoo producers and consumers get NoNodeError while a directory of their queue is missing. A consumer that is \
+             waiting in `get()` may not wake up after an undo, so restart it."
+        }
+        ConsumerLibrary::Curator => {
+            "Running Curator consumers stop when a directory of their queue is deleted. Restart them, even after an undo. While the \
+             queue is missing, its producers lose their items without an error."
         }
     }
 }

@@ -174,6 +174,12 @@ fn item_warnings() -> Vec<Warning> {
         },
         Warning::ItemConsumed { restored: false },
         Warning::ItemConsumed { restored: true },
+        Warning::ConsumersStop {
+            library: ConsumerLibrary::Kazoo,
+        },
+        Warning::ConsumersStop {
+            library: ConsumerLibrary::Curator,
+        },
         Warning::ProcessedAgain { reason: excerpt() },
     ]
 }
