@@ -10,10 +10,11 @@ use super::checks::{check_actions_on, expected_znode};
 use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::left_out::check_mirrored;
-use super::protection::check_reserved;
+use super::protection::{check_new_child, check_reserved};
 use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
+use crate::saturating_u32;
 use crate::state::ClusterState;
-use crate::tree::Znode;
+use crate::tree::{Tree, Znode};
 
 pub(super) fn dead_letter(
     state: &ClusterState,
@@ -137,6 +138,13 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     check_origin(state, origin)?;
     let directory = origin.prefix.parent().unwrap_or_default();
     let mut draft = item.draft(target)?;
+    let missing = state.tree.missing_ancestors(&origin.prefix);
+    draft
+        .steps
+        .extend(missing.iter().map(|path| Step::CreateDirectory {
+            path: path.clone(),
+            acl_of: target.path.clone(),
+        }));
     draft.steps.extend([
         Step::Delete {
             path: origin_path.clone(),
@@ -158,6 +166,12 @@ pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Ref
         Effect::ItemMovedToTail { position },
         item.data_and_acl_kept(),
     ];
+    draft
+        .effects
+        .extend(missing.last().map(|parent| Effect::CreatesParents {
+            parent: parent.into(),
+            count: saturating_u32(missing.len()),
+        }));
     draft
         .identities
         .push(expected_znode(&origin_path, origin_znode));
@@ -188,6 +202,11 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     check_mirrored(state, origin)?;
 
     let Some(znode) = state.tree.get(&directory) else {
+        // The directories of a `SimpleDistributedQueue` are containers, which the server removes with the last item.
+        if prefix.name() == "qn-" && directory == *queue_path && is_unused_place(state, &directory)
+        {
+            return Ok(());
+        }
         return Err(DeadLetterRefusal::OriginDeleted {
             directory: directory.into(),
         }
@@ -208,6 +227,20 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         }
         .into()),
     }
+}
+
+/// Whether a missing directory would belong to no recipe and no application.
+fn is_unused_place(state: &ClusterState, directory: &ZnodePath) -> bool {
+    let missing = state.tree.missing_ancestors(directory);
+    let parent = missing
+        .first()
+        .unwrap_or(directory)
+        .parent()
+        .unwrap_or_default();
+
+    directory.depth() < Tree::MAX_DEPTH
+        && check_reserved(directory).is_ok()
+        && check_new_child(state, &parent, directory).is_ok_and(|warnings| warnings.is_empty())
 }
 
 /// The znode below a dead letter that stores its origin. Refuses a dead letter that has anything else below it.

@@ -258,3 +258,21 @@ fn dead_letter_is_not_replayed_into_idle_lock() {
     let letter = item(&idle, "/app/q-dead-letter", 0);
     assert_eq!(replay(&idle, &letter), Err(RefusalCode::NotAllowed));
 }
+
+#[test]
+fn replay_recreates_the_container_of_a_simple_queue() {
+    let mut zk = with_dead_letter("/app/q/qn-0000000003", "/app/q/qn-");
+    zk.delete("/app/q/entry-100-0000000004");
+    zk.delete("/app/q");
+    let revision = zk.revision();
+
+    let letter = item(&revision, "/app/q-dead-letter", 0);
+    let plan = replay(&revision, &letter).unwrap();
+    assert_eq!(
+        plan.work.steps[0],
+        Step::CreateDirectory {
+            path: at("/app/q"),
+            acl_of: letter.path
+        }
+    );
+}
