@@ -33,7 +33,9 @@ impl FindingType for TakenLong {
         set `thresholds.taken_s`.";
     const FIX: &str = "\
         Check the consumer, and stop it if it is hung. You can also return the item to the queue, \
-        but if the consumer is still working on it, it will be processed twice.";
+        but if the consumer is still working on it, it will be processed twice. A kazoo consumer \
+        needs a restart after that. In a Curator queue, return the item or start a new consumer: \
+        idle ones do not notice that another has stopped.";
 
     fn sentence(&self) -> String {
         self.claim.sentence("is stuck")
@@ -101,8 +103,9 @@ impl FindingType for ConsumerDisconnected {
         A consumer took an item and is no longer connected to any server. Meanwhile, other \
         consumers skip the item.";
     const FIX: &str = "\
-        Wait: the item becomes available again when the consumer's session expires. If you are \
-        sure that the consumer is dead, you can return the item to the queue now.";
+        The item becomes available again when the consumer's session expires, but idle Curator \
+        consumers notice that only when the queue changes. If you are sure that the consumer is \
+        dead, return the item to the queue now, which also wakes them.";
 
     fn sentence(&self) -> String {
         self.claim.sentence("is unfinished")

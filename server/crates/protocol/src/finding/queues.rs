@@ -37,7 +37,8 @@ impl FindingType for NoConsumer {
         consumer. This is only informational if the queue belongs to a known application or was \
         recognised by its shape alone. To change the limit, set `thresholds.queue_s`.";
     const FIX: &str = "\
-        Start a consumer, or check its log to see why it is not taking the first item. If the \
+        Start a consumer, or check its log to see why it is not taking the first item. Restart \
+        Curator consumers if the queue was deleted while they ran, or if one died with an item. If the \
         queue belongs to a known application, repair it with that application's own tools.";
 
     fn sentence(&self) -> String {
@@ -224,21 +225,22 @@ impl FindingType for StuckHead {
     };
     const MEANING: &str = "\
         The first item has stayed in a queue for 5 minutes (by default) while later items have \
-        left. Its consumer is hung or slow, or cannot process it. To change the limit, set \
+        left. Consumers cannot process it, or are still working through the items that they \
+        listed before it arrived. To change the limit, set \
         `thresholds.queue_s`.";
     const FIX: &str = "\
-        Check the item's data. If it is blocking a consumer, requeue it or move it to the \
-        dead-letter queue.";
+        Check the item's data and the consumers' logs. If they cannot process it, move it to the \
+        dead-letter queue. A requeue keeps its priority or due time, so it may stay first.";
 
     fn sentence(&self) -> String {
         let since = self.since;
-        let usual = "Check its data, and move it to the end of the queue if it is blocking a \
-            consumer.";
+        let usual =
+            "Check its data, and move it to the dead-letter queue if it cannot be processed.";
         let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
             "{} has been at the head of this queue since {since:#}, while later items have left. \
-             Its consumer is hung or slow, or cannot process it. {advice}",
+             Consumers have not noticed it yet, or cannot process it. {advice}",
             self.item.name()
         )
     }
