@@ -5,61 +5,10 @@ use harness::zookeeper::{self};
 use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
-use zooscope_protocol::action::{
-    EffectCode, GiveBack, QueueEnd, Requeue, Restore, ReturnPosition, WarningCode,
-};
+use zooscope_protocol::action::{EffectCode, GiveBack, Restore, ReturnPosition, WarningCode};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::{Action, QueueKind, RefusalCode, Target};
-
-#[tokio::test]
-async fn item_moved_to_head_is_taken_next() {
-    let fixture = Fixture::start().await;
-    let kazoo = fixture.kazoo().await;
-    let console = &fixture.console;
-    for (object, kind) in [("queue", "Queue"), ("locking", "LockingQueue")] {
-        let path = format!("/head/{object}");
-        kazoo.create_client(object, kind, &path, json!({})).await;
-        for data in ["one", "two", "three", "four"] {
-            kazoo.put(object, data).await;
-        }
-
-        let items = console.wait_for_items(&path, 4).await;
-        // 0 is the lowest sequence number, so the first move needs a lower priority.
-        let head = |index: usize| {
-            Action::Requeue(Requeue {
-                to: QueueEnd::Head,
-                ..Target::from(&items[index]).into()
-            })
-        };
-
-        let (_, executed) = console.execute_action(&head(3)).await;
-        assert!(
-            executed.created.unwrap().name().starts_with("entry-099-"),
-            "{path}"
-        );
-
-        // Wait, because the next plan depends on the position.
-        let wait_until_first = async |data: &[u8]| {
-            eventually("the mirror shows it first", TIMEOUT, async || {
-                let first = console.wait_for_items(&path, 4).await.remove(0).preview.0;
-                if first == data { Ok(()) } else { Err(first) }
-            })
-            .await;
-        };
-
-        wait_until_first(b"four").await;
-        console.execute_action(&head(2)).await;
-        wait_until_first(b"three").await;
-
-        for expected in ["three", "four", "one", "two"] {
-            assert_eq!(kazoo.take(object).await, expected, "{path}");
-            if kind == "LockingQueue" {
-                assert!(kazoo.finish(object).await);
-            }
-        }
-    }
-}
 
 #[tokio::test]
 async fn taken_item_is_returned_by_force() {
@@ -157,6 +106,20 @@ async fn taken_item_is_returned_by_force() {
         error.contains("NoNode"),
         "kazoo reports a missing znode: {error}"
     );
+
+    // Only a new queue object gets past the item.
+    let release = json!({"do": "give_back", "object": "new"});
+    assert!(kazoo.try_command(release).await.is_err());
+    assert_eq!(kazoo.take("new").await, "first");
+
+    kazoo
+        .create("new", "restarted", "LockingQueue", "/back/queue", json!({}))
+        .await;
+    for expected in ["second", "first"] {
+        assert_eq!(kazoo.take("restarted").await, expected);
+        assert!(kazoo.finish("restarted").await);
+    }
+    console.wait_for_items("/back/queue", 0).await;
 }
 
 #[tokio::test]

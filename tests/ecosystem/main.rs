@@ -2,6 +2,7 @@
 
 mod aiozk;
 mod alertmanager;
+mod busy_consumers;
 mod clock_jumps;
 mod curator_containers;
 mod curator_fixes;

@@ -10,7 +10,7 @@ use zooscope_protocol::action::{
     ReturnPosition, TailPosition, TouchedZnode, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Confidence, Refusal, SessionId, Step};
+use zooscope_protocol::{Refusal, SessionId, Step};
 
 use super::checks::{expected_znode, identity_guards};
 use super::consumers::library;
@@ -136,11 +136,6 @@ fn warnings(item: &QueuedItem<'_>, action: &GiveBack, disconnected: bool) -> Vec
     });
     if action.to == ReturnPosition::Tail {
         warnings.push(Warning::AgeResets);
-    }
-
-    // Only the reactions of libraries are known.
-    if item.queue.recipe.confidence != Confidence::Certain {
-        warnings.retain(|warning| !matches!(warning, Warning::OldConsumerReaction { .. }));
     }
 
     warnings.push(item.unknown_consumers());
