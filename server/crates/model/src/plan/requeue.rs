@@ -83,6 +83,7 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
         (_, Some(time), _) => TailPosition::NewTime { time },
         _ if others == 0 => TailPosition::OnlyItem,
         (.., QueueKind::Priority) => TailPosition::SamePriority,
+        (.., QueueKind::Locking) if item.item.priority.is_some() => TailPosition::SamePriority,
         (.., QueueKind::Delay) => TailPosition::SameTime,
         _ => TailPosition::Behind { others },
     };

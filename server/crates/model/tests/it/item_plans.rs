@@ -308,6 +308,21 @@ fn overtaking_item_warns_if_consumers_keep_a_list() {
 }
 
 #[test]
+fn requeue_promises_the_tail_only_without_priorities() {
+    for (file, queue, promise) in [
+        (
+            "kazoo-2.11-locking-queue",
+            "/r/kazoo-2.11/lqueue",
+            "with its priority",
+        ),
+        ("curator-5.7-queue", "/r/curator-5.7/queue", "to the tail"),
+    ] {
+        let plan = requeue(&fixture(file), queue, 1, |_| ()).unwrap();
+        assert!(plan.effects[0].to_string().contains(promise), "{file}");
+    }
+}
+
+#[test]
 fn batch_states_a_new_priority() {
     let recorded = fixture("kazoo-2.11-queue");
     let effects = |priority| {
