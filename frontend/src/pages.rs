@@ -92,7 +92,7 @@ fn out_rate(queue: Row<Queue>) -> AnyView {
     let hint = move || {
         is_stalled
             .get()
-            .then_some("No item has left for at least 10 seconds")
+            .then_some("No item is leaving at the moment")
     };
     let rate = text_of(queue, |queue| format_rate(queue.out_rate));
 

@@ -6,7 +6,8 @@ use std::sync::Arc;
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::fact::Client;
 use zooscope_protocol::{
-    Confidence, DeadLetterOrigin, LockKind, MemberState, QueueKind, Timestamp, ZnodePath, Zxid,
+    Confidence, DeadLetterOrigin, Item, LockKind, MemberState, QueueKind, Timestamp, ZnodePath,
+    Zxid,
 };
 
 use crate::catalog::Catalog;
@@ -29,7 +30,9 @@ mod failed_attempts;
 mod handovers;
 mod holds;
 mod missing_sessions;
+mod queue_backlog;
 mod queue_growth;
+mod queue_rhythm;
 mod queue_roles;
 mod recent;
 mod returning_items;
@@ -41,7 +44,9 @@ pub(crate) use failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
 use handovers::Handovers;
 pub(crate) use holds::{ShortTerms, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
+pub(crate) use queue_backlog::BacklogTrend;
 use queue_growth::QueueGrowth;
+use queue_rhythm::{QueueRhythm, QueueTick};
 use queue_roles::QueueRoles;
 pub(crate) use returning_items::{ReturningItem, ReturningItems, ZnodeId};
 use zxid_ages::ZxidAges;
@@ -151,8 +156,9 @@ pub(crate) struct QueueFlow {
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,
-    /// When items stopped leaving the non-empty queue.
-    pub(crate) stalled_since: Option<Timestamp>,
+    pub(crate) rhythm: QueueRhythm,
+    /// When the oldest claim began, and the backlog when it became the oldest.
+    oldest_claim: Option<(Timestamp, u32)>,
     pub(crate) growth: QueueGrowth,
     head: Option<HeadItem>,
 }
@@ -172,6 +178,8 @@ pub(crate) struct Sample {
     pub(crate) at: Timestamp,
     pub(crate) created: u32,
     pub(crate) deleted: u32,
+    /// The number of items that are due and not taken.
+    backlog: u32,
 }
 
 impl Sample {
@@ -307,6 +315,10 @@ impl Observations {
 
         let names = names_by_parent(change.differences);
         for (path, queue) in queues {
+            if let Some(changed_items) = names.get(&queue.items) {
+                self.learn_claims(path, &queue, changed_items, change);
+            }
+
             // Applications requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Dead letters are
             // meant to stay.
             let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
@@ -572,13 +584,22 @@ impl Observations {
             self.change_counts
                 .get_or_insert_with(|| ChangeCounts::new(at))
                 .advance(at);
-        } else {
-            self.change_counts = None;
+        } else if self.change_counts.take().is_some() {
+            for (path, mut flow) in self.flows.clone() {
+                Arc::make_mut(&mut flow).rhythm.interrupt();
+                self.flows.insert(path, flow);
+            }
         }
     }
 
-    /// Called once a second. `growing_s` is the threshold for the growth of queues.
-    pub(crate) fn tick(&mut self, catalog: &Catalog, tree: &Tree, at: Timestamp, growing_s: u64) {
+    /// Called once a second.
+    pub(crate) fn tick(
+        &mut self,
+        catalog: &Catalog,
+        tree: &Tree,
+        at: Timestamp,
+        thresholds: &Thresholds,
+    ) {
         self.observe_status(true, at);
 
         for (path, attempts) in &self.failed_attempts.clone() {
@@ -601,8 +622,25 @@ impl Observations {
 
         for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
             let flow = Arc::make_mut(self.flows.entry(path.clone()).or_default());
-            flow.take_sample(queue, tree, at, growing_s);
-            flow.observe_head(QueueItems::of(tree, &catalog.member_indexes, queue), at);
+            let items = QueueItems::of(tree, &catalog.member_indexes, queue);
+            let first = items.as_ref().and_then(QueueItems::first);
+            let backlog = items.map_or(0, |items| queue_backlog::backlog(queue, &items, at));
+
+            let departures = flow.take_sample(queue, backlog, tree, at, thresholds.growing);
+            flow.observe_head(first.as_ref(), at);
+
+            let due = first.filter(|first| first.not_before <= Some(at));
+            let due_since = due.map(|first| first.not_before.or(queue.oldest).unwrap_or(at));
+            let tick = QueueTick {
+                path,
+                queue,
+                tree,
+                thresholds,
+                at,
+                due_since,
+                departures,
+            };
+            flow.rhythm.update(&tick, &mut self.usual_holds);
         }
 
         for (path, items) in self
@@ -682,23 +720,19 @@ impl QueueFlow {
         (last.deleted != head.deleted).then_some(head.since)
     }
 
-    fn observe_head(&mut self, items: Option<QueueItems<'_>>, at: Timestamp) {
-        let first = items.and_then(|items| items.first());
+    /// Whether an item has left since the last tick.
+    pub(crate) fn has_just_moved(&self, queue: &DetectedQueue, tree: &Tree) -> bool {
+        let deleted = tree
+            .get(&queue.items)
+            .map(|directory| directory.stat().children_deleted());
+        deleted != self.samples.back().map(|last| last.deleted)
+    }
+
+    fn observe_head(&mut self, first: Option<&Item>, at: Timestamp) {
         let Some((first, last)) = first.zip(self.samples.back().copied()) else {
-            self.stalled_since = None;
             self.head = None;
             return;
         };
-
-        let before = self
-            .samples
-            .iter()
-            .rev()
-            .nth(1)
-            .map(|sample| sample.deleted);
-        if before != Some(last.deleted) || self.stalled_since.is_none() {
-            self.stalled_since = Some(at);
-        }
 
         let id = (first.czxid, first.sequence);
         if self.head.is_none_or(|head| head.id != id) {
@@ -710,9 +744,17 @@ impl QueueFlow {
         }
     }
 
-    fn take_sample(&mut self, queue: &DetectedQueue, tree: &Tree, at: Timestamp, growing_s: u64) {
+    /// Returns the number of items that have left since the previous sample.
+    fn take_sample(
+        &mut self,
+        queue: &DetectedQueue,
+        backlog: u32,
+        tree: &Tree,
+        at: Timestamp,
+        growing_s: u64,
+    ) -> u32 {
         let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
-            return;
+            return 0;
         };
 
         if self.czxid != stat.czxid {
@@ -726,10 +768,12 @@ impl QueueFlow {
             at,
             created: stat.children_created(),
             deleted: stat.children_deleted(),
+            backlog,
         };
         let previous = self.samples.back();
-        let has_left = previous.is_some_and(|previous| previous.deleted != sample.deleted);
-        self.growth.update(sample, has_left, growing_s);
+        let departures =
+            previous.map_or(0, |previous| sample.deleted.wrapping_sub(previous.deleted));
+        self.growth.update(sample, departures > 0, growing_s);
         self.samples.push_back(sample);
 
         let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
@@ -752,8 +796,13 @@ impl QueueFlow {
             self.out_rate = Some(rate(sample.deleted, first.deleted));
         }
 
+        if self.oldest_claim.map(|(since, _)| since) != queue.taken_items.since {
+            self.oldest_claim = queue.taken_items.since.map(|since| (since, backlog));
+        }
+
         self.extend_trend(queue.depth);
         self.ticks += 1;
+        departures
     }
 
     /// At first each tick adds a point. Whenever the trend is full, the interval doubles, up to its limit.

@@ -245,7 +245,7 @@ impl Revision {
             .observe_symptoms(symptoms, &self.tree, at);
         next.state
             .observations
-            .tick(&self.catalog, &self.tree, at, self.thresholds.growing);
+            .tick(&self.catalog, &self.tree, at, &self.thresholds);
         next.state.observations.estimated_tenures = next.estimated_tenures();
         // An estimate tells a lock from an election, and deadlocks depend on that.
         let has_new_estimates =

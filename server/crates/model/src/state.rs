@@ -28,7 +28,7 @@ use crate::released_holders::ReleasedHolder;
 use crate::session_report::SessionReport;
 use crate::thresholds::Thresholds;
 use crate::tree::{LeaveOut, Tree};
-use crate::usual_holds::{UsualHold, UsualHolds};
+use crate::usual_holds::{QueueLimit, QueueTime, UsualHold, UsualHolds};
 use crate::watch_analysis::{WatchAnalysis, WatchedLock};
 
 /// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
@@ -438,6 +438,11 @@ impl ClusterState {
     /// `None` if the queue is empty.
     pub(crate) fn items<'a>(&'a self, queue: &'a DetectedQueue) -> Option<QueueItems<'a>> {
         QueueItems::of(&self.tree, &self.catalog.member_indexes, queue)
+    }
+
+    pub(crate) fn queue_limit(&self, queue: &ZnodePath, time: QueueTime) -> QueueLimit {
+        self.usual_holds()
+            .queue_limit(queue, time, &self.thresholds)
     }
 
     pub(crate) fn seconds_since(&self, time: Timestamp) -> u64 {

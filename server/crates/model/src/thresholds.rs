@@ -111,6 +111,16 @@ impl Thresholds {
         configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
     }
 
+    /// No claim and no pause is overdue sooner, however quick its queue usually is.
+    pub(crate) fn min_overdue_ms(&self) -> u64 {
+        self.waiting.warn.saturating_mul(1_000)
+    }
+
+    /// A shorter pause of a queue is only the time between two items.
+    pub(crate) fn long_pause_ms(&self) -> u64 {
+        self.min_overdue_ms() / 3
+    }
+
     /// A hold is short if it ends before it is worth an info.
     pub(crate) fn short_hold_ms(&self) -> u64 {
         self.held.info.saturating_mul(1_000)
@@ -164,6 +174,7 @@ mod tests {
             (FindingCode::LeftOverDirectories, days(default.left_over)),
             (FindingCode::NeverPurged, days(default.unpurged)),
             (FindingCode::NoConsumer, minutes(default.queue)),
+            (FindingCode::NoConsumer, seconds(default.waiting.warn)),
             (FindingCode::OverdueHold, seconds(default.waiting.warn)),
             (FindingCode::OverdueHold, minutes(default.held.warn)),
             (FindingCode::NoLeader, seconds(default.waiting.warn)),
@@ -180,6 +191,7 @@ mod tests {
             (FindingCode::SelfWait, seconds(default.waiting.warn)),
             (FindingCode::StuckHead, minutes(default.queue)),
             (FindingCode::TakenLong, minutes(default.taken)),
+            (FindingCode::TakenLong, seconds(default.waiting.warn)),
             (FindingCode::WaitingLong, seconds(default.waiting.info)),
             (FindingCode::WedgedSemaphore, minutes(default.wedged)),
         ];

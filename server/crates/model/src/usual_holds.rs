@@ -1,5 +1,5 @@
 //! How long each lock is usually held, learned from its last holds. It outlasts the lock's directory, and siblings that differ only in a
-//! number or an id share it.
+//! number or an id share it. The claims and pauses of each queue are kept in the same way.
 
 use std::cmp::Reverse;
 use std::sync::Arc;
@@ -68,6 +68,34 @@ pub(crate) struct UsualHold {
     pub(crate) is_estimate: bool,
 }
 
+/// A duration that is learned for each queue.
+#[derive(Debug, Clone, Copy)]
+pub(crate) enum QueueTime {
+    /// How long a consumer has an item.
+    Claim,
+    /// How long no item leaves although one is due.
+    Pause,
+}
+
+impl QueueTime {
+    /// Its place among the families. Siblings do not share it, because each queue has its own consumers.
+    pub(crate) fn key(self, queue: &ZnodePath) -> ZnodePath {
+        let name = match self {
+            Self::Claim => "(claims)",
+            Self::Pause => "(pauses)",
+        };
+        queue.child(name).unwrap_or_else(|_| queue.clone())
+    }
+}
+
+/// When a claim or a pause is overdue.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct QueueLimit {
+    pub(crate) ms: u64,
+    /// Whether it follows from the queue's rhythm. Otherwise it is the configured threshold.
+    pub(crate) is_learned: bool,
+}
+
 const MAX_HOLDS: usize = 15;
 /// Fewer holds say nothing about the usual one.
 const MIN_HOLDS: usize = 5;
@@ -106,6 +134,13 @@ impl RecentHolds {
             .limit_ms(thresholds)
             .is_some_and(|limit_ms| duration_ms >= limit_ms);
         self.push(duration_ms, at, is_overdue);
+    }
+
+    /// Makes a duration ordinary at once, however few are known.
+    pub(crate) fn accept(&mut self, duration_ms: u64, at: Timestamp) {
+        self.add_ordinary(duration_ms, at);
+        let count = self.durations_ms.len().max(MIN_HOLDS);
+        self.durations_ms.resize(count, self.longest_ms[0]);
     }
 
     pub(crate) fn add_ordinary(&mut self, duration_ms: u64, at: Timestamp) {
@@ -175,6 +210,45 @@ impl UsualHolds {
     ) {
         self.update(family_pattern(lock), |recent| {
             recent.add(duration_ms, at, thresholds)
+        });
+    }
+
+    pub(crate) fn queue_limit(
+        &self,
+        queue: &ZnodePath,
+        time: QueueTime,
+        thresholds: &Thresholds,
+    ) -> QueueLimit {
+        let recent = self.of(&time.key(queue));
+        let learned_ms = recent.and_then(|recent| recent.limit_ms(thresholds));
+        let configured_s = match time {
+            QueueTime::Claim => thresholds.taken,
+            QueueTime::Pause => thresholds.queue,
+        };
+
+        QueueLimit {
+            ms: learned_ms.unwrap_or(configured_s.saturating_mul(1_000)),
+            is_learned: learned_ms.is_some(),
+        }
+    }
+
+    /// The median of the last claims, in whole tenths of a second so that it rarely changes.
+    pub(crate) fn usual_claim_ms(&self, queue: &ZnodePath) -> Option<u32> {
+        let median_ms = self.usual_ms(&QueueTime::Claim.key(queue))?;
+        Some(median_ms.saturating_add(50) / 100 * 100)
+    }
+
+    pub(crate) fn add_queue_time(
+        &mut self,
+        queue: &ZnodePath,
+        time: QueueTime,
+        duration_ms: u64,
+        at: Timestamp,
+        thresholds: &Thresholds,
+    ) {
+        let is_overdue = duration_ms >= self.queue_limit(queue, time, thresholds).ms;
+        self.update(time.key(queue), |recent| {
+            recent.push(duration_ms, at, is_overdue);
         });
     }
 

@@ -21,6 +21,7 @@ mod hosts;
 mod list;
 mod locks;
 mod overview;
+mod queue_state;
 mod queues;
 mod recipe_trial;
 mod remedies;

@@ -85,6 +85,14 @@ pub fn format_usual_hold(millis: u32, is_estimate: bool) -> String {
     }
 }
 
+/// The usual claim of a queue: `1.8 s`, or `under 0.1 s`.
+pub fn format_usual_claim(millis: u32) -> String {
+    match millis {
+        0..100 => "under 0.1 s".to_owned(),
+        _ => format_duration(millis.into()),
+    }
+}
+
 /// Like [`format_duration`], without tenths of a second. For values that update once a second.
 pub fn format_duration_seconds(millis: u64) -> String {
     if millis < 10_000 {

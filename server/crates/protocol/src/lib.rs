@@ -74,7 +74,7 @@ pub use kind::{Confidence, LockKind, QueueKind, RecipeNames};
 pub use lock::{Lock, LockMode, Member, MemberState};
 pub use path::{PathError, ZnodePath};
 pub use path_pattern::PathPattern;
-pub use queue::{DeadLetterOrigin, Item, Queue};
+pub use queue::{DeadLetterOrigin, Item, Queue, QueueState};
 pub use recipe::Declaration;
 pub use replica::Replica;
 pub use session::{ClientInfo, Session, SessionSource, SourceKind};

@@ -16,8 +16,8 @@ use crate::location::Location;
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::summary::{Phrase, Summary};
 use crate::{
-    Bytes, Finding, FindingCode, FindingFact, FindingScope, SessionId, Severity, Target, Timestamp,
-    ZnodePath, Zxid,
+    Bytes, Finding, FindingCode, FindingFact, FindingScope, QueueState, SessionId, Severity,
+    Target, Timestamp, ZnodePath, Zxid,
 };
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
@@ -42,6 +42,8 @@ pub struct Cause {
     pub fix: Option<Fix>,
     /// Its locks that may be elections. Marking one as an election ends the problem.
     pub possible_elections: Vec<ZnodePath>,
+    /// The state of its queue, while the problem is open.
+    pub queue_state: Option<QueueState>,
     /// The holders that keep its waiters blocked, one for each lock, or the consumers of its stuck items.
     pub blockers: Vec<Blocker>,
     /// Its poison item.
@@ -220,6 +222,8 @@ pub struct ProblemRow {
     pub fix: Option<Fix>,
     /// Its locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless it is open.
     pub possible_elections: Vec<ZnodePath>,
+    /// The state of its queue, while the problem is open.
+    pub queue_state: Option<QueueState>,
     /// How often it has occurred, including now.
     pub count: u32,
     /// The start of its oldest incident. `None` if it has none yet.
@@ -447,6 +451,7 @@ impl Cause {
             blockers: Vec::new(),
             item: None,
             possible_elections: Vec::new(),
+            queue_state: None,
         }
     }
 

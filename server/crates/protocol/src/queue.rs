@@ -5,7 +5,8 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::Statement;
+use crate::duration::{format_duration_seconds, format_usual_claim};
+use crate::fact::{Statement, counted};
 use crate::finding::HarmLevel;
 use crate::kind::QueueKind;
 use crate::location::Location;
@@ -28,6 +29,14 @@ pub struct Queue {
     pub application: Option<String>,
     /// How certain the recognition is.
     pub confidence: Confidence,
+    /// `None` for dead letters, and in the recordings of older versions.
+    pub state: Option<QueueState>,
+    /// When it will be empty, in whole minutes from now. Only while it catches up at a steady rate.
+    pub empty_in_minutes: Option<u64>,
+    /// The time from one batch to the next, while it drains in batches.
+    pub batch_interval_ms: Option<u64>,
+    /// The median time for which consumers had the last items. `None` while too few claims are known.
+    pub usual_claim_ms: Option<u32>,
     /// The number of items, including taken ones.
     pub depth: u32,
     /// The number of items that consumers have taken and not finished. `None` if consumers delete an item before they process it.
@@ -38,7 +47,7 @@ pub struct Queue {
     pub in_rate: Option<f64>,
     /// Removed items per second over the last minute.
     pub out_rate: Option<f64>,
-    /// Since when no item has left although there are some. `None` for the first ten seconds, and for dead letters.
+    /// Since when no item has left although one is due. `None` for the first ten seconds (by default), and for dead letters.
     pub stalled_since: Option<Timestamp>,
     /// The number of sessions that have taken items. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
@@ -47,6 +56,51 @@ pub struct Queue {
     /// Why actions on it are disabled.
     pub protection: Option<Box<Statement<Protection>>>,
     pub findings: Vec<Finding>,
+}
+
+/// How a queue is doing, the worst first.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum QueueState {
+    /// A consumer keeps an item for too long, or the first item stays while others leave.
+    Stuck,
+    /// Consumers take and return one item again and again.
+    PoisonItem,
+    /// Items are due, but none has left for too long.
+    Stopped,
+    /// Items leave, but more arrive.
+    FallingBehind,
+    /// Its backlog shrinks.
+    CatchingUp,
+    /// Items wait, and then leave together.
+    DrainingInBatches,
+    /// Items leave as fast as they arrive.
+    KeepingUp,
+    /// Its items are not due yet.
+    Scheduled,
+    /// It has items, and the console has seen too little to judge it.
+    NotKnownYet,
+    /// It has no items, and none has just left.
+    Empty,
+}
+
+impl QueueState {
+    /// Its name on screens, in reports and on the command line.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Stuck => "Stuck",
+            Self::PoisonItem => "Poison item",
+            Self::Stopped => "Stopped",
+            Self::FallingBehind => "Falling behind",
+            Self::CatchingUp => "Catching up",
+            Self::DrainingInBatches => "Draining in batches",
+            Self::KeepingUp => "Keeping up",
+            Self::Scheduled => "Scheduled",
+            Self::NotKnownYet => "Not known yet",
+            Self::Empty => "Empty",
+        }
+    }
 }
 
 /// One item of a queue.
@@ -190,7 +244,7 @@ pub struct DeadLetterOrigin {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueSort {
-    /// Those with a problem first, the worst first, then all others by path.
+    /// Those with a problem first, the worst first, then all others by their state.
     #[default]
     Worst,
     /// The one with the oldest item first.
@@ -246,6 +300,35 @@ impl Item {
 }
 
 impl Queue {
+    /// A line below its state, such as `Empty in about 4 minutes`.
+    pub fn state_detail(&self) -> Option<String> {
+        Some(match (self.empty_in_minutes, self.batch_interval_ms) {
+            (Some(0), _) => "Empty in under a minute".to_owned(),
+            (Some(minutes @ 1..120), _) => format!("Empty in about {}", counted(minutes, "minute")),
+            (Some(minutes), _) => format!(
+                "Empty in about {}",
+                counted(minutes.saturating_add(30) / 60, "hour")
+            ),
+            (None, Some(millis)) => format!("About every {}", format_duration_seconds(millis)),
+            (None, None) => format!(
+                "An item typically takes {}",
+                format_usual_claim(self.usual_claim_ms?)
+            ),
+        })
+    }
+
+    /// A queue that only fills is listed with those that fall behind, although a batch may yet drain it.
+    fn state_rank(&self) -> i64 {
+        const MIN_DEPTH: u32 = 20;
+
+        let is_filling = self.depth >= MIN_DEPTH && self.in_rate > self.out_rate;
+        match self.state {
+            Some(QueueState::NotKnownYet) if is_filling => QueueState::FallingBehind as i64,
+            Some(state) => state as i64,
+            None => QueueState::Empty as i64 + 1,
+        }
+    }
+
     /// The order of two queues in a list. Never equal, because the path decides last.
     pub fn order(&self, other: &Self, sort: QueueSort) -> Ordering {
         (self.sort_key(sort), &self.path).cmp(&(other.sort_key(sort), &other.path))
@@ -256,7 +339,7 @@ impl Queue {
         match sort {
             QueueSort::Worst => {
                 let worst = self.findings.iter().map(HarmLevel::of).max();
-                [worst.unwrap_or_default().rank(), 0, 0]
+                [worst.unwrap_or_default().rank(), self.state_rank(), 0]
             }
             QueueSort::Oldest => [self.oldest.map_or(i64::MAX, |time| time.0), 0, 0],
             QueueSort::Depth => [-i64::from(self.depth), 0, 0],

@@ -289,6 +289,7 @@ fn row(
         item: cause.item,
         fix: cause.fix,
         possible_elections: cause.possible_elections,
+        queue_state: cause.queue_state,
         count: u32::try_from(count).unwrap_or(u32::MAX),
         first_since: records.iter().map(|record| record.since).min(),
         began,

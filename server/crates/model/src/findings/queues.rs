@@ -18,6 +18,7 @@ use crate::recipes::{DetectedQueue, TakenItems, counterparts};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
+use crate::usual_holds::QueueTime;
 
 pub(super) const CHECKS: &[Check] = &[
     orphaned_claim,
@@ -95,6 +96,12 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
 /// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
 fn stall_severity(queue: &DetectedQueue) -> Severity {
     match queue.recipe.protection() {
+        // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
+        Some(_)
+            if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
+        {
+            Severity::Warn
+        }
         Some(_) => Severity::Info,
         None if matches!(
             queue.item_kind,
@@ -130,21 +137,53 @@ fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     members.is_some_and(|members| members.iter().all(is_new))
 }
 
+/// When the present pause began, if it is overdue and there is no sign of a consumer.
+fn stopped_since(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+) -> Option<Timestamp> {
+    let flow = state.observations.flows.get(path)?;
+    let since = flow.rhythm.pause?.since;
+    let is_overdue = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
+    if !is_overdue || flow.has_just_moved(queue, &state.tree) {
+        return None;
+    }
+
+    let is_consumed =
+        queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
+    let is_retried = state
+        .observations
+        .returning_items
+        .get(path)
+        .is_some_and(|items| {
+            items
+                .returning(state.thresholds.returns, state.at)
+                .any(|item| item.is_still_claimed(state.at))
+        });
+    let may_have_consumer = is_consumed
+        || is_retried
+        || has_left_out_claims(state, queue)
+        || waits_for_start(state, path);
+    (!may_have_consumer).then_some(since)
+}
+
+/// Without a known rhythm, a long claim or pause may be normal for the queue.
+fn can_be_critical(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    time: QueueTime,
+) -> bool {
+    stall_severity(queue) == Severity::Warn && state.queue_limit(path, time).is_learned
+}
+
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        let since = flow
-            .stalled_since
-            .filter(|since| is_past_threshold(state, *since));
-        let is_consumed =
-            queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
-        if is_consumed {
-            continue;
-        }
-
-        let Some(since) = since.filter(|_| !has_left_out_claims(state, queue)) else {
+        let Some(since) = stopped_since(state, path, queue) else {
             continue;
         };
-        let Some(item) = first_due(state, queue).filter(|_| !waits_for_start(state, path)) else {
+        let Some(item) = state.items(queue).and_then(|items| items.first()) else {
             continue;
         };
 
@@ -154,15 +193,23 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             created: item.created,
             protection: queue.recipe.protection(),
         };
-        let severity = stall_severity(queue);
+        let has_lasted = flow.rhythm.pause_ms() / 1_000 >= state.thresholds.queue;
+        let severity = if has_lasted && can_be_critical(state, path, queue, QueueTime::Pause) {
+            Severity::Critical
+        } else {
+            stall_severity(queue)
+        };
         found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
 }
 
 fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
+        // The next batch may take it.
+        let limit_ms = state.queue_limit(path, QueueTime::Pause).ms;
         let since = flow
             .head_passed_over()
+            .filter(|since| since.millis_until(state.at) >= limit_ms)
             .filter(|since| is_past_threshold(state, *since))
             .filter(|_| !has_left_out_claims(state, queue));
         let Some(since) = since else { continue };
@@ -187,10 +234,12 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
+        if flow.is_working_off(last, &state.thresholds) {
+            continue;
+        }
+
         // A stalled queue has findings of its own, and items that are not due yet are no backlog.
-        let is_stalled = flow
-            .stalled_since
-            .is_some_and(|since| is_past_threshold(state, since));
+        let is_stalled = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
         if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
             continue;
         }
@@ -208,7 +257,6 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
 
 /// Items that are taken for too long, or by a session without a connection.
 fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
-    let is_long = |since: Timestamp| state.seconds_since(since) >= state.thresholds.taken;
     for (path, queue) in state
         .catalog
         .queues
@@ -220,6 +268,9 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(items) = state.items(queue) else {
             continue;
         };
+
+        let limit_ms = state.queue_limit(path, QueueTime::Claim).ms;
+        let is_long = |since: Timestamp| since.millis_until(state.at) >= limit_ms;
 
         // All items are examined only if one of them is taken for too long.
         let has_long = queue.taken_items.since.is_some_and(is_long);
@@ -248,7 +299,9 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 activity,
             };
             let (fact, severity) = if is_long(stat.ctime) {
-                (FindingFact::from(TakenLong { claim }), Severity::Warn)
+                let usual_ms = state.usual_holds().usual_claim_ms(path);
+                let severity = claim_severity(state, path, queue, stat.ctime);
+                (FindingFact::from(TakenLong { claim, usual_ms }), severity)
             } else {
                 (
                     FindingFact::from(ConsumerDisconnected { claim }),
@@ -258,6 +311,23 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
 
             found.push(queue_finding(path, fact, severity, vec![item, claim_path]));
         }
+    }
+}
+
+fn claim_severity(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    since: Timestamp,
+) -> Severity {
+    let flow = state.observations.flows.get(path);
+    let is_critical = state.seconds_since(since) >= state.thresholds.waiting.critical
+        && can_be_critical(state, path, queue, QueueTime::Claim)
+        && flow.is_some_and(|flow| flow.has_grown_since_claim(&state.thresholds));
+    if is_critical {
+        Severity::Critical
+    } else {
+        Severity::Warn
     }
 }
 
@@ -275,6 +345,11 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(queue) = state.queue(path) else {
             continue;
         };
+
+        // Nothing is retried once the consumers are gone.
+        if stopped_since(state, path, queue).is_some() {
+            continue;
+        }
 
         let mut items: Vec<_> = items
             .returning(state.thresholds.returns, state.at)

@@ -57,6 +57,12 @@ impl QueueGrowth {
         }
     }
 
+    /// The first and the highest low, once the lows have risen twice. A single burst raises them once.
+    pub(super) fn rising(&self) -> Option<(Sample, Sample)> {
+        let rise = self.rise?;
+        (rise.steps >= 2 && !rise.has_paused).then_some((rise.first, rise.highest))
+    }
+
     /// The first and the highest low, if the queue grows steadily.
     pub(crate) fn steady(&self) -> Option<(Sample, Sample)> {
         let rise = self.rise?;

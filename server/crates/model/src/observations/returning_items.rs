@@ -295,14 +295,23 @@ impl ReturningItem {
         self.quick_returns * 2 > self.times
     }
 
+    /// Whether consumers still claim and return its znode, at about the same pace as before.
+    pub(crate) fn is_still_claimed(&self, now: Timestamp) -> bool {
+        self.data.is_none() && self.last.millis_until(now) <= self.max_absence_ms()
+    }
+
+    /// An item that is away for much longer than before was processed or moved.
+    fn max_absence_ms(&self) -> u64 {
+        let period = self.since.millis_until(self.last);
+        (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS)
+    }
+
     fn is_returning(&self, times: u32, now: Timestamp) -> bool {
         let period = self.since.millis_until(self.last);
         let is_frequent = u64::from(self.times) * RETURN_WINDOW_MS >= u64::from(times) * period;
-        // An item that is away for much longer than before was processed or moved.
-        let max_absence = (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS);
         let is_recent = self
             .away_since
-            .is_none_or(|away| away.millis_until(now) <= max_absence);
+            .is_none_or(|away| away.millis_until(now) <= self.max_absence_ms());
         self.times >= times
             && is_frequent
             && is_recent

@@ -423,6 +423,8 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
         Reverse(severity),
         is_wait(finding),
         !is_hold,
+        // A hung consumer goes before a poison item, as in the state of their queue.
+        finding.code() != FindingCode::TakenLong,
     )
 }
 

@@ -1,7 +1,10 @@
 //! Shows the backlogs of applications as queues. Their pieces are spread over directories, and are taken in any order.
 
-use zooscope_protocol::{Bytes, Confidence, Item, Queue, QueueKind, RecipeNames, ZnodePath};
+use zooscope_protocol::{
+    Bytes, Confidence, Item, Queue, QueueKind, QueueState, RecipeNames, ZnodePath,
+};
 
+use super::queue_state::fault_state;
 use crate::recipes::Symptom;
 use crate::revision::Revision;
 use crate::saturating_u32;
@@ -30,6 +33,7 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
         unlisted
     };
 
+    let findings = revision.findings().at(path);
     Some(Queue {
         path: path.clone(),
         kind: QueueKind::Fifo,
@@ -39,7 +43,8 @@ pub(super) fn backlog_queue(revision: &Revision, path: &ZnodePath) -> Option<Que
         depth: saturating_u32(pieces(revision, backlog).count()).saturating_add(unlisted),
         oldest: oldest.map(|(_, znode)| znode.stat().ctime),
         protection: Some(Box::new(protection.into())),
-        findings: revision.findings().at(path),
+        state: fault_state(revision, &findings).or(Some(QueueState::NotKnownYet)),
+        findings,
         ..Queue::default()
     })
 }

@@ -71,6 +71,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
             blockers: Vec::new(),
             item: None,
             possible_elections: possible_elections(revision, &findings[group.cause]),
+            queue_state: None,
         }
     };
 
@@ -81,6 +82,9 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
         let consumers = stuck_consumers(revision, cause);
         cause.blockers.extend(consumers);
         cause.item = poison_item(revision, cause);
+        if let FindingScope::Queue(path) = &cause.finding.about {
+            cause.queue_state = super::queue(revision, path).and_then(|queue| queue.state);
+        }
 
         let blockers = cause.blockers.iter_mut().map(|blocker| &mut blocker.client);
         for client in cause.clients.iter_mut().chain(blockers) {

@@ -170,10 +170,9 @@ fn top_families(revision: &Revision) -> Vec<LockFamily> {
 fn top_queues(revision: &Revision) -> Vec<Queue> {
     let causes = revision.causes();
 
-    let mut paths = queue_paths(revision, "", QueueSort::Oldest);
-    paths.sort_by_key(|path| Reverse(causes.level(path)));
+    let mut paths = queue_paths(revision, "", QueueSort::Worst);
+    paths.sort_by_key(|path| causes.level(path).rank());
     paths.truncate(MAX_ROWS);
-    paths.sort_by_cached_key(|path| (Reverse(causes.level(path)), path.clone()));
     paths
         .iter()
         .filter_map(|path| queue(revision, path))

@@ -11,14 +11,12 @@ use zooscope_protocol::{Item, Queue, QueueKind, ZnodePath};
 use super::Query;
 use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
 use super::list::{ListPosition, page};
+use super::queue_state::verdict;
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::{Name, Tree, Znode};
-
-/// Shorter pauses are the ordinary time between two items.
-const MIN_STALL_S: u64 = 10;
 
 impl Query for QueuesQuery<'_> {
     type Answer = ListPage<Queue>;
@@ -83,15 +81,29 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         (queue.taken_items.in_flight, queue.taken_items.consumers)
     };
 
-    let stalled_since = flow.and_then(|flow| flow.stalled_since).filter(|since| {
-        queue.kind != QueueKind::DeadLetter && revision.seconds_since(*since) >= MIN_STALL_S
+    let stalled = flow.filter(|flow| {
+        queue.kind != QueueKind::DeadLetter
+            && flow.rhythm.pause_ms() >= revision.thresholds.long_pause_ms()
     });
+    let stalled_since = stalled.and_then(|flow| Some(flow.rhythm.pause?.since));
+
+    let hides_claims = queue
+        .claims
+        .as_ref()
+        .is_some_and(|claims| revision.hides_znodes_below(claims));
+    let usual_claim_ms = revision.usual_holds().usual_claim_ms(path);
+    let findings = revision.findings().at(path);
+    let verdict = verdict(revision, path, queue, &findings);
 
     Some(Queue {
         path: path.clone(),
         kind: queue.kind,
         recipe: queue.recipe.libraries(),
         confidence: queue.recipe.confidence,
+        state: verdict.state,
+        empty_in_minutes: verdict.empty_in_minutes,
+        batch_interval_ms: verdict.batch_interval_ms,
+        usual_claim_ms: usual_claim_ms.filter(|_| !has_hidden && !hides_claims),
         depth: visible_depth(revision, queue),
         in_flight,
         oldest,
@@ -102,7 +114,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         application: queue.recipe.application.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),
         trend: flow.map(|flow| flow.trend.clone()).unwrap_or_default(),
-        findings: revision.findings().at(path),
+        findings,
     })
 }
 

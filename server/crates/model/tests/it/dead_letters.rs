@@ -125,6 +125,7 @@ fn dead_letter_is_replayed_or_deleted_with_origin() {
     let directory = at("/app/q-dead-letter");
     let queue = views::queue(&revision, &directory).unwrap();
     assert_eq!((queue.kind, queue.depth), (QueueKind::DeadLetter, 1));
+    assert_eq!(queue.state, None);
     assert_eq!(queue.recipe.to_string(), "zooscope.DeadLetters");
 
     let letter = item(&revision, "/app/q-dead-letter", 0);

@@ -40,6 +40,7 @@ mod private_members;
 mod properties;
 mod queue_growth;
 mod queue_rates;
+mod queue_states;
 mod recognition;
 mod recorder;
 mod remedies;

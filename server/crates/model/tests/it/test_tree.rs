@@ -12,6 +12,8 @@ use crate::support::{at, info, live_revision};
 pub(crate) struct TestTree {
     pub(crate) tree: Tree,
     zxid: i64,
+    /// If set, transactions happen at this time.
+    pub(crate) clock: Option<Timestamp>,
 }
 
 /// The UUID of a kazoo object.
@@ -27,7 +29,8 @@ pub(crate) fn guid(object: u32) -> String {
 impl TestTree {
     /// The time of the last transaction.
     pub(crate) fn now(&self) -> Timestamp {
-        Timestamp(1_700_000_000_000 + self.zxid * 1_000)
+        self.clock
+            .unwrap_or(Timestamp(1_700_000_000_000 + self.zxid * 1_000))
     }
 
     pub(crate) fn advance(&mut self, seconds: i64) {

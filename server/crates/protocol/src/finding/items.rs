@@ -4,6 +4,7 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
+use crate::duration::format_usual_claim;
 use crate::fact::{Client, FactPath, fact};
 use crate::summary::Summary;
 use crate::{SessionId, Timestamp};
@@ -12,6 +13,8 @@ fact!(
     /// An item has been taken for longer than the threshold.
     pub struct TakenLong {
         pub claim: ItemClaim,
+        /// The median of the last claims in its queue. `null` while too few are known.
+        pub usual_ms: Option<u32>,
     }
 );
 
@@ -28,9 +31,11 @@ impl FindingType for TakenLong {
         label: "stuck item",
     };
     const MEANING: &str = "\
-        A consumer has had an item for more than 5 minutes (by default). The consumer is slow or \
-        hung, or has forgotten the item. Meanwhile, other consumers skip it. To change the limit, \
-        set `thresholds.taken_s`.";
+        A consumer has had an item for 30 seconds (by default) and three times as long as the \
+        longest ordinary claim. It is slow or hung, or has forgotten the item. Meanwhile, other \
+        consumers skip it. This is critical after a minute if the backlog has grown. Until the \
+        usual time is known, the limit is 5 minutes. To change the limits, set \
+        `thresholds.waiting_s` and `thresholds.taken_s`.";
     const FIX: &str = "\
         Check the consumer, and stop it if it is hung. You can also return the item to the queue, \
         but if the consumer is still working on it, it will be processed twice. A kazoo consumer \
@@ -38,7 +43,11 @@ impl FindingType for TakenLong {
         idle ones do not notice that another has stopped.";
 
     fn sentence(&self) -> String {
-        self.claim.sentence("is stuck")
+        let sentence = self.claim.sentence("is stuck");
+        match self.usual_ms.map(format_usual_claim) {
+            Some(usual) => format!("{sentence} An item typically takes {usual}."),
+            None => sentence,
+        }
     }
 
     fn summary(&self) -> impl Into<Summary> {
@@ -76,7 +85,11 @@ impl FindingType for TakenLong {
             ItemClaim::example(None, None, ConsumerActivity::Unknown),
         ];
 
-        claims.map(|claim| Self { claim }).into()
+        claims
+            .into_iter()
+            .zip([Some(1_800), None])
+            .map(|(claim, usual_ms)| Self { claim, usual_ms })
+            .collect()
     }
 }
 

@@ -1,0 +1,145 @@
+//! The one state of a queue: from its findings, or else from the way its items have moved.
+
+use zooscope_protocol::{Finding, FindingCode, QueueKind, QueueState, Severity, ZnodePath};
+
+use crate::members::MemberKind;
+use crate::observations::{BacklogTrend, QueueFlow};
+use crate::recipes::DetectedQueue;
+use crate::revision::Revision;
+use crate::usual_holds::QueueTime;
+
+/// The findings that decide a state, each from a severity on. The first that applies wins.
+const FAULTS: [(FindingCode, Severity, QueueState); 7] = [
+    (FindingCode::TakenLong, Severity::Info, QueueState::Stuck),
+    (FindingCode::BlockedQueue, Severity::Info, QueueState::Stuck),
+    (
+        FindingCode::PoisonLoop,
+        Severity::Warn,
+        QueueState::PoisonItem,
+    ),
+    (FindingCode::NoConsumer, Severity::Info, QueueState::Stopped),
+    (FindingCode::Backlog, Severity::Warn, QueueState::Stopped),
+    (FindingCode::StuckHead, Severity::Info, QueueState::Stuck),
+    (
+        FindingCode::QueueGrows,
+        Severity::Info,
+        QueueState::FallingBehind,
+    ),
+];
+
+/// The fields of a `Queue` with the same names.
+#[derive(Default)]
+pub(super) struct QueueVerdict {
+    pub(super) state: Option<QueueState>,
+    pub(super) empty_in_minutes: Option<u64>,
+    pub(super) batch_interval_ms: Option<u64>,
+}
+
+impl From<QueueState> for QueueVerdict {
+    fn from(state: QueueState) -> Self {
+        Self {
+            state: Some(state),
+            ..Self::default()
+        }
+    }
+}
+
+/// `None` if no finding decides the state. A hidden one is not revealed, but the queue is not called healthy either.
+pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<QueueState> {
+    // A returning item has no znode while a consumer has it.
+    let is_visible =
+        |path: &ZnodePath| revision.shows(path) || revision.full().tree.get(path).is_none();
+
+    FAULTS.into_iter().find_map(|(code, severity, state)| {
+        let finding = findings
+            .iter()
+            .find(|finding| finding.code() == code && finding.severity >= severity)?;
+        let is_shown = finding.paths().all(is_visible);
+        Some(if is_shown {
+            state
+        } else {
+            QueueState::NotKnownYet
+        })
+    })
+}
+
+pub(super) fn verdict(
+    revision: &Revision,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    findings: &[Finding],
+) -> QueueVerdict {
+    if queue.kind == QueueKind::DeadLetter {
+        return QueueVerdict::default();
+    }
+    if let Some(state) = fault_state(revision, findings) {
+        return state.into();
+    }
+    if revision.hidden_children(&queue.items) > 0 {
+        return QueueState::NotKnownYet.into();
+    }
+
+    let first = revision.full().items(queue).and_then(|items| items.first());
+    if first.is_some_and(|first| first.not_before > Some(revision.at)) {
+        return QueueState::Scheduled.into();
+    }
+
+    // ClickHouse clears its log of DDL long after the hosts have read it.
+    let flow = revision
+        .observations
+        .flows
+        .get(path)
+        .filter(|_| queue.item_kind != MemberKind::ClickhouseQuery);
+    match flow.and_then(|flow| movement(revision, path, queue, flow)) {
+        Some(verdict) => verdict,
+        None if queue.depth == 0 => QueueState::Empty.into(),
+        None => QueueState::NotKnownYet.into(),
+    }
+}
+
+/// `None` if the queue is idle, or has not shown that its consumers work.
+fn movement(
+    revision: &Revision,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    flow: &QueueFlow,
+) -> Option<QueueVerdict> {
+    let thresholds = &revision.thresholds;
+    let rhythm = &flow.rhythm;
+    let limit = revision.queue_limit(path, QueueTime::Pause);
+
+    let is_quiet = rhythm.last_departure?.millis_until(revision.at) >= thresholds.min_overdue_ms();
+    if (is_quiet && queue.depth == 0) || rhythm.pause_ms() >= limit.ms {
+        return None;
+    }
+    if flow.has_rising_lows(thresholds) {
+        return Some(QueueState::FallingBehind.into());
+    }
+
+    // Slow consumers that finish together are no batch.
+    let usual_claim_ms = revision.usual_holds().usual_claim_ms(path).map(u64::from);
+    let batch_interval_ms = rhythm.batch_interval_ms(revision.at);
+    if batch_interval_ms.is_some() && usual_claim_ms < Some(thresholds.long_pause_ms()) {
+        return Some(QueueVerdict {
+            batch_interval_ms,
+            ..QueueVerdict::from(QueueState::DrainingInBatches)
+        });
+    }
+    if !limit.is_learned && rhythm.pause_ms() >= thresholds.long_pause_ms() {
+        return None;
+    }
+
+    match flow.recent_trend(thresholds) {
+        BacklogTrend::Rising => Some(QueueState::FallingBehind.into()),
+        BacklogTrend::Falling { empty_in_ms } => {
+            // A delay queue keeps the items that are not due.
+            let empty_in_ms = empty_in_ms.filter(|_| queue.kind != QueueKind::Delay);
+            Some(QueueVerdict {
+                empty_in_minutes: empty_in_ms.map(|ms| ms.saturating_add(30_000) / 60_000),
+                ..QueueVerdict::from(QueueState::CatchingUp)
+            })
+        }
+        BacklogTrend::Level => Some(QueueState::KeepingUp.into()),
+        BacklogTrend::Unclear => None,
+    }
+}
