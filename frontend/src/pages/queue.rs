@@ -305,11 +305,19 @@ fn queue_figures(queue: Memo<Option<Queue>>) -> impl IntoView {
         let queue = queue.as_ref()?;
         let problem = problems.find(|problem| problem.finding.about.path() == Some(&queue.path));
 
-        Some(match problem.map(|problem| problem.summary.headline) {
+        let detail = match problem.map(|problem| problem.summary.headline) {
             Some(headline) if !headline.is_empty() => {
-                Phrase::join(&headline, Timestamp(clock.now()))
+                Some(Phrase::join(&headline, Timestamp(clock.now())))
             }
-            _ => text::queue_state(queue),
+            _ => queue.state_detail(),
+        };
+
+        Some(match (queue.state, detail) {
+            (Some(state), Some(detail)) => format!("{} · {detail}", state.label()),
+            (Some(state), None) => state.label().to_owned(),
+            (None, detail) => {
+                detail.unwrap_or_else(|| text::capitalized(text::queue_kind(queue.kind)))
+            }
         })
     };
 

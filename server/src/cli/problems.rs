@@ -124,6 +124,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         clients(problem, false),
         clients(problem, true),
         blocked(problem),
+        queue_state(problem),
         other_locks(problem),
         election_hint(problem),
         note.map(|note| format!("Note: {note}")),
@@ -164,6 +165,10 @@ fn risk_to_quorum(problem: &ProblemRow) -> Option<String> {
     let mut symptoms = problem.symptoms.iter();
     let risk = symptoms.find(|symptom| symptom.profile().role == FindingRole::FollowsLostServer)?;
     Some(risk.statement.to_string())
+}
+
+fn queue_state(problem: &ProblemRow) -> Option<String> {
+    Some(format!("Queue: {}", problem.queue_state?.label()))
 }
 
 fn blocked(problem: &ProblemRow) -> Option<String> {

@@ -383,12 +383,17 @@ pub(super) fn holder(lock: &Lock) -> String {
     }
 }
 
-fn queues(page: Page<QueueBody>) -> String {
+fn queues(mut page: Page<QueueBody>) -> String {
+    // The pages are read by path, because states may change between two requests.
+    page.items
+        .sort_by_key(|body| body.queue.sort_key(QueueSort::Worst));
+
     // One item in a minute must not look like a queue that has stopped.
     let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.2}")));
     let row = |QueueBody {
                    queue, oldest_ms, ..
                }| {
+        let state = queue.state.map(|state| state.label());
         let Queue {
             path,
             kind,
@@ -402,6 +407,7 @@ fn queues(page: Page<QueueBody>) -> String {
         let oldest = duration(oldest_ms);
         [
             cell(path),
+            cell(state),
             cell(kind),
             cell(depth),
             cell(in_flight),
@@ -414,6 +420,7 @@ fn queues(page: Page<QueueBody>) -> String {
     table(
         [
             "QUEUE",
+            "STATE",
             "KIND",
             "ITEMS",
             "TAKEN",

@@ -142,6 +142,11 @@ impl Report {
             format!("Cluster: {}", self.cluster),
             format!("Severity: {}", problem.finding.severity),
         ];
+        lines.extend(
+            problem
+                .queue_state
+                .map(|state| format!("Queue: {}", state.label())),
+        );
 
         let end = match (problem.until, problem.state) {
             (Some(until), ProblemState::Unwatched) => {

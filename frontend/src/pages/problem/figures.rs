@@ -17,6 +17,15 @@ pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> Any
         Some(path) => lock_figures(path),
         None => problem_figures(problem),
     });
+    let queue_state = problem_part(
+        problem,
+        |problem| problem.queue_state,
+        |state| {
+            state
+                .map(|state| figure("Queue", None, state.label()))
+                .into_any()
+        },
+    );
     let detection = text_of(problem, |problem| {
         time_between(problem.began, problem.since)
     });
@@ -35,6 +44,7 @@ pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> Any
 
     view! {
         <dl class="figures panel" data-testid="problem-figures">
+            {queue_state}
             {harm}
             {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
             {figure("Time to act", Some("Time from detection to the first action in this console that took effect"), dynamic(reaction))}
