@@ -11,6 +11,7 @@ mod history;
 mod hold_ends;
 mod incidents;
 mod problems;
+mod queue_states;
 mod recordings;
 mod unwatched;
 mod verdicts;
