@@ -7,7 +7,8 @@ use zooscope_protocol::finding::items::{
 };
 use zooscope_protocol::finding::queues::{NoConsumer, QueueGrows, StuckHead};
 use zooscope_protocol::{
-    ClientInfo, Finding, FindingFact, FindingScope, Item, QueueKind, Severity, Timestamp, ZnodePath,
+    ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
+    Timestamp, ZnodePath,
 };
 
 use super::Check;
@@ -94,7 +95,11 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
 }
 
 /// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
-fn stall_severity(queue: &DetectedQueue) -> Severity {
+fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
+    // The entries of a purged log also leave in order, but without a rhythm.
+    let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
+        && state.queue_limit(path, QueueTime::Pause).is_learned;
+
     match queue.recipe.protection() {
         // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
         Some(_)
@@ -103,6 +108,7 @@ fn stall_severity(queue: &DetectedQueue) -> Severity {
             Severity::Warn
         }
         Some(_) => Severity::Info,
+        None if has_shown_consumers => Severity::Warn,
         None if matches!(
             queue.item_kind,
             MemberKind::NumberedItem | MemberKind::Sequential
@@ -175,7 +181,7 @@ fn can_be_critical(
     queue: &DetectedQueue,
     time: QueueTime,
 ) -> bool {
-    stall_severity(queue) == Severity::Warn && state.queue_limit(path, time).is_learned
+    stall_severity(state, path, queue) == Severity::Warn && state.queue_limit(path, time).is_learned
 }
 
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -197,7 +203,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
         let severity = if has_lasted && can_be_critical(state, path, queue, QueueTime::Pause) {
             Severity::Critical
         } else {
-            stall_severity(queue)
+            stall_severity(state, path, queue)
         };
         found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
@@ -223,7 +229,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             since,
             protection: queue.recipe.protection(),
         };
-        let severity = stall_severity(queue);
+        let severity = stall_severity(state, path, queue);
         found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
 }
@@ -251,7 +257,12 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             removed: last.deleted.wrapping_sub(first.deleted),
             protection: queue.recipe.protection(),
         };
-        found.push(queue_finding(path, fact, stall_severity(queue), Vec::new()));
+        found.push(queue_finding(
+            path,
+            fact,
+            stall_severity(state, path, queue),
+            Vec::new(),
+        ));
     }
 }
 

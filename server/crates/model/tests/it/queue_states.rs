@@ -288,6 +288,28 @@ fn stop_of_a_queue_known_by_its_shape_stays_an_info() {
 }
 
 #[test]
+fn stop_of_a_hand_written_queue_with_consumers_becomes_critical() {
+    let mut run = Run::new("/q/task-");
+    run.put(100);
+    run.flow(90, 0, 1);
+    run.assert_always_healthy();
+
+    run.wait(31);
+    run.assert(Stopped, Some(Warn));
+    run.wait(270);
+    run.assert(Stopped, Some(Critical));
+}
+
+#[test]
+fn purged_log_stays_an_info() {
+    let mut run = Run::new("/q/task-");
+    run.flow(30, 1, 0);
+    run.flow(1, 0, 31);
+    run.flow(400, 1, 0);
+    run.assert(Stopped, Some(Info));
+}
+
+#[test]
 fn batches_are_healthy_whenever_the_console_starts() {
     for (batch_s, capacity, missed_s) in [(1, 100, 0), (15, 7, 2), (15, 7, 9), (90, 2, 10)] {
         let mut run = Run::new(PLAIN);
