@@ -199,7 +199,14 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             created: item.created,
             protection: queue.recipe.protection(),
         };
-        let has_lasted = flow.rhythm.pause_ms() / 1_000 >= state.thresholds.queue;
+
+        // After a long claim, the next consumer needs a moment to take the returned item.
+        let was_just_claimed = flow
+            .rhythm
+            .last_claim
+            .is_some_and(|at| at.millis_until(state.at) < state.thresholds.min_overdue_ms());
+        let has_lasted =
+            flow.rhythm.pause_ms() / 1_000 >= state.thresholds.queue && !was_just_claimed;
         let severity = if has_lasted && can_be_critical(state, path, queue, QueueTime::Pause) {
             Severity::Critical
         } else {

@@ -30,6 +30,8 @@ pub(super) struct QueueTick<'a> {
 pub(crate) struct QueueRhythm {
     pub(crate) pause: Option<Pause>,
     pub(crate) last_departure: Option<Timestamp>,
+    /// The last tick at which a consumer had an item.
+    pub(crate) last_claim: Option<Timestamp>,
     /// `None` after a gap of the mirror.
     last_tick: Option<Timestamp>,
     /// Short pauses before this time are not learned.
@@ -100,6 +102,9 @@ impl QueueRhythm {
             });
         }
 
+        if tick.queue.taken_items.in_flight > Some(0) {
+            self.last_claim = Some(tick.at);
+        }
         self.learn_missed_claims(tick, usual);
         self.last_tick = Some(tick.at);
     }

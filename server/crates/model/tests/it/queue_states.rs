@@ -210,6 +210,21 @@ fn end_of_a_hung_claim_is_no_stop() {
 }
 
 #[test]
+fn return_of_a_hung_item_is_critical_only_if_nobody_takes_it() {
+    let mut run = Run::new(LOCKING);
+    run.work(40, 2);
+    let (_, claim) = run.claim();
+    run.wait(400);
+    run.assert(Stuck, Some(Warn));
+
+    run.zk.delete(&claim);
+    run.wait(29);
+    run.assert(Stopped, Some(Warn));
+    run.wait(1);
+    run.assert(Stopped, Some(Critical));
+}
+
+#[test]
 fn usual_claim_ignores_incidents_and_outlasts_a_restart() {
     let mut run = Run::new(LOCKING);
     for incident_s in [400, 100] {
