@@ -1,6 +1,8 @@
 //! The one state of a queue: from its findings, or else from the way its items have moved.
 
-use zooscope_protocol::{Finding, FindingCode, QueueKind, QueueState, Severity, ZnodePath};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, QueueKind, QueueState, Severity, ZnodePath,
+};
 
 use crate::members::MemberKind;
 use crate::observations::{BacklogTrend, QueueFlow};
@@ -90,11 +92,24 @@ pub(super) fn verdict(
         .flows
         .get(path)
         .filter(|_| queue.item_kind != MemberKind::ClickhouseQuery);
+    let is_unattended = queue.taken_items.in_flight.unwrap_or(0) == 0
+        && flow.is_some_and(|flow| flow.rhythm.pause_ms() >= revision.thresholds.long_pause_ms());
+
     match flow.and_then(|flow| movement(revision, path, queue, flow)) {
         Some(verdict) => verdict,
         None if queue.depth == 0 => QueueState::Empty.into(),
+        None if is_unattended && findings.iter().any(is_blocking_child) => {
+            QueueState::Stopped.into()
+        }
         None => QueueState::NotKnownYet.into(),
     }
+}
+
+fn is_blocking_child(finding: &Finding) -> bool {
+    matches!(
+        finding.statement.fact(),
+        Some(FindingFact::ForeignChild(child)) if child.effect.stops_queue()
+    )
 }
 
 /// `None` if the queue is idle, or has not shown that its consumers work.

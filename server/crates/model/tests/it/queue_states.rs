@@ -294,6 +294,20 @@ fn stop_without_a_rhythm_only_warns_after_five_minutes() {
 }
 
 #[test]
+fn foreign_child_explains_a_stop_without_a_rhythm() {
+    for (child, capacity, state) in [
+        ("/q/old/x", 0, Stopped),
+        ("/q/old/x", 1, KeepingUp),
+        ("/q/old", 0, NotKnownYet),
+    ] {
+        let mut run = Run::new(PLAIN);
+        run.zk.dir(child);
+        run.flow(15, 1, capacity);
+        run.assert(state, Some(Warn));
+    }
+}
+
+#[test]
 fn stop_of_a_queue_known_by_its_shape_stays_an_info() {
     let mut run = Run::new("/q/task-");
     run.put(2);
