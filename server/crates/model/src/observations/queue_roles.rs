@@ -28,6 +28,8 @@ const PENALTY: usize = 3;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueueRoles {
     unpaired: RecentMap<Name, Vec<Departure>, 2_000>,
+    /// When znodes left the known places. Some consumers delete the claim before the item.
+    released: RecentMap<ZnodePath, Timestamp, 2_000>,
     places: RecentMap<ZnodePath, Place, 2_000>,
     candidates: RecentMap<ZnodePath, Candidate, 2_000>,
 }
@@ -77,6 +79,11 @@ impl QueueRoles {
             .filter(|difference| difference.kind == DifferenceKind::Deleted);
 
         for path in deleted.map(|difference| &difference.path) {
+            let known = &change.old_catalog.claim_places;
+            if path.parent().is_some_and(|parent| known.contains(&parent)) {
+                self.released.insert(path.clone(), change.at);
+            }
+
             let Some(departure) = Departure::of(path, change) else {
                 continue;
             };
@@ -87,7 +94,7 @@ impl QueueRoles {
                     .or_default()
                     .push(path.name());
             }
-            if !was_claimed(&departure.directory, path.name(), change) {
+            if !self.was_claimed(&departure.directory, path.name(), change) {
                 by_name.entry(path.name()).or_default().push(departure);
             }
         }
@@ -113,6 +120,18 @@ impl QueueRoles {
                 );
             }
         }
+    }
+
+    /// Whether an item that has just left had a claim in the known place.
+    fn was_claimed(&self, queue: &ZnodePath, name: &str, change: &Change<'_>) -> bool {
+        let place = change.old_catalog.claim_places.of(queue);
+        let Some(claim) = place.and_then(|place| place.child(name).ok()) else {
+            return false;
+        };
+
+        let released = self.released.get(&claim);
+        change.old_tree.get(&claim).is_some()
+            || released.is_some_and(|at| at.millis_until(change.at) <= MAX_GAP_MS)
     }
 
     fn pair(
@@ -250,7 +269,11 @@ impl QueueRoles {
         candidate.depths = Some((lowest.min(depth), highest.max(depth)));
 
         // Consumers that claim items take them in order, but may finish in any.
-        if depth == 0 || names.iter().all(|name| was_claimed(path, name, change)) {
+        if depth == 0
+            || names
+                .iter()
+                .all(|name| self.was_claimed(path, name, change))
+        {
             candidate.score += names.len();
         } else if first.is_some_and(|first| first.sequence < last_gone) {
             candidate.score = candidate.score.saturating_sub(PENALTY);
@@ -300,14 +323,6 @@ impl Departure {
             at: change.at,
         })
     }
-}
-
-/// Whether an item had a claim in the known place.
-fn was_claimed(queue: &ZnodePath, name: &str, change: &Change<'_>) -> bool {
-    let place = change.old_catalog.claim_places.of(queue);
-    place
-        .and_then(|place| change.old_tree.get(place)?.child(name))
-        .is_some()
 }
 
 /// The fields of [`Role::Queue`].

@@ -132,6 +132,18 @@ fn busy_queue_does_not_get_the_claims_of_another() {
 }
 
 #[test]
+fn known_queue_does_not_get_the_place_of_a_later_one() {
+    let mut scene = Scene::new("queue-", &["/a", "/b"]);
+    scene.work(0..3, &["/x"], &["/x", "/a", "/b"]);
+    scene.work(3..6, &["/x", "/y"], &["/x", "/a", "/y", "/b"]);
+    scene.create("/x", 6, 7);
+    scene.create("/y", 6, 8);
+
+    assert_eq!(scene.consumer("/a"), Some(7));
+    assert_eq!(scene.consumer("/b"), Some(8));
+}
+
+#[test]
 fn learned_place_follows_the_consumers() {
     let mut scene = Scene::new("queue-", &["/jobs"]);
     scene.work(0..3, &["/old"], &["/jobs", "/old"]);
