@@ -469,7 +469,11 @@ impl Catalog {
         }
 
         if let Some(claims) = self.claim_places.of(directory.path) {
-            let is_shared = self.claim_places.queues(claims).nth(1).is_some();
+            // The entry of the place in `locks` may not be updated yet.
+            let place = Directory::at(directory.tree, &self.member_indexes, claims);
+            let detected = place.and_then(|place| detect(&place, &self.applications, &self.roles));
+            let is_shared = self.claim_places.queues(claims).nth(1).is_some()
+                || matches!(detected, Some(Detection::Lock(lock)) if !lock.may_be_claims());
             queue.taken_items =
                 TakenItems::scan_place(directory, claims, is_shared).unwrap_or_default();
             queue.claims = Some(claims.clone());
@@ -498,9 +502,9 @@ impl Catalog {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let detected = directory.and_then(|directory| {
                 let detection = detect(&directory, &self.applications, &self.roles)?;
-                let is_declared_lock =
-                    matches!(&detection, Detection::Lock(lock) if lock.recipe.declared.is_some());
-                (is_declared_lock || !self.holds_claims(path)).then_some((detection, directory))
+                let is_real_lock =
+                    matches!(&detection, Detection::Lock(lock) if !lock.may_be_claims());
+                (is_real_lock || !self.holds_claims(path)).then_some((detection, directory))
             });
 
             let (lock, queue) = match detected {

@@ -9,7 +9,6 @@ use zooscope_protocol::{Confidence, Timestamp, ZnodePath, Zxid};
 use super::Change;
 use super::recent::RecentMap;
 use crate::members::{MemberKind, sequence};
-use crate::recipes::IdentityPin;
 use crate::tree::{DifferenceKind, Name};
 use crate::usual_holds::{Role, UsualHolds};
 
@@ -295,10 +294,10 @@ impl Departure {
         let is_claim = znode.is_ephemeral();
 
         let is_possible = if is_claim {
-            let is_contender = catalog.locks.get(&directory).is_some_and(|lock| {
-                lock.recipe.declared.is_some()
-                    || matches!(lock.release.pin, IdentityPin::UniqueName)
-            });
+            let is_contender = catalog
+                .locks
+                .get(&directory)
+                .is_some_and(|lock| !lock.may_be_claims());
             !is_contender && !catalog.claim_places.contains(&directory)
         } else {
             let index = catalog.member_indexes.get(&directory)?;

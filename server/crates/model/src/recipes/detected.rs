@@ -198,6 +198,18 @@ impl DetectedRecipe {
 }
 
 impl DetectedLock {
+    /// Whether its members could as well be claims of a queue's items.
+    pub(crate) fn may_be_claims(&self) -> bool {
+        // kazoo may repeat a name, but it has a random id like the unique ones.
+        let has_random_names = self.release.pin == super::IdentityPin::UniqueName
+            || self
+                .recipe
+                .names
+                .iter()
+                .any(|name| name.starts_with("kazoo."));
+        self.recipe.declared.is_none() && !has_random_names
+    }
+
     /// Whether the application chooses the names and the data of the members.
     pub(crate) fn has_free_data(&self) -> bool {
         match self.rule {
@@ -479,7 +491,7 @@ impl TakenItems {
     }
 
     /// Counts the claims in a declared or learned directory, where they can have any names. It may be a container that the server has
-    /// removed. If several queues share it, a claim without an item is no fault.
+    /// removed. If another queue or a lock shares it, a claim without an item is no fault.
     pub(crate) fn scan_place(
         queue: &Directory<'_>,
         place: &ZnodePath,

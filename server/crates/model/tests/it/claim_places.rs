@@ -8,7 +8,9 @@ use zooscope_protocol::action::Requeue;
 use zooscope_protocol::{Action, Declaration, Plan, RefusalCode, SessionId, Step, Target};
 
 use crate::restricted::NameRules;
-use crate::support::{all_locks, all_queues, at, codes, declarations, framed, item, try_plan};
+use crate::support::{
+    after_seconds, all_locks, all_queues, at, codes, declarations, framed, item, try_plan,
+};
 use crate::test_tree::TestTree;
 
 /// A tree whose every change the console sees. Items with the prefix `queue-` are Curator's.
@@ -180,6 +182,25 @@ fn plans_warn_until_the_place_is_declared() {
         scene.declare([]);
         assert!(warns(&scene), "{prefix}");
     }
+}
+
+#[test]
+fn lock_of_a_library_in_the_place_stays_a_lock() {
+    let mut scene = Scene::new("queue-", &["/jobs"]);
+    scene.work(0..3, &["/locks"], &["/jobs", "/locks"]);
+    assert_eq!(all_locks(&scene.now), []);
+
+    let holder = format!("/locks/{:032x}__lock__0000000003", 7);
+    scene.zk.create(&holder, 7, b"worker");
+    let now = after_seconds(scene.zk.after(&scene.now), 20);
+
+    assert_eq!(all_locks(&now).len(), 1);
+    let findings = views::queue(&now, &at("/jobs")).unwrap().findings;
+    assert!(
+        findings
+            .iter()
+            .all(|finding| !finding.members.contains(&at(&holder)))
+    );
 }
 
 #[test]
