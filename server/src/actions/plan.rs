@@ -34,7 +34,7 @@ use self::effects::marker_directory_effect;
 use self::items::plan_item_job;
 use self::job::PlannedJob;
 use self::passwords::count_guesses_in;
-use self::permissions::{check_plan, check_selection, needs_of, require_permission};
+use self::permissions::{check_claims, check_plan, check_selection, needs_of, require_permission};
 use self::preview::preview;
 use self::revision::{catch_up, check_acl_version, live_revision, refresh_watchers};
 use self::tree::promise::add_promise;
@@ -91,6 +91,10 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
 
     // The configuration may have added the directory for dead letters, which needs the permission too.
     require_permission(caller, &action).await?;
+    let checked = check_claims(caller, &revision, &action);
+    caller
+        .record_if_denied(action.kind().into(), action.path(), checked)
+        .await?;
     count_guesses_in(caller, &action)?;
 
     let job = match &action {

@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_changes::ProtectedZnodes;
+use zooscope_model::{Revision, item_claim};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::fact::Statement;
@@ -45,6 +46,29 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
         }
         _ => Ok(()),
     }
+}
+
+/// Denies an action on an item whose claims are hidden. The refusal of a taken item would name its consumer.
+pub(super) fn check_claims(
+    caller: &Caller,
+    revision: &Revision,
+    action: &Action,
+) -> Result<(), Refusal> {
+    let named = permission::named_paths(action);
+    let claims = named.iter().filter_map(|item| item_claim(revision, item));
+    let hidden: BTreeSet<ZnodePath> = claims
+        .filter(|claim| !caller.visibility().can_see(claim))
+        .collect();
+
+    if !hidden.is_empty() {
+        caller.app.authorizer.check(
+            &caller.principal,
+            &action.permissions(),
+            &hidden,
+            caller.name(),
+        )?;
+    }
+    Ok(())
 }
 
 pub(super) fn needs_of(plan: &Plan, cluster: &str) -> Vec<Need> {
