@@ -25,6 +25,7 @@ pub mod gap;
 pub mod history;
 pub mod ids;
 pub mod invitation;
+pub mod item_history;
 pub mod job;
 pub mod kind;
 pub mod link;

@@ -8,6 +8,7 @@ use crate::history::{
     ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
     NearbyChanges, QueueHistory, RecordedPeriod,
 };
+use crate::item_history::{ItemWaits, LeftItems};
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{Timestamp, ZnodePath};
 
@@ -108,6 +109,45 @@ pub struct QueueHistoryRequest {
 impl Request for QueueHistoryRequest {
     const PATH: &str = "/clusters/{cluster}/history/queue";
     type Answer = QueueHistory;
+}
+
+/// The items that left a queue last.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LeftItemsRequest {
+    pub path: ZnodePath,
+    /// Only those whose name contains this text, ignoring case.
+    #[serde(default)]
+    pub q: String,
+    /// Only the znodes of one returning item.
+    pub chain: Option<u64>,
+    /// Only those that had left by this time. By default now.
+    pub at: Option<Timestamp>,
+    /// The maximum number of items, 1 to 10,000. By default 100.
+    pub limit: Option<u32>,
+}
+
+impl Request for LeftItemsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/items";
+    type Answer = LeftItems;
+}
+
+/// The waits of the items that left a queue in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ItemWaitsRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for ItemWaitsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/waits";
+    type Answer = ItemWaits;
 }
 
 /// The latency, requests, connections, watches, znodes and file sizes of each server in a time range.
