@@ -11,6 +11,7 @@ use serde::{Deserialize, Serialize};
 use crate::fact::Statement;
 use crate::operation::Operation;
 use crate::problem::{Caveats, ProblemRow};
+use crate::queue::Claim;
 use crate::recipe::DetectionReason;
 use crate::remedy::{HolderRemedies, Remedy};
 use crate::session::{Session, SessionSource};
@@ -51,6 +52,8 @@ pub enum Delta {
     Queue {
         queue: Box<Queue>,
         items: RowChanges<Item>,
+        claims: RowChanges<Claim>,
+        remedies: RowChanges<HolderRemedies>,
         /// How it was recognised.
         detection_reason: Option<Statement<DetectionReason>>,
     },
@@ -133,6 +136,8 @@ impl Delta {
             (Content::Queue(a), Content::Queue(b)) if a.start == b.start => Some(Self::Queue {
                 queue: a.queue.as_ref().and(b.queue.clone())?,
                 items: RowChanges::between(&a.items, &b.items),
+                claims: RowChanges::between(&a.claims, &b.claims),
+                remedies: RowChanges::between(&a.remedies, &b.remedies),
                 detection_reason: b.detection_reason.clone(),
             }),
             (Content::Sessions(a), Content::Sessions(b)) => Some(Self::Sessions {
@@ -217,12 +222,16 @@ impl Content {
                 Delta::Queue {
                     queue,
                     items,
+                    claims,
+                    remedies,
                     detection_reason,
                 },
             ) => {
                 detail.queue = Some(queue);
                 detail.detection_reason = detection_reason;
                 items.apply(&mut detail.items, Item::order);
+                claims.apply(&mut detail.claims, Claim::order);
+                remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
             }
             (
                 Self::Sessions(list),
@@ -373,6 +382,12 @@ keyed_by!(pattern: LockFamily);
 keyed_by!(name: Item, Child);
 keyed_by!(id: Operation);
 keyed_by!(key: ProblemRow);
+
+impl Row for Claim {
+    fn key(&self) -> Cow<'_, str> {
+        self.consumer.key()
+    }
+}
 
 impl Row for Session {
     fn key(&self) -> Cow<'_, str> {

@@ -13,7 +13,7 @@ use crate::location::Location;
 use crate::path_pattern::DEAD_LETTER_SUFFIX;
 use crate::protection::Protection;
 use crate::{
-    Bytes, Confidence, Finding, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid,
+    Bytes, Confidence, Finding, Member, RecipeNames, SessionId, Target, Timestamp, ZnodePath, Zxid,
 };
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -161,6 +161,24 @@ impl From<&Item> for Target {
             version: *version,
             session: None,
         }
+    }
+}
+
+/// A taken item with its consumer.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+pub struct Claim {
+    /// The znode of the claim as a holder. Its `created` is when the item was taken.
+    pub consumer: Member,
+    pub item_name: String,
+    /// `None` in a recording, which has no items.
+    pub item: Option<Item>,
+}
+
+impl Claim {
+    /// The oldest first.
+    pub fn order(&self, other: &Self) -> Ordering {
+        let (own, other) = (&self.consumer, &other.consumer);
+        (own.created, &own.path).cmp(&(other.created, &other.path))
     }
 }
 

@@ -61,7 +61,7 @@ pub enum RemedyKind {
     Revoke,
     /// Stop the client, or wait until its session ends. The console cannot do that.
     Stop,
-    /// Delete the holder's znode: the action `release`.
+    /// Delete the holder's znode: the action `release`. For a claim it is `give_back`, and the target is the item.
     Release,
     /// Delete the znode that blocks the lock: the action `fix`.
     Fix,

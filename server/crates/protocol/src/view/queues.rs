@@ -4,9 +4,10 @@ use serde::{Deserialize, Serialize};
 
 use super::{ListQuery, SortedList};
 use crate::fact::Statement;
-use crate::queue::QueueSort;
+use crate::queue::{Claim, QueueSort};
 use crate::recipe::DetectionReason;
 use crate::redact::{Reader, Redact};
+use crate::remedy::HolderRemedies;
 use crate::{Item, Queue, ZnodePath};
 
 /// A page of queues. The text matches their paths.
@@ -42,6 +43,11 @@ pub struct QueueDetail {
     pub start: u32,
     /// The items, in the order in which consumers take them.
     pub items: Vec<Item>,
+    /// The 500 oldest claims, the oldest first, whatever the range of `items`.
+    pub claims: Vec<Claim>,
+    /// Remedies for the five oldest claims, sorted by the path of the claim: `Stop`, and then `Release`, whose target is the item
+    /// and whose action is `give_back`. A recording has none.
+    pub remedies: Vec<HolderRemedies>,
     /// How it was recognised. `None` if the path is not a queue.
     pub detection_reason: Option<Statement<DetectionReason>>,
 }
@@ -63,17 +69,28 @@ impl Redact for Item {
     }
 }
 
+/// The restricted revision has removed hidden claims and masked names.
+impl Redact for Claim {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.item.redact(reader);
+    }
+}
+
 impl Redact for QueueDetail {
     fn redact(&mut self, reader: &dyn Reader) {
         let Self {
             queue,
             start: _,
             items,
+            claims,
+            remedies,
             detection_reason,
         } = self;
 
         queue.redact(reader);
         items.redact(reader);
+        claims.redact(reader);
+        remedies.redact(reader);
         detection_reason.redact(reader);
     }
 }
