@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use serde_json::Value;
 use zooscope_protocol::{Member, MemberState, SessionId, Timestamp, ZnodePath};
 
-use crate::members::{MemberKind, decode_identity, displayable, is_payload};
+use crate::members::{MemberKind, claimed_item, decode_identity, displayable, is_payload};
 use crate::state::ClusterState;
 use crate::tree::{Difference, Tree, names_by_parent};
 
@@ -112,6 +112,14 @@ impl ClusterState {
         }
         found
     }
+}
+
+/// The name of the item that a claim is for. A claim beside its item has a suffix.
+pub(crate) fn item_name<'a>(queue: &ZnodePath, claim: &'a ZnodePath) -> &'a str {
+    let is_beside = claim.parent().as_ref() == Some(queue);
+    claimed_item(claim.name())
+        .filter(|_| is_beside)
+        .unwrap_or(claim.name())
 }
 
 /// TaskFlow writes `{"owner": …}`, Curator the address of its host, and kazoo a random id, which is no name.

@@ -1,4 +1,4 @@
-//! Remedies for stuck locks and their holders.
+//! Remedies for stuck locks, their holders, and the consumers of taken items.
 
 use std::net::IpAddr;
 
@@ -112,7 +112,8 @@ impl ClientPod {
 fact!(
     #[code(AdviceCode)]
     /// Describes a remedy, or explains why it is not available. `other_ephemerals` counts the session's znodes besides the holder's.
-    /// `may_own_more` is true if it can have further ones in subtrees that are left out.
+    /// `may_own_more` is true if it can have further ones in subtrees that are left out. `is_consumer` is true if it has
+    /// taken an item instead of a lock.
     pub enum Advice {
         AskToRelease {
             warnings: Vec<Warning>,
@@ -125,6 +126,7 @@ fact!(
             timeout_ms: Option<u32>,
             other_ephemerals: u32,
             may_own_more: bool,
+            is_consumer: bool,
         },
         /// The session is disconnected. `expiry_known` is true if a server has reported when it expires.
         AwaitExpiry {
@@ -133,6 +135,7 @@ fact!(
             timeout_ms: Option<u32>,
             other_ephemerals: u32,
             may_own_more: bool,
+            is_consumer: bool,
         },
         /// `warnings` has only the main risk. The plan lists all.
         ForceRelease {

@@ -10,7 +10,7 @@ use zooscope_protocol::delta::Row;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::operation::{Operation, OperationState};
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::queue::{Claim, QueueSort};
 use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::view::{
     ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SectionCounts, SessionList,
@@ -253,16 +253,28 @@ fn queue_list() -> impl Strategy<Value = QueueList> {
     })
 }
 
+fn claim() -> impl Strategy<Value = Claim> {
+    (member(), name(), option::of(item())).prop_map(|(consumer, item_name, item)| Claim {
+        consumer,
+        item_name,
+        item,
+    })
+}
+
 fn queue_detail() -> impl Strategy<Value = QueueDetail> {
     (
         option::of(queue().prop_map(Box::new)),
         0..2_u32,
         rows(item(), Item::order),
+        rows(claim(), Claim::order),
+        rows(holder_remedies(), |a, b| a.path.cmp(&b.path)),
     )
-        .prop_map(|(queue, start, items)| QueueDetail {
+        .prop_map(|(queue, start, items, claims, remedies)| QueueDetail {
             queue,
             start,
             items,
+            claims,
+            remedies,
             detection_reason: None,
         })
 }

@@ -177,7 +177,7 @@ pub(super) fn read_moment(
     moment.znodes.retain(|path, znode| {
         let lock = znode.lock.clone();
         let lock = lock.or_else(|| owning_lock(path, znode.recipe.is_some()));
-        lock.is_some_and(|lock| locks.contains(&lock))
+        znode.queue.is_some() || lock.is_some_and(|lock| locks.contains(&lock))
     });
     Ok((moment, Some(kept)))
 }

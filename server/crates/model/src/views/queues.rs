@@ -2,7 +2,7 @@
 
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::queue::{Claim, QueueSort};
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
@@ -12,6 +12,8 @@ use super::Query;
 use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
 use super::list::{ListPosition, page};
 use super::queue_state::verdict;
+use super::remedies::claim_remedies;
+use crate::consumers::item_name;
 use crate::queue_items::QueueItems;
 use crate::recipes::DetectedQueue;
 use crate::revision::Revision;
@@ -38,8 +40,16 @@ impl Query for QueueQuery<'_> {
             ItemStart::After(name) => (0, items_after(revision, path, Some(name), limit)),
         };
 
+        let queue = queue(revision, path).map(Box::new);
+        let claims = match queue {
+            Some(_) => oldest_claims(revision, path),
+            None => Vec::new(),
+        };
+
         QueueDetail {
-            queue: queue(revision, path).map(Box::new),
+            queue,
+            remedies: claim_remedies(revision, &claims),
+            claims,
             start,
             items: items.unwrap_or_default(),
             detection_reason: queue_detection_reason(revision, path),
@@ -242,6 +252,37 @@ fn queue_items(
         }
     }
     Some(items)
+}
+
+/// Linear in the number of claims, whatever the number of items.
+fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
+    const MAX_CLAIMS: usize = 500;
+
+    let own = revision
+        .queue_by_claim
+        .iter()
+        .filter(|(_, queue)| *queue == path);
+    let mut by_age: Vec<_> = own
+        .filter_map(|(claim, _)| Some((revision.tree.get(claim)?.stat().ctime, claim)))
+        .collect();
+    by_age.sort_unstable();
+
+    let describe = |claim: &ZnodePath| {
+        let name = item_name(path, claim);
+        let item = if revision.queue_samples.contains_key(path) {
+            None
+        } else {
+            Some(queue_items(revision, path, |items| Vec::from_iter(items.item(name)))?.pop()?)
+        };
+
+        Some(Claim {
+            consumer: revision.visible_consumer(claim)?,
+            item_name: name.to_owned(),
+            item,
+        })
+    };
+    let claims = by_age.into_iter().filter_map(|(_, claim)| describe(claim));
+    claims.take(MAX_CLAIMS).collect()
 }
 
 /// A hidden claim does not show who has taken the item.

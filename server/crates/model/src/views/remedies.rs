@@ -1,10 +1,12 @@
-//! The remedies for a lock, the gentlest first. A remedy is offered if its action can be planned.
+//! The remedies for a lock or a taken item, the gentlest first. A remedy is offered if its action can be planned.
 
 use zooscope_protocol::action::refusal::LockRefusal;
+use zooscope_protocol::action::{GiveBack, ReturnPosition, Warning};
 use zooscope_protocol::address::routable_host;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::location::AddressSource;
 use zooscope_protocol::notice::WHITELIST;
+use zooscope_protocol::queue::Claim;
 use zooscope_protocol::remedy::{
     Advice, ClientPod, HolderRemedies, PodEvidence, Remedy, RemedyKind,
 };
@@ -65,6 +67,36 @@ fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
     }
 }
 
+/// The remedies for the first claims, sorted by path.
+pub(super) fn claim_remedies(revision: &Revision, claims: &[Claim]) -> Vec<HolderRemedies> {
+    const MAX_CLAIMS: usize = 5;
+
+    let of_claim = |claim: &Claim| {
+        let target = Target::from(claim.item.as_ref()?);
+        let action = Action::GiveBack(GiveBack {
+            target: target.clone(),
+            to: ReturnPosition::Same,
+            force: true,
+        });
+        let give_back = assess(revision.full(), &action).map(|mut warnings| {
+            warnings.retain(|warning| matches!(warning, Warning::ProcessedTwice { .. }));
+            Advice::ForceRelease { warnings }
+        });
+
+        Some(HolderRemedies {
+            path: claim.consumer.path.clone(),
+            remedies: vec![
+                stop_client(revision, &claim.consumer),
+                remedy(RemedyKind::Release, give_back, target),
+            ],
+        })
+    };
+
+    let mut remedies = Vec::from_iter(claims.iter().take(MAX_CLAIMS).filter_map(of_claim));
+    remedies.sort_by(|a, b| a.path.cmp(&b.path));
+    remedies
+}
+
 fn remedy(kind: RemedyKind, advice: Result<Advice, Refusal>, target: Target) -> Remedy {
     match advice {
         Ok(advice) => Remedy::offered(kind, advice, Some(target)),
@@ -101,6 +133,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let timeout_ms = info.and_then(|info| info.timeout_ms);
     let ephemerals = revision.ephemeral_count(session);
     let other_ephemerals = ephemerals.saturating_sub(1);
+    let is_consumer = revision.queue_by_claim.contains_key(&holder.path);
     let may_own_more = revision.info.has_left_out_subtrees;
 
     // The name of a pod from the past may belong to its successor by now.
@@ -113,6 +146,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
             timeout_ms,
             other_ephemerals,
             may_own_more,
+            is_consumer,
         }
     } else {
         Advice::StopClient {
@@ -122,6 +156,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
             timeout_ms,
             other_ephemerals,
             may_own_more,
+            is_consumer,
         }
     };
 

@@ -2,8 +2,12 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{RecordedChanges, Revision, views};
+use zooscope_model::views::Query as _;
+use zooscope_model::{RecordedChanges, RecordedMoment, Revision, views};
 use zooscope_protocol::location::{AddressSource, Location};
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::view::{ItemStart, QueueDetail, QueueQuery};
 use zooscope_protocol::{FindingCode, SessionId, Timestamp};
 
 use crate::recorder::{apply, rebuild, recorded_znodes};
@@ -122,4 +126,56 @@ fn claim_outlasts_its_item_and_is_never_a_lock() {
     let released = zk.after(&finished);
     let changes = RecordedChanges::between(&finished, &released);
     assert!(changes.lock_notes(&finished, &released).is_empty());
+}
+
+fn without_items(revision: &Revision) -> QueueDetail {
+    let query = QueueQuery {
+        path: &at("/q"),
+        start: ItemStart::Index(0),
+        limit: 0,
+    };
+    query.answer(revision, &Unrestricted)
+}
+
+#[test]
+fn taken_item_has_its_remedies_outside_the_window() {
+    let mut zk = claimed(b"worker-a");
+    let taken = zk.revision();
+    let detail = without_items(&taken);
+    let [stop, give_back] = &detail.remedies[0].remedies[..] else {
+        panic!("{detail:?}");
+    };
+    assert_eq!(stop.kind, RemedyKind::Stop);
+    assert!(stop.why.to_string().contains("The item goes back"));
+    assert_eq!(give_back.target.as_ref().unwrap().path, at(ITEM));
+
+    zk.delete(CLAIM);
+    let detail = without_items(&zk.after(&taken));
+    assert!(detail.claims.is_empty() && detail.remedies.is_empty());
+}
+
+#[test]
+fn present_and_past_show_claims_unless_hidden() {
+    let live = claimed(b"worker-a").revision();
+    let moment = RecordedMoment {
+        znodes: recorded_znodes(&live),
+        queues: Vec::from_iter(views::queue(&live, &at("/q"))),
+        ..RecordedMoment::default()
+    };
+    let past = Revision::recorded(live.info.clone(), live.at, moment);
+
+    for revision in [live, past].map(Arc::new) {
+        let claim = without_items(&revision).claims.remove(0);
+        assert_eq!(claim.item_name, "queue-0000000000");
+        assert_eq!(claim.consumer.identity.as_deref(), Some("worker-a"));
+
+        for hidden in ["q", "q-locks"] {
+            let rules = NameRules {
+                hidden,
+                ..NameRules::default()
+            };
+            let visible = Revision::restricted(&revision, &rules, None);
+            assert_eq!(without_items(&visible).claims, [], "{hidden}");
+        }
+    }
 }

@@ -17,8 +17,9 @@ impl Wording for Advice {
                 timeout_ms,
                 other_ephemerals,
                 may_own_more,
+                is_consumer,
             } => {
-                stop_client(*session, address.as_ref(), *timeout_ms)
+                stop_client(*session, address.as_ref(), *timeout_ms, *is_consumer)
                     + &pod.as_ref().map(stop_pod).unwrap_or_default()
                     + &also_deleted(*other_ephemerals, *may_own_more)
             }
@@ -28,8 +29,9 @@ impl Wording for Advice {
                 timeout_ms,
                 other_ephemerals,
                 may_own_more,
+                is_consumer,
             } => {
-                await_expiry(*session, *expiry_known, *timeout_ms)
+                await_expiry(*session, *expiry_known, *timeout_ms, *is_consumer)
                     + &also_deleted(*other_ephemerals, *may_own_more)
             }
             Self::ForceRelease { warnings } => join(None, warnings),
@@ -45,14 +47,23 @@ fn join(effect: Option<&Effect>, warnings: &[Warning]) -> String {
     sentences.join(" ")
 }
 
-fn stop_client(session: SessionId, address: Option<&Verbatim>, timeout_ms: Option<u32>) -> String {
+fn stop_client(
+    session: SessionId,
+    address: Option<&Verbatim>,
+    timeout_ms: Option<u32>,
+    is_consumer: bool,
+) -> String {
+    let effect = match is_consumer {
+        true => "The item goes back to the queue",
+        false => "The lock is guaranteed to be free only",
+    };
     let client = match address.map(Verbatim::text) {
         Some(address) => format!("The client of session {session} connects from {address}."),
         None => format!("No server reports the address of the client of session {session}."),
     };
 
     format!(
-        "{client} The lock is guaranteed to be free only after the process exits: immediately on a clean exit, or {} if it is killed.",
+        "{client} {effect} after the process exits: immediately on a clean exit, or {} if it is killed.",
         within_timeout(timeout_ms)
     )
 }
@@ -90,7 +101,13 @@ fn stop_pod(client_pod: &ClientPod) -> String {
     }
 }
 
-fn await_expiry(session: SessionId, is_expiry_known: bool, timeout_ms: Option<u32>) -> String {
+fn await_expiry(
+    session: SessionId,
+    is_expiry_known: bool,
+    timeout_ms: Option<u32>,
+    is_consumer: bool,
+) -> String {
+    let held = if is_consumer { "item" } else { "lock" };
     let when = if is_expiry_known {
         "by itself".to_owned()
     } else {
@@ -99,7 +116,7 @@ fn await_expiry(session: SessionId, is_expiry_known: bool, timeout_ms: Option<u3
 
     format!(
         "Session {session} has no connection to any server. Unless its client reconnects, it expires {when} and the next client \
-         gets the lock. Waiting may be enough."
+         gets the {held}. Waiting may be enough."
     )
 }
 

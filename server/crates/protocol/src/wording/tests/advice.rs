@@ -16,6 +16,7 @@ fn remedies() {
         timeout_ms,
         other_ephemerals,
         may_own_more: false,
+        is_consumer: false,
     };
     let stop_pod = |evidence, has_ended| Advice::StopClient {
         session: session(),
@@ -38,6 +39,7 @@ fn remedies() {
         timeout_ms: Some(4_000),
         other_ephemerals: 0,
         may_own_more: false,
+        is_consumer: false,
     };
     let wait = |expiry_known, other_ephemerals| Advice::AwaitExpiry {
         session: session(),
@@ -45,6 +47,7 @@ fn remedies() {
         timeout_ms: Some(4_500),
         other_ephemerals,
         may_own_more: false,
+        is_consumer: false,
     };
 
     let examples = vec![
@@ -72,6 +75,7 @@ fn remedies() {
             timeout_ms: None,
             other_ephemerals: 1,
             may_own_more: true,
+            is_consumer: false,
         },
         Advice::ForceRelease {
             warnings: vec![Warning::OldHolderNotNotified {
