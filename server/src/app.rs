@@ -15,6 +15,7 @@ use zooscope_host::secret::Secret;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
+use zooscope_protocol::item_history::ItemAction;
 use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath};
 
 use crate::access::visibility::VisibleRevisions;
@@ -204,6 +205,13 @@ impl MirroredCluster {
     /// Notes an action in the open incidents of its znode. Call it after the outcome is in the audit log.
     pub fn add_action_to_incidents(&self, path: &ZnodePath) {
         self.unredacted.monitor().record_action(path);
+    }
+
+    /// Notes for the recording that an action has deleted a znode.
+    pub fn record_removal(&self, znode: &ExpectedZnode, action: ItemAction) {
+        self.unredacted
+            .recorder()
+            .record_removal(&znode.path, znode.czxid, action);
     }
 
     /// Notes who has deleted a znode, in case it is that of a problem's blocker. `user` is `None` without authentication.

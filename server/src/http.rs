@@ -262,6 +262,8 @@ fn history_routes() -> Routes {
         .read::<request::LoadHistoryRequest>("Get the history of the servers")
         .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")
+        .read::<request::LeftItemsRequest>("List the items that left a queue")
+        .read::<request::ItemWaitsRequest>("Get the waits of the items that left a queue")
 }
 
 fn files_routes() -> Routes {

@@ -214,6 +214,14 @@ async fn assert_history_bodies(console: &Console) {
         &get("/clusters/test/history/step?to=previous&at=2026-01-31T12:00:00Z").await,
         "at",
     );
+    assert_has(
+        &get("/clusters/test/history/items?path=/app/queue").await,
+        "items has_more since",
+    );
+    assert_has(
+        &get("/clusters/test/history/waits?path=/app/queue").await,
+        "since count missed dots waited waited_histogram",
+    );
     assert!(get("/clusters/test/deadlocks").await.is_array());
 
     assert_has(

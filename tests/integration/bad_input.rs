@@ -421,7 +421,7 @@ async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
 }
 
 /// URL, name and maximum.
-const NUMBER_PARAMETERS: [(&str, &str, u64); 19] = [
+const NUMBER_PARAMETERS: [(&str, &str, u64); 20] = [
     ("/clusters/test/locks?", "limit", 10_000),
     ("/clusters/test/queues?", "limit", 10_000),
     ("/clusters/test/queues/items?path=/&", "limit", 10_000),
@@ -431,6 +431,7 @@ const NUMBER_PARAMETERS: [(&str, &str, u64); 19] = [
     ("/clusters/test/sessions?", "limit", 10_000),
     ("/clusters/test/findings?", "limit", 10_000),
     ("/clusters/test/history/lock?path=/&", "limit", 10_000),
+    ("/clusters/test/history/items?path=/&", "limit", 10_000),
     ("/clusters/test/events?", "limit", 10_000),
     ("/clusters/test/events?", "after", u64::MAX),
     ("/clusters/test/history/contention?", "limit", 10_000),

@@ -67,6 +67,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/history/changes",
     "/api/v1/clusters/{cluster}/history/family",
     "/api/v1/clusters/{cluster}/history/queue",
+    "/api/v1/clusters/{cluster}/history/items",
+    "/api/v1/clusters/{cluster}/history/waits",
     "/api/v1/clusters/{cluster}/files",
     "/api/v1/clusters/{cluster}/files/summary",
     "/api/v1/clusters/{cluster}/files/changes",

@@ -29,6 +29,8 @@ pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
     IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
 };
-pub use recorder::{ChangesQuery, ContentionQuery, LockRecords, PathFilter, Recorder, Summary};
+pub use recorder::{
+    ChangesQuery, ContentionQuery, ItemsQuery, LockRecords, PathFilter, Recorder, Summary,
+};
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

@@ -14,12 +14,15 @@ mod families;
 mod file;
 #[cfg(test)]
 mod fortnight;
+mod item_rows;
+mod items;
 mod lock_filter;
 mod marks;
 mod periods;
 mod queues;
 mod reader;
 mod released_holders;
+mod removals;
 mod servers;
 pub(crate) mod summary;
 pub(crate) mod summary_database;
@@ -52,11 +55,13 @@ use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::gap::{GapCause, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
+use zooscope_protocol::item_history::ItemAction;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::blocked_time::BlockedTime;
 use self::budget::Growth;
 use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
+use self::removals::Removals;
 use crate::demand::Demand;
 use crate::files::FilesReader;
 use crate::mirror::Mirror;
@@ -65,6 +70,7 @@ use crate::options::{HistoryLimits, Options};
 pub use changes::ChangesQuery;
 pub use contention::{ContentionQuery, PathFilter};
 pub(crate) use ends::EndedHold;
+pub use items::ItemsQuery;
 pub(crate) use periods::is_period_file;
 pub use summary::Summary;
 pub use timeline::LockRecords;
@@ -88,8 +94,7 @@ pub struct Recorder {
     pub(crate) blocked: Mutex<BlockedTime>,
     /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
-    /// The last znodes that actions have deleted, each with its czxid, because a successor may have the same path.
-    removed: Mutex<VecDeque<(ZnodePath, Zxid)>>,
+    removed: Mutex<Removals>,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
     /// Set if the cluster shows a data directory. Earlier revisions then come from there.
@@ -156,13 +161,9 @@ impl Recorder {
         })
     }
 
-    /// Notes that an action has deleted a znode, as the cause of the end of its hold.
-    pub(crate) fn record_removal(&self, znode: &ZnodePath, czxid: Zxid) {
-        const MAX_REMOVED: usize = 1_000;
-
-        let mut removed = self.removed.lock();
-        removed.truncate(MAX_REMOVED - 1);
-        removed.push_front((znode.clone(), czxid));
+    /// Notes that an action has deleted a znode, in case it is a contender, a claim or an item.
+    pub fn record_removal(&self, znode: &ZnodePath, czxid: Zxid, action: ItemAction) {
+        self.removed.lock().add(znode, czxid, action);
     }
 
     /// The time range of the recording, which may have gaps.

@@ -59,8 +59,8 @@ pub use recipes::{
 };
 pub use released_holders::ReleasedHolder;
 pub use revision::{
-    LockRecipe, MissedContenders, MissedCount, RecordedChanges, RecordedMoment, RecordedZnode,
-    Revision, ZnodeChange, ensemble_causes,
+    Departure, Departures, LockRecipe, MissedContenders, MissedCount, PastClaim, RecordedChanges,
+    RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
 };
 pub use search::{SearchQuery, SearchQueryError, search};
 pub use session_report::{LockWatches, SessionReport, ZnodeWatches};

@@ -152,7 +152,7 @@ pub(crate) struct QueueFlow {
     samples: VecDeque<Sample>,
     ticks: u64,
     /// Whether the directory's counters include claims, so that they give no rates.
-    counts_claims: bool,
+    pub(crate) counts_claims: bool,
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,

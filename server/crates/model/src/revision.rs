@@ -31,6 +31,7 @@ use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 use crate::{saturating_u32, set_entry};
 
 mod causes;
+mod departures;
 mod followed_holds;
 mod lock_notes;
 mod missed;
@@ -40,6 +41,7 @@ mod vacancies;
 use causes::Causes;
 pub(crate) use causes::Group;
 pub use causes::ensemble_causes;
+pub use departures::{Departure, Departures, PastClaim};
 pub use missed::{MissedContenders, MissedCount};
 pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, ZnodeChange};
 

@@ -44,6 +44,7 @@ pub struct LeftItem {
 /// A time in which a consumer had an item.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(feature = "schema", schemars(rename = "LeftItemClaim"))]
 pub struct ItemClaim {
     pub session: Option<SessionId>,
     /// The consumer's name, or else its address.

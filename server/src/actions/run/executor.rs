@@ -16,6 +16,7 @@ use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::item_history::ItemAction;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
 use super::acl::{AclChange, replace_acls, resolve_acls};
@@ -651,6 +652,14 @@ async fn record_result(
     if result.is_ok()
         && let Some(plan) = plan
     {
+        let action = ItemAction {
+            kind: single_action(&plan.work.action).kind(),
+            user: user_name(entry).map(str::to_owned),
+        };
+        for znode in plan.work.deleted_znodes() {
+            cluster.record_removal(znode, action.clone());
+        }
+
         // The action on a taken item deletes its claim.
         let is_return = matches!(plan.work.action, Action::GiveBack(_));
         let deleted = plan.work.deleted_znodes();
@@ -708,9 +717,13 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
 
 /// Whether an action only deletes dead letters whose items return to their queue. They don't need to be saved.
 fn returns_items(action: &Action) -> bool {
+    matches!(single_action(action), Action::Replay(_))
+}
+
+/// The first action of a batch stands for all.
+fn single_action(action: &Action) -> &Action {
     match action {
-        Action::Replay(_) => true,
-        Action::Batch(batch) => batch.actions.first().is_some_and(returns_items),
-        _ => false,
+        Action::Batch(batch) => batch.actions.first().unwrap_or(action),
+        _ => action,
     }
 }

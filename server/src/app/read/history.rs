@@ -1,8 +1,8 @@
-//! The recorded past: its period, the changes of locks, their timelines and statistics, the charts of queues, and the contention map.
+//! The recorded past: its period, the changes of locks, their timelines and statistics, the charts and items of queues, and the contention map.
 
 use std::sync::Arc;
 
-use zooscope_cluster::{ChangesQuery, ContentionQuery, PathFilter};
+use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, PathFilter};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::ensemble::{LoadHistory, Metric};
 use zooscope_protocol::fact::Verbatim;
@@ -10,12 +10,14 @@ use zooscope_protocol::history::{
     ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
     QueueHistory, RecordedPeriod,
 };
+use zooscope_protocol::item_history::{ItemWaits, LeftItems};
 use zooscope_protocol::request::{
-    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, LoadHistoryRequest,
-    LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
+    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, ItemWaitsRequest,
+    LeftItemsRequest, LoadHistoryRequest, LockTimelineRequest, NearbyChangesRequest,
+    QueueHistoryRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, QueueQuery};
-use zooscope_protocol::{Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
 use crate::access::visibility::{Visibility, VisibleRevisions};
@@ -74,13 +76,8 @@ impl Read for LockTimelineRequest {
 
         let mut records = recorder.lock_records(lock.clone(), from, to).await?;
 
-        let query = QueueQuery {
-            path: &lock,
-            start: ItemStart::Index(0),
-            limit: 0,
-        };
-        let is_queue = records.has_claims()
-            || records.is_empty() && source.visible.revision().get(&query).queue.is_some();
+        let is_queue =
+            records.has_claims() || records.is_empty() && present_queue(&source, &lock).is_some();
 
         // Claims have the names of their items.
         let sees_children = source.visible.visibility.can_see_children(&lock);
@@ -153,6 +150,40 @@ impl Read for QueueHistoryRequest {
     }
 }
 
+impl Read for LeftItemsRequest {
+    async fn answer(self, source: Source) -> Result<LeftItems, Refusal> {
+        let limit = check_limit(self.limit, 100)?;
+        if !shows_items(&source, &self.path) {
+            return Ok(LeftItems::default());
+        }
+
+        let query = ItemsQuery {
+            queue: self.path,
+            at: self.at.unwrap_or_else(|| source.visible.now()),
+            text: self.q,
+            chain: self.chain,
+            limit,
+        };
+        let reader = Visibility::clone(&source.visible.visibility);
+        source.unredacted.recorder().left_items(query, reader).await
+    }
+}
+
+impl Read for ItemWaitsRequest {
+    async fn answer(self, source: Source) -> Result<ItemWaits, Refusal> {
+        let (from, to) = time_range(&source, self.from, self.to)?;
+        if !shows_items(&source, &self.path) {
+            return Ok(ItemWaits::default());
+        }
+
+        source
+            .unredacted
+            .recorder()
+            .item_waits(self.path, from, to)
+            .await
+    }
+}
+
 impl Read for LoadHistoryRequest {
     async fn answer(self, source: Source) -> Result<LoadHistory, Refusal> {
         let (from, to) = time_range(&source, self.from, self.to)?;
@@ -210,6 +241,21 @@ impl PathFilter for LockFilter<'_> {
     fn can_see_subtree(&self, path: &ZnodePath) -> bool {
         self.0.can_see_children(path)
     }
+}
+
+fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {
+    let query = QueueQuery {
+        path,
+        start: ItemStart::Index(0),
+        limit: 0,
+    };
+    source.visible.revision().get(&query).queue
+}
+
+/// False for the queue of a known application. Counts include all items, so it is also false if some may be hidden.
+fn shows_items(source: &Source, queue: &ZnodePath) -> bool {
+    source.visible.visibility.can_see_children(queue)
+        && present_queue(source, queue).is_none_or(|queue| queue.application.is_none())
 }
 
 fn time_range(

@@ -287,10 +287,8 @@ impl Monitor {
         self.incidents.lock().record_action(path, now);
     }
 
-    /// Notes that a user has deleted a znode, for the recording and in case it is that of a blocker. `user` is `None` without authentication.
+    /// Notes that a user has deleted a znode, in case it is that of a blocker. `user` is `None` without authentication.
     pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
-        self.recorder.record_removal(znode, czxid);
-
         let now = self.mirror.clock().now();
         self.incidents
             .lock()

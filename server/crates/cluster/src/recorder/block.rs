@@ -38,9 +38,11 @@ pub(super) struct Row {
     pub(super) path: ZnodePath,
     /// A block keeps only the fields that a `RecordedZnode` has.
     pub(super) record: Record,
-    /// For a claim, its queue.
+    /// For a claim or an item, its queue.
     pub(super) lock: Option<ZnodePath>,
     pub(super) is_claim: bool,
+    /// Whether it describes an item that left at `since`, or counts missed items. See `item_rows`.
+    pub(super) is_item: bool,
     /// The id in the table `value` of a `LockRecipe`.
     pub(super) recipe: Option<i64>,
     /// The id in the table `value` of a `RecordedName`.
@@ -82,6 +84,7 @@ impl Row {
             self.held_since.is_some(),
             self.stalled_since.is_some(),
             self.is_claim,
+            self.is_item,
         ];
         let flags = flags
             .iter()
@@ -171,6 +174,7 @@ impl Row {
             since: Timestamp(since),
             is_observed: has_flag(1),
             is_claim: has_flag(6),
+            is_item: has_flag(7),
             until: time(2, until),
             acquired: time(3, acquired),
             held_since: time(4, held_since),
@@ -417,6 +421,7 @@ mod tests {
                 missed: version.cast_unsigned(),
                 timed_out: cversion.cast_unsigned(),
                 is_claim: num_children < 0,
+                is_item: version < 0,
             }
         })
     }

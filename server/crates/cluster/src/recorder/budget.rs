@@ -265,6 +265,7 @@ mod tests {
             gaps: Vec::new(),
             is_damaged: false,
             kept: *kept,
+            item_rows: Some(0),
             leave_out: zooscope_model::LeaveOut::default(),
         };
         let files: Vec<RecordedFile> = files.iter().map(file).collect();

@@ -184,6 +184,16 @@ impl Observation<'_> {
     }
 }
 
+/// The percentiles and the histogram of durations that were seen whole.
+pub(super) fn distribution(millis: impl Iterator<Item = u64>) -> (Option<Percentiles>, Vec<u32>) {
+    let samples = Vec::from_iter(millis.map(|millis| Sample {
+        millis,
+        is_lower_bound: false,
+    }));
+    let counts = histogram(&samples);
+    (percentiles(samples), counts)
+}
+
 fn histogram(samples: &[Sample]) -> Vec<u32> {
     let mut counts = Vec::new();
 

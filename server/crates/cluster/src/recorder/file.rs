@@ -40,7 +40,7 @@ const MAX_SHORT_ROW_MS: u64 = 180_000;
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
-    steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT],
+    steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT, ITEMS],
 };
 
 /// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
@@ -94,6 +94,13 @@ CREATE TABLE cause (znode INTEGER PRIMARY KEY, code INTEGER NOT NULL, deleter IN
 /// The patterns of `leave_out` as JSON. A change of them starts a new file.
 const LEAVE_OUT: &str = "ALTER TABLE period ADD COLUMN leave_out TEXT;";
 
+/// `block.kind` is 2 for items, 1 for the znodes of locks, and else 0. A new column would lie behind the rows, and be slow to read.
+/// `period.items` counts the rows of items, and is `NULL` if the file lacks its items and short claims.
+const ITEMS: &str = "
+    ALTER TABLE block RENAME COLUMN has_recipes TO kind;
+    ALTER TABLE period ADD COLUMN items INTEGER;
+";
+
 /// A file that is being written. All writes since the last commit are one transaction.
 #[derive(Debug)]
 pub(super) struct RecordingFile {
@@ -105,6 +112,7 @@ pub(super) struct RecordingFile {
     /// The ids of the rows that have changed since the last commit.
     changed: BTreeSet<i64>,
     last_id: i64,
+    pub(super) item_rows: u32,
     /// By how many rows the journal has grown since it started again.
     journal_rows: usize,
     values: RefCell<KnownValues>,
@@ -117,6 +125,27 @@ pub(super) struct RecordingFile {
 struct KnownValues {
     ids: HashMap<Box<[u8]>, i64>,
     bytes: usize,
+}
+
+#[derive(Debug, PartialEq, Eq, PartialOrd, Ord)]
+enum BlockKind {
+    Items {
+        busy_queue: Option<ZnodePath>,
+    },
+    Others {
+        is_znode: bool,
+        has_recipe: bool,
+        is_long: bool,
+    },
+}
+
+impl BlockKind {
+    fn code(&self) -> i64 {
+        match self {
+            Self::Items { .. } => 2,
+            Self::Others { has_recipe, .. } => i64::from(*has_recipe),
+        }
+    }
 }
 
 /// What a row passes on to the next row of its znode.
@@ -174,11 +203,12 @@ impl RecordingFile {
             open: HashMap::new(),
             changed: BTreeSet::new(),
             last_id: 0,
+            item_rows: 0,
             journal_rows: 0,
             values: RefCell::default(),
             written_until: since,
         };
-        let sql = "INSERT INTO period (since, until, cause) VALUES (?, ?, ?)";
+        let sql = "INSERT INTO period (since, until, cause, items) VALUES (?, ?, ?, 0)";
         file.execute(sql, params![since.0, since.0, cause.map(to_json)])?;
         Ok(file)
     }
@@ -202,7 +232,10 @@ impl RecordingFile {
     /// Commits, and extends the period of the file to `until`.
     pub(super) fn commit(&mut self, until: Timestamp) -> rusqlite::Result<()> {
         self.write_rows(until)?;
-        self.execute("UPDATE period SET until = ?", params![until.0])?;
+        self.execute(
+            "UPDATE period SET until = ?, items = ?",
+            params![until.0, self.item_rows],
+        )?;
         self.written_until = until;
         self.connection.execute_batch("COMMIT")
     }
@@ -416,6 +449,11 @@ impl RecordingFile {
         });
     }
 
+    pub(super) fn add_item(&mut self, row: Row) {
+        self.item_rows = self.item_rows.saturating_add(1);
+        self.add_row(row);
+    }
+
     pub(super) fn add_declarations<'a>(
         &self,
         since: Timestamp,
@@ -517,13 +555,34 @@ pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection
 
 /// Writes rows that will not change any more. Rows of one kind share their blocks.
 pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusqlite::Result<()> {
+    /// A busy queue gets blocks of its own, so that the readers of other queues can skip them.
+    const MIN_ITEMS_OF_BUSY_QUEUE: usize = 256;
+
+    let mut item_counts: HashMap<Option<ZnodePath>, usize> = HashMap::new();
+    for row in rows.iter().filter(|row| row.is_item) {
+        *item_counts.entry(row.lock.clone()).or_default() += 1;
+    }
+    item_counts.retain(|_, count| *count >= MIN_ITEMS_OF_BUSY_QUEUE);
+
     let kind = |row: &Row| {
+        if row.is_item {
+            let busy_queue = row
+                .lock
+                .clone()
+                .filter(|_| item_counts.contains_key(&row.lock));
+            return BlockKind::Items { busy_queue };
+        }
+
         let is_long = row.since.millis_until(row.last_time()) > MAX_SHORT_ROW_MS;
-        (row.is_znode(), row.recipe.is_some(), is_long)
+        BlockKind::Others {
+            is_znode: row.is_znode(),
+            has_recipe: row.recipe.is_some(),
+            is_long,
+        }
     };
     rows.sort_unstable_by_key(|row| (kind(row), row.id));
 
-    let sql = "INSERT INTO block (since, until, has_recipes, locks, znodes) VALUES (?, ?, ?, ?, ?)";
+    let sql = "INSERT INTO block (since, until, kind, locks, znodes) VALUES (?, ?, ?, ?, ?)";
     let mut insert = connection.prepare_cached(sql)?;
     let rows = Vec::from_iter(&rows);
     let kinds = rows.chunk_by(|a, b| kind(a) == kind(b));
@@ -531,7 +590,7 @@ pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusq
         insert.execute(params![
             rows.iter().map(|row| row.since.0).min(),
             rows.iter().map(|row| row.last_time().0).max(),
-            rows.iter().any(|row| row.recipe.is_some()),
+            rows.first().map(|row| kind(row).code()),
             lock_filter::of_rows(rows),
             encode(rows)?,
         ])?;

@@ -52,6 +52,8 @@ pub(super) struct RecordedFile {
     pub(super) is_damaged: bool,
     /// `None` if it has every hold. It is set before the file is thinned out, so check it after a read.
     pub(super) kept: Option<KeptHolds>,
+    /// `None` if it lacks its items and its short claims, because it is thinned out or from an older version.
+    pub(super) item_rows: Option<u32>,
     /// The subtrees that it lacks.
     pub(super) leave_out: LeaveOut,
 }
@@ -351,7 +353,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
 
     let gaps = gaps.collect::<rusqlite::Result<_>>()?;
     file.query_row(
-        "SELECT since, until, cause, thinned, leave_out FROM period",
+        "SELECT since, until, cause, thinned, leave_out, items FROM period",
         [],
         |row| {
             let since = time(row, 0)?;
@@ -368,6 +370,7 @@ fn read_period(file: &Connection, path: &Path) -> rusqlite::Result<RecordedFile>
                 cause,
                 gaps,
                 is_damaged: false,
+                item_rows: row.get(5)?,
                 kept: kept.as_deref().map(parse_json).transpose()?,
                 leave_out: LeaveOut::parse(&patterns).unwrap_or_default(),
             })

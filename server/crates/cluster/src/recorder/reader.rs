@@ -2,6 +2,7 @@
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, BinaryHeap, HashMap};
+use std::ops::ControlFlow;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -50,6 +51,13 @@ impl Scope<'_> {
         to: Timestamp(i64::MAX),
         lock: None,
     };
+}
+
+/// No reader needs both items and other rows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum RowKind {
+    Items,
+    Others,
 }
 
 /// A block, with the range of the times of its rows.
@@ -205,9 +213,9 @@ pub(super) fn change_times(
         }
     };
     let mut nearest = BinaryHeap::new();
-    add(&mut nearest, read_journal(file)?);
+    add(&mut nearest, read_journal(file, RowKind::Others)?);
 
-    let blocks = find_blocks(file, &Scope { lock, ..Scope::ALL })?.into_iter();
+    let blocks = find_blocks(file, &Scope { lock, ..Scope::ALL }, RowKind::Others)?.into_iter();
     let blocks = blocks.filter_map(|block| {
         let (near, far) = match direction {
             Direction::Next => (block.since, block.until),
@@ -246,15 +254,18 @@ pub(super) fn read_common(file: &Connection, at: Timestamp) -> rusqlite::Result<
             declared.unwrap_or(all)
         });
 
-    let mut clients = file.prepare("SELECT session, address FROM client")?;
-    let clients = clients.query_map([], |row| Ok((SessionId(row.get(0)?), row.get(1)?)))?;
-    let clients = clients.collect::<rusqlite::Result<BTreeMap<_, _>>>()?;
     Ok(RecordedMoment {
         declarations: Arc::new(declarations),
-        clients,
+        clients: read_addresses(file)?,
         locations: read_locations(file)?,
         ..RecordedMoment::default()
     })
+}
+
+pub(super) fn read_addresses(file: &Connection) -> rusqlite::Result<BTreeMap<SessionId, String>> {
+    let mut rows = file.prepare("SELECT session, address FROM client")?;
+    let rows = rows.query_map([], |row| Ok((SessionId(row.get(0)?), row.get(1)?)))?;
+    rows.collect()
 }
 
 fn read_locations(file: &Connection) -> rusqlite::Result<BTreeMap<SessionId, Arc<Location>>> {
@@ -310,25 +321,53 @@ fn read_rows(
     Ok(rows)
 }
 
-/// Rows move from the journal to blocks, so the file that is being written must be read in one transaction.
+/// Rows move from the journal to blocks, so the file that is being written must be read in one transaction. Skips items.
 pub(super) fn for_each_row(
     file: &Connection,
     scope: &Scope<'_>,
     mut visit: impl FnMut(Row) -> rusqlite::Result<()>,
 ) -> rusqlite::Result<()> {
-    for block in find_blocks(file, scope)? {
+    for block in find_blocks(file, scope, RowKind::Others)? {
         read_block(file, block.id)?
             .into_iter()
             .try_for_each(&mut visit)?;
     }
-    read_journal(file)?.into_iter().try_for_each(visit)
+    read_journal(file, RowKind::Others)?
+        .into_iter()
+        .try_for_each(visit)
 }
 
-fn find_blocks(file: &Connection, scope: &Scope<'_>) -> rusqlite::Result<Vec<BlockRange>> {
-    let sql = "SELECT id, since, until, iif(?3, locks, NULL) FROM block WHERE since <= ?2 AND (until >= ?1 OR ?3 AND has_recipes)";
+/// Visits the rows of items block by block, until `visit` breaks. Those of one queue come newest first.
+pub(super) fn for_each_item(
+    file: &Connection,
+    scope: &Scope<'_>,
+    mut visit: impl FnMut(Row) -> ControlFlow<()>,
+) -> rusqlite::Result<ControlFlow<()>> {
+    let mut blocks = find_blocks(file, scope, RowKind::Items)?;
+    let mut rows = read_journal(file, RowKind::Items)?;
+    loop {
+        let flow = rows.into_iter().rev().try_for_each(&mut visit);
+        match blocks.pop() {
+            Some(block) if flow.is_continue() => rows = read_block(file, block.id)?,
+            _ => return Ok(flow),
+        }
+    }
+}
+
+fn find_blocks(
+    file: &Connection,
+    scope: &Scope<'_>,
+    kind: RowKind,
+) -> rusqlite::Result<Vec<BlockRange>> {
+    let sql = "SELECT id, since, until, iif(?3, locks, NULL) FROM block WHERE since <= ?2 AND (until >= ?1 OR ?3 AND kind = 1) AND (kind = 2) = ?4 ORDER BY id";
     let mut statement = file.prepare_cached(sql)?;
 
-    let parameters = params![scope.from.0, scope.to.0, scope.lock.is_some()];
+    let parameters = params![
+        scope.from.0,
+        scope.to.0,
+        scope.lock.is_some(),
+        kind == RowKind::Items
+    ];
     let blocks = statement.query_map(parameters, |row| {
         let block = BlockRange {
             id: row.get(0)?,
@@ -350,12 +389,15 @@ fn read_block(file: &Connection, id: i64) -> rusqlite::Result<Vec<Row>> {
 }
 
 /// The last state of each row that is in no block.
-fn read_journal(file: &Connection) -> rusqlite::Result<Vec<Row>> {
+fn read_journal(file: &Connection, kind: RowKind) -> rusqlite::Result<Vec<Row>> {
     let mut statement = file.prepare_cached("SELECT znodes FROM journal ORDER BY id")?;
 
     let mut rows = BTreeMap::new();
     for entry in statement.query_map([], decode)? {
-        rows.extend(entry?.into_iter().map(|row| (row.id, row)));
+        let wanted = entry?
+            .into_iter()
+            .filter(|row| row.is_item == (kind == RowKind::Items));
+        rows.extend(wanted.map(|row| (row.id, row)));
     }
     Ok(rows.into_values().collect())
 }

@@ -459,6 +459,7 @@ fn file(since: i64, until: i64, cause: Option<GapCause>) -> RecordedFile {
         gaps: Vec::new(),
         is_damaged: false,
         kept: None,
+        item_rows: Some(0),
         leave_out: zooscope_model::LeaveOut::default(),
     }
 }

@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
-use zooscope_model::{MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
+use zooscope_model::{Departures, MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
 use zooscope_protocol::gap::GapCause;
@@ -23,6 +23,7 @@ use zooscope_protocol::{ClusterStatus, PathPattern, Queue, SessionId, Timestamp,
 use super::Recorder;
 use super::ends::{EndTracker, EndedHold};
 use super::file::{Error, RecordingFile, ZnodeRow};
+use super::item_rows::{item_row, missed_row};
 use super::periods::{RecordedFile, remove_file};
 use crate::demand::Demand;
 use crate::files::Ends;
@@ -34,6 +35,8 @@ const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
+/// An item is written this long after it has left. By then it is known whether an action has moved it, or it has come right back.
+const ITEM_DELAY_MS: i64 = 1_000;
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
 /// At first the charts have narrow columns, so queues are sampled with each tick.
@@ -66,6 +69,7 @@ pub(crate) struct RecordingThread {
     /// The addresses of clients that own ephemeral znodes.
     clients: HashMap<SessionId, String>,
     missed_contenders: MissedContenders,
+    departures: Departures,
     ends: EndTracker,
     /// Whether the steps of clients become events.
     pub(crate) writes_journal: bool,
@@ -114,6 +118,7 @@ impl RecordingThread {
             ticks: 0,
             clients: HashMap::new(),
             missed_contenders: MissedContenders::new(now.time),
+            departures: Departures::default(),
             ends: EndTracker::default(),
             writes_journal: true,
         }
@@ -151,6 +156,7 @@ impl RecordingThread {
     }
 
     fn finish(&mut self) -> Result<(), Error> {
+        self.write_items(self.seen_until);
         self.commit()?;
         if let Some(recording) = &mut self.recording {
             recording.file.commit(recording.until)?;
@@ -196,8 +202,9 @@ impl RecordingThread {
         self.record(missed, changes, ends)
     }
 
-    /// Writes the queues that have changed since their last sample.
+    /// Writes the queues that have changed since their last sample, and the items that have left them.
     pub(crate) fn sample_all_queues(&mut self) -> Result<(), Error> {
+        self.write_due_items();
         match &mut self.recording {
             Some(recording) => recording.sample_queues(self.seen_until, 0, usize::MAX),
             None => Ok(()),
@@ -282,6 +289,9 @@ impl RecordingThread {
                 .update(&recording.revision, &newest, &changes.znodes);
         }
 
+        self.departures
+            .update(&recording.revision, &newest, at, gap.is_none());
+
         for change in changes.znodes {
             let change = without_masked_data(change, &self.masks);
             let Some(row) = recording.file.change(&change, at, is_observed)? else {
@@ -358,7 +368,7 @@ impl RecordingThread {
             return Ok(());
         }
 
-        let removed = || self.recorder.removed.lock().iter().cloned().collect();
+        let removed = || self.recorder.removed.lock().newest();
         for end in self.ends.take(&self.newest, self.seen_until, removed) {
             if let Some((recording, row)) = self.recording.as_mut().zip(end.row) {
                 recording.file.set_cause(row, end.cause)?;
@@ -377,13 +387,43 @@ impl RecordingThread {
         let is_enabled = self.recorder.limits.keep_days > 0;
         if is_enabled && is_live && Instant::now() >= self.next_attempt {
             self.missed_contenders = MissedContenders::new(self.seen_until);
+            self.departures = Departures::default();
             self.begin_file()
         } else {
             Ok(())
         }
     }
 
+    fn write_due_items(&mut self) {
+        // No action changes a data directory, and its last items must not stay behind.
+        let delay_ms = match self.recorder.files {
+            Some(_) => 0,
+            None => ITEM_DELAY_MS,
+        };
+        let until = Timestamp(self.seen_until.0.saturating_sub(delay_ms));
+        self.write_items(until);
+
+        if let Some(recording) = &mut self.recording {
+            for (queue, count) in self.departures.take_missed(&recording.revision) {
+                recording.file.add_item(missed_row(&queue, until, count));
+            }
+        }
+    }
+
+    /// Writes the items that had left by a time.
+    fn write_items(&mut self, until: Timestamp) {
+        let Some(recording) = &mut self.recording else {
+            return;
+        };
+
+        for item in self.departures.take(&recording.revision, until) {
+            let row = item_row(&item, &self.recorder.removed.lock(), &self.masks);
+            recording.file.add_item(row);
+        }
+    }
+
     pub(crate) fn commit(&mut self) -> Result<(), Error> {
+        self.write_due_items();
         let Some(recording) = &mut self.recording else {
             return Ok(());
         };
@@ -411,6 +451,7 @@ impl RecordingThread {
         recording.until = self.seen_until;
         if let Some(file) = self.recorder.periods.lock().files.last_mut() {
             file.until = self.seen_until;
+            file.item_rows = Some(recording.file.item_rows);
         }
         if is_full {
             self.continue_in_new_file()
@@ -498,6 +539,7 @@ impl RecordingThread {
             gaps: Vec::new(),
             is_damaged: false,
             kept: None,
+            item_rows: Some(0),
             leave_out: self.newest.leave_out.clone(),
         });
 

@@ -20,8 +20,8 @@ use crate::tree::{Name, Tree, Znode};
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
-    /// When data left the queue, by its hash.
-    departures: OrdMap<u64, Timestamp>,
+    /// When data left the queue, and the [number](ZnodeId::number) of its znode, by its hash.
+    departures: OrdMap<u64, (Timestamp, u64)>,
     /// The entries of `departures`, the oldest first.
     departure_order: imbl::Vector<(Timestamp, u64)>,
 }
@@ -52,6 +52,8 @@ pub(crate) struct ReturningItem {
     pub(crate) has_claims_beside: bool,
     /// Its most recent znodes.
     znodes: VecDeque<ZnodeId>,
+    /// The [number](ZnodeId::number) of its first znode, if it is recognised by its data.
+    pub(crate) chain: Option<u64>,
     pub(crate) times: u32,
     /// How often it came back within [`QUICK_RETURN_MS`].
     quick_returns: u32,
@@ -205,6 +207,12 @@ impl ReturningItems {
             .find(|item| item.znode == *znode || item.znodes.contains(znode))
     }
 
+    /// The items that came back as new znodes: right away, or at least `times` times.
+    pub(crate) fn chains(&self, times: u32) -> impl Iterator<Item = &ReturningItem> {
+        let items = self.returned.values().map(Arc::as_ref);
+        items.filter(move |item| item.chain.is_some() && (item.is_quick() || item.times >= times))
+    }
+
     fn item_deleted(&mut self, kind: MemberKind, id: &ZnodeId, data: &[u8], at: Timestamp) {
         self.returned.remove(&ItemKey::Znode(id.clone()));
         let Some(hash) = hash(kind, data) else { return };
@@ -219,7 +227,7 @@ impl ReturningItems {
             self.returned.remove(&key);
         }
 
-        self.departures.insert(hash, at);
+        self.departures.insert(hash, (at, id.number()));
         self.departure_order.push_back((at, hash));
         if self.departure_order.len() > MAX_DEPARTURES {
             self.forget_first();
@@ -234,14 +242,17 @@ impl ReturningItems {
         let key = ItemKey::Data(hash);
         let away = match self.returned.get(&key) {
             Some(item) if item.data.as_deref() != Some(&*data) => None,
-            Some(item) => item.away_since,
+            Some(item) => item.away_since.zip(item.chain),
             None => self.departures.remove(&hash),
         };
 
         match away {
-            Some(away) => {
+            Some((away, chain)) => {
                 let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
-                self.item_returned(key, id, Some(data), at, is_quick);
+                self.item_returned(key.clone(), id, Some(data), at, is_quick);
+                if let Some(item) = self.returned.get_mut(&key) {
+                    Arc::make_mut(item).chain = Some(chain);
+                }
             }
             None => drop(self.returned.remove(&key)),
         }
@@ -283,9 +294,21 @@ impl ReturningItems {
         let Some((at, hash)) = self.departure_order.pop_front() else {
             return;
         };
-        if self.departures.get(&hash) == Some(&at) {
+        if self
+            .departures
+            .get(&hash)
+            .is_some_and(|(left, _)| *left == at)
+        {
             self.departures.remove(&hash);
         }
+    }
+}
+
+impl ZnodeId {
+    /// A hash that fits into a JavaScript number.
+    pub(crate) fn number(&self) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        hasher.hash_one((self.czxid, &*self.name)) >> 16
     }
 }
 

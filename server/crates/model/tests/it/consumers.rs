@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{RecordedChanges, RecordedMoment, Revision, views};
+use zooscope_model::{Departures, RecordedChanges, RecordedMoment, Revision, views};
 use zooscope_protocol::location::{AddressSource, Location};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::remedy::RemedyKind;
@@ -177,5 +177,22 @@ fn present_and_past_show_claims_unless_hidden() {
             let visible = Revision::restricted(&revision, &rules, None);
             assert_eq!(without_items(&visible).claims, [], "{hidden}");
         }
+    }
+}
+
+#[test]
+fn items_of_known_applications_are_not_recorded() {
+    for (queue, expected) in [("/solr/overseer/queue", 0), ("/jobs", 1)] {
+        let first = format!("{queue}/qn-0000000000");
+        let mut zk = TestTree::default();
+        zk.create(&first, 0, b"{}");
+        let before = zk.revision();
+        assert!(views::queue(&before, &at(queue)).is_some(), "{queue}");
+
+        zk.delete(&first);
+        let after = zk.after(&before);
+        let mut departures = Departures::default();
+        departures.update(&before, &after, after.at, true);
+        assert_eq!(departures.take(&after, after.at).len(), expected, "{queue}");
     }
 }

@@ -224,7 +224,7 @@ fn hold_on_a_new_directory_takes_less_than_40_bytes() {
     fleet.write_until(30);
 
     let bytes_per_row = |has_recipes: bool| {
-        let sql = "SELECT znodes, length(locks) FROM block WHERE has_recipes = ? ORDER BY id DESC";
+        let sql = "SELECT znodes, length(locks) FROM block WHERE kind = ? ORDER BY id DESC";
         let newest = fleet.file.connection.query_row(sql, [has_recipes], |row| {
             Ok((row.get::<_, Vec<u8>>(0)?, row.get::<_, u32>(1)?))
         });

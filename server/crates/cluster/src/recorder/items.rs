@@ -1,0 +1,262 @@
+//! Reads the items that have left a queue, the newest first. A request decodes a limited number of rows, and says how far it got.
+
+#[cfg(test)]
+mod tests;
+
+use std::cmp::Reverse;
+use std::collections::{BTreeMap, HashMap};
+use std::ops::ControlFlow;
+use std::path::Path;
+
+use parking_lot::Mutex;
+use zooscope_host::storage::open_read_only;
+use zooscope_protocol::item_history::{ItemDot, ItemWaits, LeftItems};
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::{Refusal, SessionId, Timestamp, ZnodePath};
+
+use super::block::Row;
+use super::durations::distribution;
+use super::item_rows::{ItemSummary, left_item};
+use super::periods::Periods;
+use super::reader::{Scope, for_each_item, read_addresses};
+use super::{Recorder, unless_damaged};
+
+/// An open page asks for the waits again and again.
+const MAX_ROWS_FOR_WAITS: usize = 50_000;
+const MAX_ROWS_FOR_SEARCH: usize = 500_000;
+/// An item is written a little after it has left, so it may be in the next file.
+const MAX_WRITE_DELAY_MS: i64 = 10_000;
+
+/// The items that had left a queue by a time.
+#[derive(Debug, Clone)]
+pub struct ItemsQuery {
+    pub queue: ZnodePath,
+    pub at: Timestamp,
+    /// A part of their names, in any case.
+    pub text: String,
+    pub chain: Option<u64>,
+    pub limit: usize,
+}
+
+/// A pass through the rows of one queue.
+struct Scan<'a> {
+    scope: Scope<'a>,
+    rows_left: usize,
+    /// The rows after this time were visited.
+    since: Option<Timestamp>,
+}
+
+type Addresses = BTreeMap<SessionId, String>;
+
+impl Recorder {
+    /// Leaves out the items, claims and names that `reader` may not see.
+    ///
+    /// # Errors
+    /// If a file cannot be read. A damaged one is set aside instead.
+    pub async fn left_items(
+        &self,
+        query: ItemsQuery,
+        reader: impl Reader + Send + 'static,
+    ) -> Result<LeftItems, Refusal> {
+        self.read(move |periods| {
+            let text = query.text.to_lowercase();
+            let is_wanted = |row: &Row| {
+                row.path.name().to_lowercase().contains(&text)
+                    && (query.chain.is_none()
+                        || query.chain == ItemSummary::of(row).and_then(|item| item.chain))
+                    && reader.can_see(&row.path)
+            };
+
+            let mut items = Vec::new();
+            let scan = Scan::new(
+                &query.queue,
+                Timestamp(i64::MIN),
+                query.at,
+                MAX_ROWS_FOR_SEARCH,
+            );
+            let since = scan.run(periods, |row, addresses| {
+                if is_wanted(row) {
+                    items.extend(left_item(row, addresses, &reader));
+                }
+                match items.len() > query.limit {
+                    true => ControlFlow::Break(()),
+                    false => ControlFlow::Continue(()),
+                }
+            })?;
+
+            let has_more = items.len() > query.limit;
+            items.truncate(query.limit);
+            Ok(LeftItems {
+                items,
+                has_more,
+                since,
+            })
+        })
+        .await
+    }
+
+    /// The waits of the items that left from `from` until `to`. It includes hidden items.
+    ///
+    /// # Errors
+    /// If a file cannot be read. A damaged one is set aside instead.
+    pub async fn item_waits(
+        &self,
+        queue: ZnodePath,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> Result<ItemWaits, Refusal> {
+        self.read(move |periods| {
+            let mut count = 0;
+            let mut missed = 0;
+            let mut dots = Vec::new();
+            let since =
+                Scan::new(&queue, from, to, MAX_ROWS_FOR_WAITS).run(periods, |row, _| {
+                    count += u64::from(row.is_znode());
+                    missed += u64::from(row.missed);
+                    dots.extend(dot_of(row));
+                    ControlFlow::Continue(())
+                })?;
+
+            let (waited, waited_histogram) =
+                distribution(dots.iter().map(|dot: &ItemDot| dot.wait_ms));
+            Ok(ItemWaits {
+                since,
+                count,
+                missed,
+                dots: choose_dots(dots),
+                waited,
+                waited_histogram,
+            })
+        })
+        .await
+    }
+}
+
+impl<'a> Scan<'a> {
+    fn new(queue: &'a ZnodePath, from: Timestamp, to: Timestamp, max_rows: usize) -> Self {
+        Self {
+            scope: Scope {
+                from,
+                to,
+                lock: Some(queue),
+            },
+            rows_left: max_rows,
+            since: None,
+        }
+    }
+
+    /// Returns the time back to which it got. `None` if no part of the range has its items.
+    fn run(
+        mut self,
+        periods: &Mutex<Periods>,
+        mut visit: impl FnMut(&Row, &Addresses) -> ControlFlow<()>,
+    ) -> rusqlite::Result<Option<Timestamp>> {
+        let Scope { from, to, .. } = self.scope;
+        let written_by = Timestamp(to.0.saturating_add(MAX_WRITE_DELAY_MS));
+        let files = periods.lock().readable_files(written_by);
+
+        for file in files.iter().rev() {
+            let Some(item_rows) = file.item_rows else {
+                break;
+            };
+            if item_rows > 0 {
+                let read = self.read_file(&file.path, &mut visit);
+                if unless_damaged(periods, file, read)? != Some(ControlFlow::Continue(())) {
+                    break;
+                }
+            }
+
+            self.since = Some(file.since.max(from));
+            if file.since <= from {
+                break;
+            }
+        }
+        Ok(self.since.filter(|since| *since <= to))
+    }
+
+    fn read_file(
+        &mut self,
+        file: &Path,
+        visit: &mut impl FnMut(&Row, &Addresses) -> ControlFlow<()>,
+    ) -> rusqlite::Result<ControlFlow<()>> {
+        let mut file = open_read_only(file)?;
+        let file = file.transaction()?;
+        let addresses = read_addresses(&file)?;
+        let scope = self.scope;
+
+        for_each_item(&file, &scope, |row| {
+            if !(scope.from..=scope.to).contains(&row.since) {
+                return ControlFlow::Continue(());
+            }
+            if self.rows_left == 0 {
+                return ControlFlow::Break(());
+            }
+
+            self.rows_left -= 1;
+            self.since = Some(row.since);
+            match row.lock.as_ref() == scope.lock {
+                true => visit(&row, &addresses),
+                false => ControlFlow::Continue(()),
+            }
+        })
+    }
+}
+
+/// `None` unless the console saw a consumer end the item's wait.
+fn dot_of(row: &Row) -> Option<ItemDot> {
+    let item = ItemSummary::of(row).filter(|item| row.is_observed && item.removed_by.is_none())?;
+    Some(ItemDot {
+        name: row.path.name().to_owned(),
+        left: row.since,
+        wait_ms: item.wait_ms,
+        chain: item.chain,
+    })
+}
+
+/// The sample depends on each dot's own values, so that most dots stay while the range follows the present.
+fn choose_dots(dots: Vec<ItemDot>) -> Vec<ItemDot> {
+    const MAX_RETURNING: usize = 500;
+    const MAX_LONGEST: usize = 50;
+
+    let mut lengths: HashMap<u64, usize> = HashMap::new();
+    for chain in dots.iter().filter_map(|dot| dot.chain) {
+        *lengths.entry(chain).or_default() += 1;
+    }
+    let (mut returning, mut rest): (Vec<_>, Vec<_>) = dots
+        .into_iter()
+        .map(|dot| ItemDot {
+            chain: dot.chain.filter(|chain| lengths.get(chain) > Some(&1)),
+            ..dot
+        })
+        .partition(|dot| dot.chain.is_some());
+
+    let mut chosen = take_lowest(&mut returning, MAX_RETURNING, scatter);
+    rest.append(&mut returning);
+    chosen.extend(take_lowest(&mut rest, MAX_LONGEST, |dot| {
+        Reverse(dot.wait_ms)
+    }));
+    let room = ItemWaits::MAX_DOTS - chosen.len();
+    chosen.extend(take_lowest(&mut rest, room, scatter));
+
+    chosen.sort_unstable_by(|a, b| (a.left, &a.name).cmp(&(b.left, &b.name)));
+    chosen
+}
+
+fn take_lowest<K: Ord>(
+    dots: &mut Vec<ItemDot>,
+    count: usize,
+    key: impl Fn(&ItemDot) -> K,
+) -> Vec<ItemDot> {
+    if dots.len() <= count {
+        return std::mem::take(dots);
+    }
+
+    dots.select_nth_unstable_by_key(count, key);
+    dots.drain(..count).collect()
+}
+
+/// Fibonacci hashing, which spreads successive times evenly.
+fn scatter(dot: &ItemDot) -> u64 {
+    let time = dot.left.0.cast_unsigned().wrapping_add(dot.wait_ms);
+    time.wrapping_mul(0x9e37_79b9_7f4a_7c15)
+}

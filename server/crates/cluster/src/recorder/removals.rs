@@ -1,0 +1,39 @@
+//! The last znodes that actions have deleted. The recorder finds here who has ended a hold or moved an item.
+
+use std::collections::{HashMap, HashSet, VecDeque};
+
+use zooscope_protocol::item_history::ItemAction;
+use zooscope_protocol::{ZnodePath, Zxid};
+
+/// More than a job deletes in the seconds until its items are recorded.
+const MAX_REMOVALS: usize = 50_000;
+const MAX_NEWEST: usize = 1_000;
+
+/// Each znode has its czxid, because a successor may have the same path.
+#[derive(Debug, Default)]
+pub(super) struct Removals {
+    actions: HashMap<(ZnodePath, Zxid), ItemAction>,
+    /// The newest first.
+    order: VecDeque<(ZnodePath, Zxid)>,
+}
+
+impl Removals {
+    pub(super) fn add(&mut self, znode: &ZnodePath, czxid: Zxid, action: ItemAction) {
+        if self.order.len() >= MAX_REMOVALS
+            && let Some(oldest) = self.order.pop_back()
+        {
+            self.actions.remove(&oldest);
+        }
+
+        self.order.push_front((znode.clone(), czxid));
+        self.actions.insert((znode.clone(), czxid), action);
+    }
+
+    pub(super) fn action(&self, znode: &ZnodePath, czxid: Zxid) -> Option<&ItemAction> {
+        self.actions.get(&(znode.clone(), czxid))
+    }
+
+    pub(super) fn newest(&self) -> HashSet<(ZnodePath, Zxid)> {
+        self.order.iter().take(MAX_NEWEST).cloned().collect()
+    }
+}

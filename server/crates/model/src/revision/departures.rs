@@ -1,0 +1,320 @@
+//! Finds the items that leave their queues from one revision to the next, each with the claims that it has had.
+
+use std::collections::{BTreeMap, VecDeque};
+
+use zooscope_protocol::{Item, Member, Timestamp, ZnodePath, Zxid};
+
+use super::Revision;
+use crate::consumers::item_name;
+use crate::observations::{ReturningItem, ZnodeId};
+use crate::recipes::{DetectedQueue, outer_directory};
+use crate::saturating_u32;
+use crate::tree::{Znode, diff, names_by_parent};
+
+const MAX_CLAIMS_PER_ITEM: usize = 10;
+const MAX_RETURNED_ITEMS: usize = 10_000;
+
+/// Follows consecutive live revisions. It ignores the queues of known applications.
+#[derive(Debug, Default)]
+pub struct Departures {
+    /// By the path of an item that is still in its queue.
+    returned: BTreeMap<ZnodePath, EndedClaims>,
+    /// The oldest first.
+    pending: VecDeque<Departure>,
+    /// By the directory of the items.
+    counters: BTreeMap<ZnodePath, DeletionCounter>,
+}
+
+/// An item whose znode was deleted.
+#[derive(Debug, Clone, Default)]
+pub struct Departure {
+    pub queue: ZnodePath,
+    pub path: ZnodePath,
+    pub czxid: Zxid,
+    pub added: Timestamp,
+    pub left: Timestamp,
+    /// False if it left during a gap.
+    pub is_observed: bool,
+    /// From when it was due until its first claim, or else until it left.
+    pub wait_ms: u64,
+    /// The oldest first. Of more than ten, the first and the last nine.
+    pub claims: Vec<PastClaim>,
+    /// Its returns that `claims` does not show: those under other names, and the claims beyond the limit.
+    pub other_returns: u32,
+    /// The same for all znodes of an item that came back under new names.
+    pub chain: Option<u64>,
+}
+
+/// A claim of an item that has left.
+#[derive(Debug, Clone)]
+pub struct PastClaim {
+    pub consumer: Member,
+    /// `None` unless it ended before its item left.
+    pub ended: Option<Timestamp>,
+}
+
+#[derive(Debug, Default)]
+struct EndedClaims {
+    claims: Vec<PastClaim>,
+    left_out: u32,
+}
+
+/// Compares the deletions that the stat of a directory counts with those that the mirror has shown.
+#[derive(Debug)]
+struct DeletionCounter {
+    czxid: Zxid,
+    /// The value of `children_deleted` that is explained or reported.
+    accounted: u32,
+    /// The unexplained deletions at the last comparison.
+    surplus: u32,
+}
+
+impl Departures {
+    /// `is_observed` is false if there is a gap between the revisions. Linear in the size of their difference.
+    pub fn update(
+        &mut self,
+        before: &Revision,
+        after: &Revision,
+        at: Timestamp,
+        is_observed: bool,
+    ) {
+        if before.queues().next().is_none() {
+            return;
+        }
+
+        let differences = diff(&before.tree, &after.tree);
+        for difference in &differences {
+            self.add_return(&difference.path, before, after, at);
+            self.start_counter(&difference.path, before);
+        }
+
+        for (directory, names) in names_by_parent(&differences) {
+            let Some((path, queue)) = recorded_queue(before, &directory) else {
+                continue;
+            };
+            self.start_counter(&directory, before);
+
+            let children = names
+                .into_iter()
+                .filter_map(|name| directory.child(name).ok());
+            for child in children.filter(|child| was_deleted(child, before, after)) {
+                if let Some(counter) = self.counters.get_mut(&directory) {
+                    counter.accounted = counter.accounted.saturating_add(1);
+                }
+
+                let items = before.items(queue);
+                if let Some(items) = items
+                    && let Some(item) = items.item(child.name())
+                {
+                    let consumer = items
+                        .claim(&item.name)
+                        .and_then(|(claim, _)| before.visible_consumer(&claim));
+                    let departure = self.departure(before, &path, item, consumer, at);
+                    self.pending.push_back(Departure {
+                        is_observed,
+                        ..departure
+                    });
+                }
+            }
+        }
+
+        if !is_observed {
+            self.counters.clear();
+        }
+    }
+
+    /// The items that had left by `until`, the oldest first. `newest` shows which of them have come back since.
+    pub fn take(&mut self, newest: &Revision, until: Timestamp) -> Vec<Departure> {
+        // An item leaves unnoticed while its directory is not recognised as a queue.
+        if self.returned.len() >= MAX_RETURNED_ITEMS {
+            self.returned
+                .retain(|item, _| newest.tree.get(item).is_some());
+        }
+
+        let count = self.pending.partition_point(|item| item.left <= until);
+        let mut items = Vec::from_iter(self.pending.drain(..count));
+        for item in items.iter_mut().filter(|item| item.chain.is_none()) {
+            let own = Some(znode_id(&item.path, item.czxid).number());
+            let has_returned = chains(newest, &item.queue).any(|other| other.chain == own);
+            item.chain = own.filter(|_| has_returned);
+        }
+        items
+    }
+
+    /// By queue, the number of further items that are in no revision. Call it once a second: the mirror may show the stat of a
+    /// directory before its children, so an item counts only if the previous call has missed it too.
+    pub fn take_missed(&mut self, newest: &Revision) -> Vec<(ZnodePath, u32)> {
+        let mut counts = Vec::new();
+        self.counters.retain(|directory, counter| {
+            let znode = newest
+                .tree
+                .get(directory)
+                .filter(|znode| znode.stat().czxid == counter.czxid);
+            let Some((znode, (path, queue))) = znode.zip(recorded_queue(newest, directory)) else {
+                return false;
+            };
+
+            let flow = newest.observations.flows.get(&path);
+            let counts_claims =
+                queue.has_claims_beside_items() || flow.is_some_and(|flow| flow.counts_claims);
+            let count = counter.settle(znode);
+            if count > 0 && !counts_claims {
+                counts.push((path, count));
+            }
+            true
+        });
+        counts
+    }
+
+    /// Notes a changed znode if it is a claim that has ended while its item stays.
+    fn add_return(
+        &mut self,
+        claim: &ZnodePath,
+        before: &Revision,
+        after: &Revision,
+        at: Timestamp,
+    ) {
+        if let Some(path) = before.queue_by_claim.get(claim)
+            && was_deleted(claim, before, after)
+            && let Some(queue) = before.queue(path)
+            && queue.recipe.application.is_none()
+            && let Ok(item) = queue.items.child(item_name(path, claim))
+            && after.tree.get(&item).is_some()
+            && !was_deleted(&item, before, after)
+            && (self.returned.len() < MAX_RETURNED_ITEMS || self.returned.contains_key(&item))
+            && let Some(consumer) = before.visible_consumer(claim)
+        {
+            self.returned
+                .entry(item)
+                .or_default()
+                .add(consumer, Some(at));
+        }
+    }
+
+    fn start_counter(&mut self, directory: &ZnodePath, before: &Revision) {
+        if !self.counters.contains_key(directory)
+            && recorded_queue(before, directory).is_some()
+            && let Some(znode) = before.tree.get(directory)
+        {
+            self.counters
+                .insert(directory.clone(), DeletionCounter::new(znode));
+        }
+    }
+
+    fn departure(
+        &mut self,
+        before: &Revision,
+        queue: &ZnodePath,
+        item: Item,
+        consumer: Option<Member>,
+        left: Timestamp,
+    ) -> Departure {
+        let mut ended = self.returned.remove(&item.path).unwrap_or_default();
+        if let Some(consumer) = consumer {
+            ended.add(consumer, None);
+        }
+
+        let due = item.not_before.unwrap_or_default().max(item.created);
+        let taken = ended.claims.first().map(|claim| claim.consumer.created);
+        let id = znode_id(&item.path, item.czxid);
+        let returning = chains(before, queue).find(|other| other.znode == id);
+
+        Departure {
+            queue: queue.clone(),
+            path: item.path,
+            czxid: item.czxid,
+            added: item.created,
+            left,
+            is_observed: true,
+            wait_ms: due.millis_until(taken.unwrap_or(left)),
+            claims: ended.claims,
+            other_returns: ended
+                .left_out
+                .saturating_add(returning.map_or(0, |item| item.times)),
+            chain: returning.and_then(|item| item.chain),
+        }
+    }
+}
+
+impl EndedClaims {
+    fn add(&mut self, consumer: Member, ended: Option<Timestamp>) {
+        if self.claims.len() >= MAX_CLAIMS_PER_ITEM {
+            self.claims.remove(1);
+            self.left_out = self.left_out.saturating_add(1);
+        }
+        self.claims.push(PastClaim { consumer, ended });
+    }
+}
+
+impl DeletionCounter {
+    fn new(directory: &Znode) -> Self {
+        // The mirror may have removed children that the stat still counts.
+        let stat = directory.stat();
+        Self {
+            czxid: stat.czxid,
+            accounted: stat.children_deleted().max(absent_children(directory)),
+            surplus: 0,
+        }
+    }
+
+    /// The number of unexplained deletions that have become certain.
+    fn settle(&mut self, directory: &Znode) -> u32 {
+        // The mirror may still have children whose deletion the stat counts.
+        let deleted = directory
+            .stat()
+            .children_deleted()
+            .min(absent_children(directory));
+        let unexplained = deleted.saturating_sub(self.accounted);
+
+        let certain = unexplained.min(self.surplus);
+        self.accounted += certain;
+        self.surplus = unexplained - certain;
+        certain
+    }
+}
+
+/// The number of children that were created, and are not in the mirror.
+fn absent_children(directory: &Znode) -> u32 {
+    let created = directory.stat().children_created();
+    created.saturating_sub(saturating_u32(directory.child_count()))
+}
+
+/// The queue whose items are the children of a directory, unless a known application owns it.
+fn recorded_queue<'a>(
+    revision: &'a Revision,
+    directory: &ZnodePath,
+) -> Option<(ZnodePath, &'a DetectedQueue)> {
+    let queue_at = |path: ZnodePath| {
+        let queue = revision.queue(&path)?;
+        (queue.items == *directory && queue.recipe.application.is_none()).then_some((path, queue))
+    };
+    queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
+}
+
+/// False for a znode that the console may no longer read or list.
+fn was_deleted(path: &ZnodePath, before: &Revision, after: &Revision) -> bool {
+    let Some(old) = before.tree.get(path).map(Znode::stat) else {
+        return false;
+    };
+
+    match after.tree.get(path).map(Znode::stat) {
+        Some(new) => old.is_known() && new.is_known() && old.creation() != new.creation(),
+        None => after.tree.lacks(path),
+    }
+}
+
+fn chains<'a>(
+    revision: &'a Revision,
+    queue: &ZnodePath,
+) -> impl Iterator<Item = &'a ReturningItem> + use<'a> {
+    let times = revision.thresholds.returns;
+    let items = revision.observations.returning_items.get(queue);
+    items.into_iter().flat_map(move |items| items.chains(times))
+}
+
+fn znode_id(path: &ZnodePath, czxid: Zxid) -> ZnodeId {
+    ZnodeId {
+        czxid,
+        name: path.name().into(),
+    }
+}
