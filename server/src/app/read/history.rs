@@ -106,6 +106,10 @@ impl Read for LockTimelineRequest {
                 return Err(not_recorded(&source, &lock, from, to));
             }
 
+            if is_queue {
+                records.select_claims(limit, |claim| source.visible.visibility.can_see(claim));
+            }
+
             let lock = &lock;
             let members_of = |revision| {
                 let revision = visible(revision);

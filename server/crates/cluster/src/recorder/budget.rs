@@ -1,7 +1,7 @@
 //! Keeps the recording within `history.max_mib`, and forecasts how far it will reach.
 //!
 //! While there is room, nothing is thinned out. Otherwise the last day's holds come first, then the long holds of older days, then their
-//! contended holds.
+//! contended holds, and last the items of queues.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -30,6 +30,7 @@ const GROWTH_SAMPLE_MS: u64 = 60_000;
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
     /// With the index of the file.
+    DropItems(usize),
     Thin(usize, KeptHolds),
     DeleteOldest,
 }
@@ -98,19 +99,26 @@ impl Recorder {
         let closed = periods.closed_files();
         let size = |file: &RecordedFile| file_bytes(&file.path);
         let (index, kept) = match next_step(closed, size, self.max_bytes(), self.clock.now()) {
-            Step::Thin(index, kept) => (index, kept),
+            Step::DropItems(index) => (index, None),
+            Step::Thin(index, kept) => (index, Some(kept)),
             // The recording thread deletes files if the disk gets still fuller.
             Step::DeleteOldest => return !self.is_within_limit() && periods.delete_oldest(),
         };
 
         let file = &mut periods.files[index];
-        let earlier = file.kept.replace(kept);
+        let earlier = file.clone();
+        file.kept = kept;
+        file.item_rows = None;
         let path = file.path.clone();
         drop(periods);
 
         let size_before = file_bytes(&path);
-        if let Err(error) = thinning::thin_out(&path, kept) {
-            return self.give_up_thinning(&path, earlier, &error);
+        let result = match kept {
+            Some(kept) => thinning::thin_out(&path, kept),
+            None => thinning::drop_items(&path),
+        };
+        if let Err(error) = result {
+            return self.give_up_thinning(&path, &earlier, &error);
         }
 
         let mut periods = self.periods.lock();
@@ -124,13 +132,14 @@ impl Recorder {
     }
 
     /// The limit also holds if a file cannot be thinned out. Returns whether another step may help.
-    fn give_up_thinning(&self, path: &Path, earlier: Option<KeptHolds>, error: &Error) -> bool {
+    fn give_up_thinning(&self, path: &Path, earlier: &RecordedFile, error: &Error) -> bool {
         let mut periods = self.periods.lock();
         let Some(file) = periods.files.iter_mut().find(|file| file.path == path) else {
             // It was deleted in the meantime.
             return true;
         };
-        file.kept = earlier;
+        file.kept = earlier.kept;
+        file.item_rows = earlier.item_rows;
 
         if let Error::Database(error) = error
             && is_damage(error)
@@ -200,6 +209,12 @@ fn next_step(
     max_bytes: u64,
     now: Timestamp,
 ) -> Step {
+    // The newest closed file is spared, because the open one may have no items yet.
+    let mut older = closed.iter().take(closed.len().saturating_sub(1));
+    if let Some(index) = older.position(|file| file.item_rows > Some(0) && !file.is_damaged) {
+        return Step::DropItems(index);
+    }
+
     let oldest = |kept: Option<KeptHolds>, ended_by: i64| {
         let is_wanted = |file: &RecordedFile| file.kept == kept && file.until.0 <= ended_by;
         closed
@@ -257,6 +272,10 @@ mod tests {
 
     /// Each file has its age in hours and one byte.
     fn step(files: &[(i64, Option<KeptHolds>)], max_bytes: u64) -> Step {
+        next_step(&closed(files), |_| 1, max_bytes, Timestamp(0))
+    }
+
+    fn closed(files: &[(i64, Option<KeptHolds>)]) -> Vec<RecordedFile> {
         let file = |(age, kept): &(i64, Option<KeptHolds>)| RecordedFile {
             path: "000001.db".into(),
             since: Timestamp(-(age + 1) * 3_600_000),
@@ -268,8 +287,16 @@ mod tests {
             item_rows: Some(0),
             leave_out: zooscope_model::LeaveOut::default(),
         };
-        let files: Vec<RecordedFile> = files.iter().map(file).collect();
-        next_step(&files, |_| 1, max_bytes, Timestamp(0))
+        files.iter().map(file).collect()
+    }
+
+    #[test]
+    fn items_go_before_any_hold() {
+        for (with_items, expected) in [(1, Step::DropItems(1)), (2, Step::Thin(0, Contended))] {
+            let mut files = closed(&[(40, None), (2, None), (1, None)]);
+            files[with_items].item_rows = Some(5);
+            assert_eq!(next_step(&files, |_| 1, 10, Timestamp(0)), expected);
+        }
     }
 
     #[test]

@@ -148,14 +148,23 @@ impl Periods {
 
     /// The oldest first. Successive files that have kept the same holds are one period.
     pub(super) fn thinned(&self) -> Vec<ThinnedPeriod> {
-        let runs = self
-            .files
-            .chunk_by(|earlier, later| earlier.kept == later.kept && earlier.until <= later.since);
+        self.periods_with(|file| file.kept)
+    }
+
+    /// Like [`Self::thinned`], for claims. The short ones go with the items.
+    pub(super) fn thinned_claims(&self) -> Vec<ThinnedPeriod> {
+        self.periods_with(|file| file.item_rows.is_none().then_some(KeptHolds::Long))
+    }
+
+    fn periods_with(&self, kept: fn(&RecordedFile) -> Option<KeptHolds>) -> Vec<ThinnedPeriod> {
+        let runs = self.files.chunk_by(|earlier, later| {
+            kept(earlier) == kept(later) && earlier.until <= later.since
+        });
         let period = |files: &[RecordedFile]| {
             Some(ThinnedPeriod {
                 since: files.first()?.since,
                 until: files.last()?.until,
-                kept: files.first()?.kept?,
+                kept: kept(files.first()?)?,
             })
         };
 

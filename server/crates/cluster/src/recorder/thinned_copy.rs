@@ -25,12 +25,13 @@ struct References {
     sessions: HashSet<i64>,
 }
 
-/// Keeps the znodes that `keep` accepts, with their clients, and all samples of queues. `thinned` goes into the table `period`.
+/// Keeps the znodes that `keep` accepts, with their clients, and all samples of queues, but no items. `thinned` goes into the table
+/// `period`. If it is `None`, the counts of missed contenders stay too.
 ///
 /// After an error or a crash, the file is unchanged. It must not be deleted meanwhile.
 pub(super) fn replace(
     file: &Path,
-    thinned: &str,
+    thinned: Option<&str>,
     keep: impl FnMut(&ZnodeRecord) -> bool,
 ) -> Result<(), Error> {
     let copy = file.with_extension(EXTENSION);
@@ -46,7 +47,7 @@ pub(super) fn replace(
 fn write_copy(
     file: &Path,
     path: &Path,
-    thinned: &str,
+    thinned: Option<&str>,
     keep: impl FnMut(&ZnodeRecord) -> bool,
 ) -> Result<(), Error> {
     let source = open_read_only(file)?;
@@ -56,15 +57,16 @@ fn write_copy(
     copy.pragma_update(None, "journal_mode", "memory")?;
     let copy = copy.transaction()?;
 
-    let references = copy_znodes(&source, &copy, keep)?;
+    let references = copy_znodes(&source, &copy, thinned.is_none(), keep)?;
     copy_other_tables(&source, &copy, references)?;
-    copy.execute("UPDATE period SET thinned = ?", [thinned])?;
+    copy.execute("UPDATE period SET thinned = ?, items = NULL", [thinned])?;
     Ok(copy.commit()?)
 }
 
 fn copy_znodes(
     source: &Connection,
     copy: &Connection,
+    keeps_counts: bool,
     mut keep: impl FnMut(&ZnodeRecord) -> bool,
 ) -> rusqlite::Result<References> {
     let mut builder = RecordBuilder::new(source);
@@ -72,12 +74,13 @@ fn copy_znodes(
     let mut rows = Vec::new();
 
     for_each_row(source, &Scope::ALL, |row| {
-        if !row.is_znode() {
-            return Ok(());
-        }
-
         let record = builder.record(row.clone())?;
-        if !keep(&record) {
+        let is_kept = if row.is_znode() {
+            keep(&record)
+        } else {
+            keeps_counts
+        };
+        if !is_kept {
             return Ok(());
         }
 

@@ -46,7 +46,14 @@ pub(super) fn thin_out(file: &Path, kept: KeptHolds) -> Result<(), Error> {
 
     // Serialising this type cannot fail.
     let json = serde_json::to_string(&kept).unwrap_or_default();
-    thinned_copy::replace(file, &json, |row| anchors.keeps(row, kept))
+    thinned_copy::replace(file, Some(&json), |row| anchors.keeps(row, kept))
+}
+
+/// Replaces a closed file that has all its rows by one without items and short claims.
+pub(super) fn drop_items(file: &Path) -> Result<(), Error> {
+    thinned_copy::replace(file, None, |row| {
+        row.znode.queue.is_none() || is_anchor(row, KeptHolds::Long)
+    })
 }
 
 impl Anchors {

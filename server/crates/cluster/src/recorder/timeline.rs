@@ -20,6 +20,10 @@ pub struct LockRecords {
     pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
     pub(super) thinned: Vec<ThinnedPeriod>,
+    /// Those of the whole recording. They replace `thinned` if the path is that of a queue.
+    pub(super) thinned_claims: Vec<ThinnedPeriod>,
+    /// The claims beyond the limit, which only count for the statistics.
+    short_claims: Vec<Tenure>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
@@ -37,6 +41,8 @@ impl LockRecords {
             known_until: to,
             gaps: Vec::new(),
             thinned: Vec::new(),
+            thinned_claims: Vec::new(),
+            short_claims: Vec::new(),
             moment: RecordedMoment::default(),
             contenders: BTreeMap::new(),
             superseded: Vec::new(),
@@ -137,6 +143,34 @@ impl LockRecords {
         self.missed = None;
     }
 
+    /// Prepares the timeline of a queue. Naming a consumer is costly, so only the `limit` longest visible claims remain contenders.
+    pub fn select_claims(&mut self, limit: usize, is_visible: impl Fn(&ZnodePath) -> bool) {
+        let (from, to) = (self.from, self.to);
+        self.thinned = std::mem::take(&mut self.thinned_claims);
+        self.thinned
+            .retain(|period| period.since < to && from < period.until);
+
+        let mut claims = Vec::from_iter(std::mem::take(&mut self.contenders));
+        claims.retain(|(_, claim)| is_visible(&claim.path));
+        // A claim that still lasts comes first, however young it is.
+        claims.sort_by_cached_key(|(_, claim)| {
+            claim
+                .until
+                .map(|until| claim.since.0.saturating_sub(until.0))
+        });
+
+        for (_, claim) in claims.split_off(limit.min(claims.len())) {
+            self.moment.znodes.remove(&claim.path);
+            self.short_claims.push(tenure(&(claim, Member::default())));
+        }
+        for (key, claim) in claims {
+            self.moment
+                .znodes
+                .insert(claim.path.clone(), claim.znode.clone());
+            self.contenders.insert(key, claim);
+        }
+    }
+
     /// The lock with all its contenders, as if they had been there at the same time. It provides their identities.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
@@ -159,6 +193,8 @@ impl LockRecords {
             thinned,
             contenders,
             superseded,
+            thinned_claims: _,
+            short_claims,
             mut missed,
             moment,
         } = self;
@@ -214,7 +250,12 @@ impl LockRecords {
             from,
             to: known_until,
             gaps: &gaps,
-            tenures: contenders.iter().map(tenure).filter(is_counted).collect(),
+            tenures: contenders
+                .iter()
+                .map(tenure)
+                .chain(short_claims.iter().copied())
+                .filter(is_counted)
+                .collect(),
             missed,
         };
         let durations = observation.durations();
@@ -233,7 +274,7 @@ impl LockRecords {
         }
 
         contenders.sort_by(|a, b| (a.joined, &a.name).cmp(&(b.joined, &b.name)));
-        let left_out = u32::try_from(left_out).unwrap_or(u32::MAX);
+        let left_out = u32::try_from(left_out + short_claims.len()).unwrap_or(u32::MAX);
         LockTimeline {
             path: lock,
             is_queue,

@@ -325,7 +325,7 @@ fn thinned_copy_keeps_chosen_holds_with_late_causes() {
 
     // The writer is still open, so the file has a log, as after a crash.
     for kept in [vec![lock(0), lock(2_000)], vec![lock(0)]] {
-        thinned_copy::replace(&fleet.path(), "level", |record| {
+        thinned_copy::replace(&fleet.path(), Some("level"), |record| {
             kept.contains(record.znode.lock.as_ref().unwrap_or(&record.path))
         })
         .unwrap();

@@ -5,12 +5,13 @@ use std::sync::atomic::{AtomicI64, Ordering};
 
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
-use zooscope_model::{Record, Revision, Tree};
+use zooscope_model::{Record, Revision, Tree, views};
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::item_history::{ItemAction, LeftItem};
 use zooscope_protocol::redact::{Masks, Unrestricted};
 use zooscope_protocol::{ActionKind, ClusterInfo, ClusterStatus, PathPattern, Stat, Zxid};
 
-use super::super::RecordingThread;
+use super::super::{RecordingThread, thinning};
 use super::*;
 use crate::demand::Demand;
 use crate::mirror;
@@ -364,4 +365,51 @@ async fn busy_queue_is_sampled_searched_and_rewound() {
     let rewound = run.recorder.left_items(query, Unrestricted).await.unwrap();
     assert_eq!(rewound.items[0].name, item(999).name());
     assert!(rewound.has_more);
+}
+
+async fn claims(recorder: &Recorder, limit: usize) -> LockTimeline {
+    let records = recorder.lock_records(path("/q"), Timestamp(START), recorder.clock.now());
+    let mut records = records.await.unwrap();
+    records.select_claims(limit, |_| true);
+    records.timeline(limit, |revision| {
+        move |claim: &ZnodePath| views::lock_member(&revision, &path("/q"), claim)
+    })
+}
+
+#[tokio::test]
+async fn dropping_items_keeps_short_holds_and_long_claims() {
+    let mut run = Simulation::new(Vec::new());
+    let holder = path(&format!("/l/{:032x}__lock__0000000000", 1));
+    run.create(&path("/l"), 0, "");
+    run.create(&holder, 9, "");
+    run.publish(50);
+    run.delete(&holder);
+    run.process(0, 100);
+    run.process(1, 20_000);
+
+    let full = claims(&run.recorder, 1).await;
+    assert_eq!((full.left_out, full.durations.acquisitions), (1, 2));
+    assert_eq!(full.contenders[0].name, claim(1).name());
+    assert_eq!(full.thinned, []);
+
+    let query = run.query();
+    let recorder = run.recorder.clone();
+    drop(run.writer);
+    thinning::drop_items(&recorder.folder.join("000001.db")).unwrap();
+    *recorder.periods.lock() = Periods::load(&recorder.folder);
+
+    let thinned = claims(&recorder, 10).await;
+    assert_eq!(
+        (thinned.contenders, thinned.thinned.len()),
+        (full.contenders, 1)
+    );
+    let lock = recorder
+        .lock_records(path("/l"), Timestamp(0), query.at)
+        .await
+        .unwrap();
+    assert_eq!((lock.contender_count(), lock.thinned.len()), (1, 0));
+    assert_eq!(
+        recorder.left_items(query, Unrestricted).await.unwrap(),
+        LeftItems::default()
+    );
 }
