@@ -73,7 +73,7 @@ async fn item_is_added_moved_deleted_and_restored() {
 
     click_in_row(&browser, "item", &head, "item-menu-button").await;
     browser.click("item-delete").await;
-    let audit_id = confirm_plan(&browser, "obsolete", &head).await;
+    let audit_id = confirm_plan(&browser, "obsolete", "mail").await;
     browser.wait_until_gone(&row_selector("item", &head)).await;
     open_screen(
         &browser,

@@ -10,7 +10,6 @@ use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, options};
 use harness::{Fixture, ObjectState, TIMEOUT, eventually, private};
 use serde_json::{Value, json};
 use zookeeper_client::{Client, CreateMode};
-use zooscope_protocol::SessionId;
 
 /// Repeats a command until it has this exit code and its output contains the text.
 async fn expect(command: &str, variables: &[(&str, &str)], code: i32, text: &str) -> String {
@@ -280,8 +279,7 @@ async fn check_item_commands(client: &Client, operator: &[(&str, &str)]) {
     let claim = format!("/mail/taken/{name}");
     client.create(&claim, b"worker", &EPHEMERAL).await.unwrap();
 
-    let consumer = SessionId(client.session_id().0).last8();
-    let give_back = format!("return /mail/entries/{name} --confirm {consumer}");
+    let give_back = format!("return /mail/entries/{name} --confirm mail");
     let to_end = format!("{give_back} --force --to-end --dry-run --json");
     expect(&to_end, operator, 0, r#""to":"tail""#).await;
     expect(&give_back, operator, 1, "(consumer_alive)").await;

@@ -69,6 +69,18 @@ impl Draft {
         )
     }
 
+    /// A draft that is confirmed with the name of the queue, which stays the same while an item gets new znodes.
+    pub(super) fn for_queue(queue: &ZnodePath) -> Self {
+        let name = match queue.name() {
+            "" => queue.as_str(),
+            name => name,
+        };
+        Self::new(
+            queue.clone(),
+            Confirmation::by_name(Prompt::QueueName, name),
+        )
+    }
+
     pub(super) fn finish_following(self, salt: &str, action: &Action) -> Plan {
         let guards = self.guards.iter().map(Guard::code).collect();
         let digest = digest(&ItemDigestInput {
@@ -78,12 +90,8 @@ impl Draft {
             guards,
         });
 
-        // The name to type must stay the same while the item gets new znodes.
-        let name = action.path().map_or("", ZnodePath::name);
-        let confirm = Confirmation::by_name(Prompt::ItemName, name);
         Plan {
             digest,
-            confirm,
             ..self.finish(salt, action)
         }
     }

@@ -6,8 +6,8 @@
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{
-    Confirmation, ConsumerLibrary, Effect, GiveBack, Guard, IrreversibleChange, Prompt,
-    ReturnPosition, TailPosition, TouchedZnode, Warning,
+    ConsumerLibrary, Effect, GiveBack, Guard, IrreversibleChange, ReturnPosition, TailPosition,
+    TouchedZnode, Warning,
 };
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Refusal, SessionId, Step};
@@ -78,11 +78,6 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         guards.push(Guard::ConsumerDisconnected);
     }
 
-    let confirm = match session {
-        Some(session) => Confirmation::by_name(Prompt::ConsumerDigits, &session.last8()),
-        None => Confirmation::by_name(Prompt::ItemName, &item.item.name),
-    };
-
     let mut draft = Draft {
         steps: vec![
             Step::Touch {
@@ -102,7 +97,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
             expected_znode(&target.path, item.znode),
             expected_znode(&claim, claim_znode),
         ],
-        ..Draft::new(item.queue_path, confirm)
+        ..Draft::for_queue(&item.queue_path)
     };
 
     // Curator's consumers watch the items but not the claims. Raising the counter creates and deletes a child, which wakes them.

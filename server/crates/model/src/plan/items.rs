@@ -1,7 +1,7 @@
 //! The checks that all actions on queue items share.
 
 use zooscope_protocol::action::refusal::{DeadLetterRefusal, ItemRefusal};
-use zooscope_protocol::action::{Confirmation, Effect, Guard, Prompt, Warning};
+use zooscope_protocol::action::{Effect, Guard, Warning};
 use zooscope_protocol::{Confidence, Item, QueueKind, Refusal, Step, Target, ZnodePath};
 
 use super::checks::{
@@ -91,10 +91,7 @@ impl<'a> QueuedItem<'a> {
             guards,
             warnings,
             identities: vec![expected_znode(&target.path, self.znode)],
-            ..Draft::new(
-                self.queue_path.clone(),
-                Confirmation::by_name(Prompt::ItemName, &self.item.name),
-            )
+            ..Draft::for_queue(&self.queue_path)
         })
     }
 

@@ -1,7 +1,7 @@
 //! Adding an item to a queue. It has the name and the framing that the recipe's own producers use.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
-use zooscope_protocol::action::{Confirmation, CreateMode, Effect, Guard, Prompt, Put, Warning};
+use zooscope_protocol::action::{CreateMode, Effect, Guard, Put, Warning};
 use zooscope_protocol::fact::FactPath;
 use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, Step};
 
@@ -64,10 +64,7 @@ pub(super) fn put(state: &ClusterState, put: &Put) -> Result<Draft, Refusal> {
                 directory: FactPath::from(&queue.items),
             },
         ],
-        ..Draft::new(
-            put.queue.clone(),
-            Confirmation::by_name(Prompt::QueueName, put.queue.name()),
-        )
+        ..Draft::for_queue(&put.queue)
     })
 }
 

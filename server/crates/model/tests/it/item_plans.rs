@@ -455,7 +455,8 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
             "{file}"
         );
         assert!(codes(&plan.warnings).contains(&"no_undo"), "{file}");
-        assert_eq!(plan.confirm.expected, SessionId(session).last8());
+        assert_eq!(plan.confirm.expected, at(queue).name());
+        assert_eq!(plan.work.identities[1].session, Some(SessionId(session)));
         assert_eq!(
             plan.work.identities.len(),
             2,

@@ -23,6 +23,7 @@ fact!(
     pub enum Prompt {
         LockName,
         QueueName,
+        /// Only in the audit entries of older versions.
         ItemName,
         ZnodeName,
         /// The first characters of a very long name.
@@ -33,7 +34,7 @@ fact!(
         ZnodeCount,
         /// The last 8 digits of the evicted session.
         SessionDigits,
-        /// The last 8 digits of the session that has taken the item.
+        /// The last 8 digits of the session that has taken the item. Only in the audit entries of older versions.
         ConsumerDigits,
         /// Stands in for a prompt that has lost its fact.
         Unknown,
