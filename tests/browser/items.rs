@@ -3,6 +3,7 @@
 use harness::browser::Browser;
 use harness::{Peer, encode_query, zookeeper};
 use serde_json::json;
+use zookeeper_client::Client;
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -176,6 +177,7 @@ async fn item_is_requeued_unless_taken() {
     wait_for_rows(&browser, "item", &expected).await;
 
     assert_taken_item_stays(&browser, &kazoo, &consumer, &expected).await;
+    return_by_force(&browser, &observer, expected[1]).await;
     browser.close().await;
 }
 
@@ -220,4 +222,35 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
 
     assert!(kazoo.finish("mail").await);
     wait_for_rows(browser, "item", &items[1..]).await;
+}
+
+/// The dialog names the item and its consumer, and asks for the name of the queue.
+async fn return_by_force(browser: &Browser, consumer: &Client, item: &str) {
+    let claim = format!("{LOCKING_QUEUE}/taken/{item}");
+    consumer
+        .create(&claim, b"mailer-07", &zookeeper::EPHEMERAL)
+        .await
+        .unwrap();
+    browser
+        .wait_for_text(&row_selector("item", item), "mailer-07")
+        .await;
+
+    click_in_row(browser, "item", item, "item-menu-button").await;
+    browser.click("item-give_back").await;
+    browser
+        .wait_for_text("[data-testid=plan-refused]", item)
+        .await;
+    browser.click("plan-force").await;
+
+    browser
+        .wait_for_texts("[data-testid=plan-course]", &[item, "mailer-07"])
+        .await;
+    browser
+        .wait_for_exact_text("dialog .expected", "mail")
+        .await;
+    browser.find(&format!("{EXECUTE}.danger")).await;
+
+    confirm_plan(browser, "the consumer hangs", "mail").await;
+    browser.wait_for_text(NEWEST_TOAST, "mailer-07").await;
+    assert!(consumer.check_stat(&claim).await.unwrap().is_none());
 }

@@ -469,11 +469,10 @@ async fn poison_item_is_fixed_from_its_row() {
     open_screen(&browser, &fixture.console, "problems").await;
     browser.click_selector(&format!("{open_row} {fix}")).await;
     assert!(plan_text(&browser).await.contains("mail-dead-letter"));
-    let confirmation = match browser.count(&format!("{PLAN_DIALOG} .expected")).await {
-        0 => String::new(),
-        _ => browser.text(&format!("{PLAN_DIALOG} .expected")).await,
-    };
-    confirm_plan(&browser, "it always fails", &confirmation).await;
+    browser
+        .wait_for_text(&format!("{PLAN_DIALOG} .plan-target"), "Item")
+        .await;
+    confirm_plan(&browser, "it always fails", "mail").await;
 
     let letters = fixture
         .console

@@ -26,7 +26,7 @@ use crate::components::{
     DialogKind, button, dialog_head, dynamic, form_footer, level_class, level_mark, modal, prose,
     skeleton, step_up_form, when,
 };
-use crate::format::Level;
+use crate::format::{Level, visible_name};
 use crate::memo::memo;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
@@ -272,15 +272,19 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             let force = can_force.then(|| button("plan-force", "Return by force…", replace));
             let buttons = view! { {again("Review again")} {force} }.into_any();
 
-            let title = match can_force {
-                true => "The consumer may still be working",
-                false => "This is not possible",
+            let title = match dialog.review.get_value() {
+                Review::Action(review) if can_force => {
+                    let item = visible_name(review.target_path().name());
+                    format!("The consumer may still be working on {item}")
+                }
+                _ => "This is not possible".to_owned(),
             };
+
             problem_banner(
                 Level::Warn,
                 "plan-refused",
                 BannerText {
-                    title,
+                    title: &title,
                     body: &error.message(),
                 },
                 buttons,

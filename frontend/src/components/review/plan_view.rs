@@ -11,7 +11,7 @@ use crate::components::{
     Dynamic, Icon, age, dialog_section, dynamic, excluded_znodes, icon, identity_table, level_mark,
     plan_changes, prose, risk_summary, sentences, steps_and_checks, warning_list, znode_table,
 };
-use crate::format::{Level, visible_name};
+use crate::format::{Level, identity_name, short_session, visible_name};
 use crate::memo::memo;
 use crate::state::{ActionReview, Stage};
 use crate::text;
@@ -19,7 +19,10 @@ use crate::text;
 /// Names the target of `review`, if there is one.
 pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let card = review.and_then(|review| {
-        let seen = review.seen.as_ref()?;
+        // The fix of a problem knows its item only from the plan.
+        let is_on_item = matches!(review.action, Action::GiveBack(_) | Action::DeadLetter(_));
+        let planned = plan.work.identities.first().filter(|_| is_on_item);
+        let seen = review.seen.as_ref().or(planned)?;
         let is_znode = matches!(review.action, Action::Fix(_)) || seen.path == review.scope;
         Some(target_card(if is_znode { "Znode" } else { "Item" }, seen))
     });
@@ -29,7 +32,7 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let effects = effects.filter(|effect| !is_folded(effect.code()));
 
     view! {
-        <ul class="plan-summary" data-testid="plan-course">{card} {effects.map(sentence).collect_view()}</ul>
+        <ul class="plan-summary" data-testid="plan-course">{card} {consumer_card(plan)} {effects.map(sentence).collect_view()}</ul>
         {risk_summary(&plan.warnings, &plan.notes)}
         {plan_changes(plan, charset)}
         {excluded_znodes(&plan.excluded)}
@@ -94,6 +97,30 @@ fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
         </li>
     }
     .into_any()
+}
+
+/// `None` unless the plan takes an item from a known consumer.
+fn consumer_card(plan: &Plan) -> Option<AnyView> {
+    let (Action::GiveBack(_), [_, claim]) = (&plan.work.action, plan.work.identities.as_slice())
+    else {
+        return None;
+    };
+
+    let name =
+        identity_name(claim.identity.as_deref()).or_else(|| claim.session.map(short_session))?;
+    let taken = claim.created;
+    let taken = claim
+        .has_stat()
+        .then(|| view! { <span class="soft">"for " {age(taken)}</span> });
+
+    let card = view! {
+        <li class="plan-target" data-testid="plan-consumer">
+            <span class="quiet">"Taken by"</span>
+            <span class="strong">{name}</span>
+            {taken}
+        </li>
+    };
+    Some(card.into_any())
 }
 
 fn sentence(effect: &Statement<action::Effect>) -> AnyView {

@@ -6,11 +6,11 @@
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{
-    ConsumerLibrary, Effect, GiveBack, Guard, IrreversibleChange, ReturnPosition, TailPosition,
-    TouchedZnode, Warning,
+    ConsumerLibrary, Effect, ExpectedZnode, GiveBack, Guard, IrreversibleChange, ReturnPosition,
+    TailPosition, TouchedZnode, Warning,
 };
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::{Refusal, SessionId, Step};
+use zooscope_protocol::{Refusal, SessionId, Step, ZnodePath};
 
 use super::checks::{expected_znode, identity_guards};
 use super::consumers::library;
@@ -18,6 +18,7 @@ use super::draft::Draft;
 use super::item_name::tail_prefix;
 use super::items::{QueuedItem, not_item};
 use crate::state::ClusterState;
+use crate::tree::Znode;
 
 pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft, Refusal> {
     let target = &action.target;
@@ -95,7 +96,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         effects: vec![effect, item.data_and_acl_kept()],
         identities: vec![
             expected_znode(&target.path, item.znode),
-            expected_znode(&claim, claim_znode),
+            expected_claim(state, &claim, claim_znode),
         ],
         ..Draft::for_queue(&item.queue_path)
     };
@@ -108,6 +109,24 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     }
 
     Ok(draft)
+}
+
+/// With the name of its consumer.
+fn expected_claim(state: &ClusterState, claim: &ZnodePath, znode: &Znode) -> ExpectedZnode {
+    let expected = expected_znode(claim, znode);
+    let consumer = state
+        .consumer(claim)
+        .or_else(|| Some(state.contender(claim)?.2));
+    let Some(consumer) = consumer else {
+        return expected;
+    };
+
+    let consumer = state.client_names().named(consumer);
+    ExpectedZnode {
+        identity: consumer.identity,
+        name_sources: consumer.name_sources,
+        ..expected
+    }
 }
 
 fn consumer_alive(session: Option<SessionId>, connected: Option<bool>) -> Refusal {
