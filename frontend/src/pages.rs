@@ -46,11 +46,8 @@ use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::Figure;
 use zooscope_protocol::{Lock, Queue};
 
-use crate::components::{
-    duration, elapsed_with_level, figure_level, lock_level, sparkline, text_of,
-};
-use crate::format::{Level, format_rate};
-use crate::memo::memo;
+use crate::components::{duration, elapsed_with_level, figure_level, lock_level, sparkline};
+use crate::format::Level;
 use crate::pages::list::Row;
 
 fn time_held(lock: Row<Lock>) -> AnyView {
@@ -79,24 +76,6 @@ fn oldest_item_age(queue: Row<Queue>) -> AnyView {
     let level = |queue: &Queue| figure_level(&queue.findings, Figure::OldestItem);
     let level = move || queue.read().as_ref().map_or(Level::Ok, level);
     elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
-}
-
-/// The rate is an average, which hides that consumers have stopped.
-fn out_rate(queue: Row<Queue>) -> AnyView {
-    let is_stalled = memo(move |_| {
-        let queue = queue.read();
-        queue
-            .as_ref()
-            .is_some_and(|queue| queue.stalled_since.is_some())
-    });
-    let hint = move || {
-        is_stalled
-            .get()
-            .then_some("No item is leaving at the moment")
-    };
-    let rate = text_of(queue, |queue| format_rate(queue.out_rate));
-
-    view! { <span class:quiet=is_stalled title=hint>{rate}</span> }.into_any()
 }
 
 fn depth_trend(queue: Row<Queue>) -> AnyView {

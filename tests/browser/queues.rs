@@ -49,9 +49,7 @@ async fn queue_list_is_live_filtered_and_sorted() {
         })
         .await;
 
-    browser
-        .click_selector(".segments .segment:nth-child(2)")
-        .await;
+    browser.click_selector(".t-queues .c-depth .sort").await;
     wait_for_rows(&browser, "queue", &[DEEP, OLD]).await;
     assert!(browser.location().await.contains("sort=depth"));
 
@@ -63,6 +61,7 @@ async fn queue_list_is_live_filtered_and_sorted() {
     open_queue(&browser, &kazoo, &observer).await;
     open_screen(&browser, &fixture.console, "queues?q=/queues/").await;
     check_new_items(&browser, &observer).await;
+    check_groups_and_rates(&browser).await;
     browser.close().await;
 }
 
@@ -113,6 +112,31 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     browser
         .wait_for_text("[data-testid=queue-page] .figures", "2")
         .await;
+}
+
+async fn check_groups_and_rates(browser: &Browser) {
+    let row = row_selector("queue", DEEP);
+    browser
+        .wait_for_text("[data-testid=queue-group]", "In use")
+        .await;
+    browser
+        .wait_for_texts("[data-testid=tiles]", &["Oldest item", "in /", " out"])
+        .await;
+    browser
+        .find(&format!("{row} .c-trend path.line[d^=M]"))
+        .await;
+
+    // Per second, these few items would stay below that number.
+    let is_per_minute = |text: &str| text.parse::<f64>().is_ok_and(|rate| rate >= 2.5);
+    browser
+        .wait_until_text(&format!("{row} .c-in"), "a rate per minute", is_per_minute)
+        .await;
+
+    browser.set_width(390).await;
+    browser
+        .wait_for_text(&format!("{row} .c-depth"), "queued")
+        .await;
+    browser.set_width(1440).await;
 }
 
 /// The list counts each new item.

@@ -23,6 +23,7 @@ const ONE_LINE_HEIGHT: f64 = 32.0;
 const DENSE_LINE_HEIGHT: f64 = 24.0;
 const DENSE_LINE_HEIGHT_ON_PHONES: f64 = 40.0;
 const CHART_LINE_HEIGHT: f64 = 36.0;
+const DETAIL_LINE_HEIGHT: f64 = 46.0;
 const TWO_LINE_HEIGHT: f64 = 56.0;
 const LANE_HEIGHT: f64 = 38.0;
 const SELECTED_ROW: &str = "[data-row][aria-selected=true]";
@@ -178,6 +179,8 @@ pub(crate) enum Lines {
     ByWidth,
     /// Like `ByWidth`, with room for a chart.
     WithChart,
+    /// Like `ByWidth`, with room for a line of small print.
+    WithDetail,
     Two,
     /// A lane of a chart, with room for two short lines.
     Lane,
@@ -224,7 +227,8 @@ fn scroll_container(
             Lines::Dense if browser::is_narrow() => DENSE_LINE_HEIGHT_ON_PHONES,
             Lines::Dense => DENSE_LINE_HEIGHT,
             Lines::Lane => LANE_HEIGHT,
-            Lines::ByWidth | Lines::WithChart if is_narrow => TWO_LINE_HEIGHT,
+            Lines::ByWidth | Lines::WithChart | Lines::WithDetail if is_narrow => TWO_LINE_HEIGHT,
+            Lines::WithDetail => DETAIL_LINE_HEIGHT,
             Lines::WithChart => CHART_LINE_HEIGHT,
             Lines::ByWidth => ONE_LINE_HEIGHT,
         }

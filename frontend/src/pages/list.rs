@@ -9,7 +9,7 @@ use zooscope_protocol::View;
 use crate::browser::{after_dialog_closes, closest_target};
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, ListState, dynamic, focus_selected_row, icon,
-    latest, loading_state, no_matches, option_control, slice_rows, virtual_rows,
+    latest, loading_state, no_matches, slice_rows, virtual_rows,
 };
 use crate::format::format_number;
 use crate::memo::memo;
@@ -22,6 +22,8 @@ pub(crate) const FIRST_ROWS: u32 = 100;
 pub(crate) const MAX_ROWS: u32 = View::MAX_ROWS;
 /// More rows are loaded when fewer than this many are left below the visible ones.
 pub(crate) const PRELOAD_ROWS: usize = 50;
+/// Of both lists that have groups: locks and queues.
+const GROUPED_COLUMN_COUNT: &str = "8";
 
 /// The current data of a row. A row that leaves the list keeps its last data.
 pub(crate) type Row<T> = Memo<Option<T>>;
@@ -445,12 +447,48 @@ pub(crate) fn load_more_rows(
     });
 }
 
-/// The sort order, taken from the URL, and its control.
-pub(crate) fn sort_control<T>(orders: &'static [UrlOption<T>]) -> (Memo<T>, AnyView)
-where
-    T: Copy + PartialEq + Send + Sync + 'static,
-{
+/// A second click returns to the default order, the first of `sorts`. Only paths ascend.
+pub(crate) fn sortable_title<T: Copy + PartialEq + Send + Sync + 'static>(
+    class: &'static str,
+    title: &'static str,
+    sort: T,
+    sorts: &'static [UrlOption<T>],
+) -> AnyView {
     let router = expect_context::<Router>();
-    let order = memo(move |_| router.option("sort", orders));
-    (order, option_control("Sort by", "sort", orders))
+    let option = sorts.iter().find(|option| option.value == sort);
+    let is_chosen = memo(move |_| router.option("sort", sorts) == sort);
+
+    let choose = move |_| {
+        let next = option.filter(|_| !is_chosen.get_untracked());
+        router.set_query("sort", next.map_or("", |option| option.in_url));
+    };
+    let direction = if option.is_some_and(|option| option.in_url == "path") {
+        "ascending"
+    } else {
+        "descending"
+    };
+
+    view! {
+        <span class=class role="columnheader" aria-sort=move || is_chosen.get().then_some(direction)>
+            <button type="button" class="sort" title=option.map(|option| option.label) on:click=choose>
+                {title} {icon(Icon::CHEVRON)}
+            </button>
+        </span>
+    }
+    .into_any()
+}
+
+/// A row with one cell across all columns.
+pub(crate) fn wide_row(
+    class: &'static str,
+    testid: &'static str,
+    index: Signal<usize>,
+    content: AnyView,
+) -> AnyView {
+    view! {
+        <div class=class role="row" data-testid=testid aria-rowindex=move || (index.get() + 2).to_string()>
+            <div class="c-wide" role="gridcell" aria-colspan=GROUPED_COLUMN_COUNT>{content}</div>
+        </div>
+    }
+    .into_any()
 }

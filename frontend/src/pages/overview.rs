@@ -7,28 +7,21 @@ use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{View, ZnodePath};
 
 use self::figures::key_figures;
-use crate::components::{
-    Icon, absence_note, blind_spots, dynamic, icon, keyed_rows, latest, level_class, level_mark,
-    loading_state, path_text, span_control, text_of, when, worst_level,
-};
-use crate::format::{Level, format_number};
+use crate::components::{Icon, blind_spots, dynamic, icon, loading_state, span_control, when};
 use crate::memo::memo;
 use crate::pages::applications::application_section;
-use crate::pages::charts::depth_strip;
 use crate::pages::contention::contention_section;
 use crate::pages::demo_hints::demo_hints;
 use crate::pages::ensemble::health_panel;
+use crate::pages::events;
 use crate::pages::files::activity::activity_panels;
 use crate::pages::files::start::start_verdicts;
 use crate::pages::first_steps::first_steps;
 use crate::pages::problem::parts::caveat_note;
 use crate::pages::problem::problem_banner;
-use crate::pages::{events, oldest_item_age};
-use crate::router::{Page, Router};
+use crate::pages::queues::worst_queues;
+use crate::router::Router;
 use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view};
-use crate::text;
-
-const MAX_QUEUES: usize = 4;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
@@ -55,7 +48,7 @@ pub(crate) fn Overview() -> impl IntoView {
             {first_steps(summary)}
             {when(is_used, move || key_figures(summary))}
             {contention_section(summary)}
-            <div class="overview-pair">{queue_section(summary)} {has_servers.then(health_panel)}</div>
+            <div class="overview-pair">{worst_queues(summary)} {has_servers.then(health_panel)}</div>
             {when(move || shows_applications() && is_used(), application_section)}
         }
         .into_any()
@@ -106,80 +99,4 @@ fn verdict(has_deadlocks: bool) -> impl IntoView + use<> {
     };
 
     verdict.map(|(class, symbol, label)| view! { <span class=class>{icon(symbol)} {label}</span> })
-}
-
-fn queue_section(summary: Memo<Summary>) -> AnyView {
-    let router = expect_context::<Router>();
-    let all_queues = memo(move |_| text::all_of(summary.read().queues, "queues"));
-    let paths = memo(move |_| {
-        let summary = summary.read();
-        let queues = summary.top_queues.iter().take(MAX_QUEUES);
-        queues
-            .map(|queue| queue.path.to_string())
-            .collect::<Vec<_>>()
-    });
-
-    let is_empty = memo(move |_| paths.with(Vec::is_empty));
-
-    view! {
-        <section class="panel" data-testid="overview-queues">
-            <header class="panel-head">
-                <h2>"Queues"</h2>
-                <span class="spacer"></span>
-                <a class="link" href=router.live_href(Page::Queues)>{all_queues}</a>
-            </header>
-            <table class="summary o-queues" class:none=is_empty aria-label="Queues">
-                <thead>
-                    <tr>
-                        <th scope="col" class="o-path">"Queue"</th>
-                        <th scope="col" class="o-map">"Depth"</th>
-                        <th scope="col" class="o-who">"State"</th>
-                        <th scope="col" class="o-count right">"Items"</th>
-                        <th scope="col" class="o-time right">"Oldest"</th>
-                    </tr>
-                </thead>
-                <tbody>{keyed_rows(move || paths.get(), move |path, _| queue_row(summary, path))}</tbody>
-            </table>
-            {dynamic(move || is_empty.get().then(|| absence_note("No queues found")))}
-        </section>
-    }
-    .into_any()
-}
-
-fn queue_row(summary: Memo<Summary>, path: String) -> AnyView {
-    let router = expect_context::<Router>();
-    let own_path = path.clone();
-
-    let queue = latest(move || {
-        let summary = summary.read();
-        let mut queues = summary.top_queues.iter();
-        queues
-            .find(|queue| queue.path.as_str() == own_path)
-            .cloned()
-    });
-
-    let level = move || {
-        queue
-            .read()
-            .as_ref()
-            .map_or(Level::Ok, |queue| worst_level(&queue.findings))
-    };
-
-    let problem_class = move || format!("o-who o-state {}", level_class(level()));
-
-    view! {
-        <tr data-testid="overview-queue" data-path=path.clone()>
-            <td class="o-path mono">
-                <span class="o-mark">{dynamic(move || level_mark(level()))}</span>
-                <a class="row-link" href=router.live_href(Page::Queue(path.clone()))>{path_text(&path)}</a>
-            </td>
-            <td class=move || format!("o-map {}", level_class(level()))>{depth_strip(path.clone())}</td>
-            <td class=problem_class>{text_of(queue, text::queue_state)}</td>
-            <td class="right num strong" data-label="Items">
-                {text_of(queue, |queue| format_number(u64::from(queue.depth)))}
-            </td>
-            <td class="right" data-label="Oldest item">{oldest_item_age(queue)}</td>
-        </tr>
-    }
-    .into_any()
 }

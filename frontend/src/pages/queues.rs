@@ -1,21 +1,27 @@
-//! The list of queues.
+//! The list of queues, and its worst rows for the Overview.
+
+mod rows;
 
 use leptos::prelude::*;
+use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::QueueList;
-use zooscope_protocol::{Queue, View};
+use zooscope_protocol::view::{Overview, QueueList};
+use zooscope_protocol::{Queue, Timestamp, View, ZnodePath};
 
+use self::rows::{heading_row, queue_row, queue_table};
 use crate::components::{
-    Icon, Lines, dynamic, highlighted, level_mark, nothing_detected, path_text, text_of,
-    worst_level,
+    FilterField, Icon, ListHandle, ListState, Tile, absence_note, dynamic, latest, level_class,
+    loading_state, no_matches, nothing_detected, span_control, tiles, when, worst_level,
 };
-use crate::format::{Level, format_number, format_rate, recipe_title};
+use crate::format::{Level, format_number, or_unknown, visible_name};
+use crate::lists::{QueueLine, queue_lines};
 use crate::memo::memo;
-use crate::pages::list::{Column, List, ListHead, Row, list_page, sort_control, use_list};
-use crate::pages::queue::{format_optional_count, queue_page};
-use crate::pages::{depth_trend, oldest_item_age, out_rate};
-use crate::router::{Page, UrlOption};
+use crate::pages::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
+use crate::router::{Page, Router, UrlOption};
+use crate::state::{ClusterState, Stream, use_view};
 use crate::text;
+
+const MAX_OVERVIEW_ROWS: usize = 4;
 
 const SORTS: [UrlOption<QueueSort>; 4] = [
     UrlOption {
@@ -26,108 +32,196 @@ const SORTS: [UrlOption<QueueSort>; 4] = [
     UrlOption {
         value: QueueSort::Depth,
         in_url: "depth",
-        label: "Most items",
+        label: "Most items first",
     },
     UrlOption {
         value: QueueSort::Oldest,
         in_url: "oldest",
-        label: "Oldest item",
+        label: "Oldest item first",
     },
     UrlOption {
         value: QueueSort::Path,
         in_url: "path",
-        label: "Path",
+        label: "Sort by path",
     },
-];
-
-const RATE_HINT: &str = "The average of the last minute";
-
-const COLUMNS: &[Column<Row<Queue>>] = &[
-    Column::untitled("c-sev", "Problems", |queue| {
-        let level = memo(move |_| {
-            queue
-                .read()
-                .as_ref()
-                .map_or(Level::Ok, |queue| worst_level(&queue.findings))
-        });
-        dynamic(move || level_mark(level.get())).into_any()
-    }),
-    Column::new("c-path mono", "Path", |queue| {
-        let path = queue
-            .read_untracked()
-            .as_ref()
-            .map(|queue| queue.path.to_string());
-        path_text(&path.unwrap_or_default()).into_any()
-    }),
-    Column::new("c-recipe soft fill", "Recipe", |queue| {
-        let names = text_of(queue, |queue| queue.recipe.to_string());
-        let label = text_of(queue, |queue| {
-            queue
-                .application
-                .clone()
-                .unwrap_or_else(|| recipe_title(&queue.recipe, text::queue_kind(queue.kind)))
-        });
-        view! { <span title=names>{label}</span> }.into_any()
-    }),
-    Column::new("c-state", "State", |queue| {
-        text_of(queue, text::queue_state).into_any()
-    }),
-    Column::new("c-depth right num strong", "Depth", |queue: Row<Queue>| {
-        highlighted(queue, |queue| format_number(u64::from(queue.depth)))
-    })
-    .narrow_suffix(" queued"),
-    Column::new("c-trend", "Last 5 min", depth_trend),
-    Column::new("c-oldest right", "Oldest", oldest_item_age),
-    Column::new("c-in right num", "In/s, 1 min", |queue: Row<Queue>| {
-        text_of(queue, |queue| format_rate(queue.in_rate)).into_any()
-    })
-    .hint(RATE_HINT),
-    Column::new("c-out right num", "Out/s, 1 min", out_rate).hint(RATE_HINT),
-    Column::new("c-flight right num", "In flight", |queue| {
-        highlighted(queue, |queue| format_optional_count(queue.in_flight))
-    }),
-    Column::new("c-consumers right num", "Consumers", |queue| {
-        highlighted(queue, |queue| format_optional_count(queue.consumers))
-    }),
 ];
 
 #[component]
 pub(crate) fn Queues() -> impl IntoView {
-    let (sort, sort_options) = sort_control(&SORTS);
+    let router = expect_context::<Router>();
+    let sort = memo(move |_| router.option("sort", &SORTS));
     let data = use_list(move |query, limit| View::Queues {
         query,
         sort: sort.get(),
         limit,
     });
 
-    let list = List {
-        class: "t-queues",
-        lines: Lines::ByWidth,
-        title: "Queues",
-        row_testid: "queue-row",
-        filter_hint: "path",
-        filter_label: "Filter queues by path",
-        columns: COLUMNS,
-        keys: |list: &QueueList| {
-            let rows = list.rows.iter();
-            rows.map(|queue| queue.path.to_string()).collect()
-        },
-        total: |list| list.total,
-        find: |list, path| {
-            list.rows
-                .iter()
-                .find(|queue| queue.path.as_str() == path)
-                .cloned()
-        },
-        page: Page::Queue,
-        detail: queue_page,
-        row_class: |_| "",
-        empty_state: || nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
+    let overview = use_view(|| View::Overview).select(Overview::clone);
+    let has_queues = move || overview.read().queues > 0;
+    let has_evidence = expect_context::<ClusterState>().has_evidence;
+    let answer = memo(move |_| {
+        let overview = overview.read();
+        let levels = overview
+            .top_queues
+            .iter()
+            .map(|queue| worst_level(&queue.findings));
+        let level = levels.max().filter(|_| has_evidence.get())?;
+        Some((text::queues_headline(&overview.queue_totals), level))
+    });
+
+    let headline = move || match answer.get() {
+        Some(((subject, rest), level)) => {
+            view! { <span class=level_class(level)>{subject}</span> {rest} }.into_any()
+        }
+        None => "Queues".into_any(),
     };
 
-    let head = ListHead {
-        tools: Some(sort_options),
-        notes: None,
+    view! {
+        <section class="page locks-page queues-page" aria-label="Queues" data-testid="queues-page">
+            <header class="page-head">
+                <h1 class="headline" data-testid="queues-headline">{dynamic(headline)}</h1>
+                <span class="spacer"></span>
+                <FilterField hint="Filter by path" label="Filter queues by path"/>
+                {when(move || !router.is_rewound(), span_control)}
+            </header>
+            {when(has_queues, move || total_tiles(overview))}
+            {grouped_list(data)}
+        </section>
+    }
+}
+
+fn total_tiles(overview: Memo<Overview>) -> AnyView {
+    let clock = expect_context::<Stream>().clock;
+    let part = move |read: fn(&Overview) -> String| Signal::derive(move || read(&overview.read()));
+    let tile = |label: &'static str, figure: Signal<String>, note: Signal<String>| Tile {
+        label,
+        figure,
+        note,
+        level: Signal::stored(Level::Ok),
+        trend: None,
     };
-    list_page(list, data, head)
+
+    let oldest_age = Signal::derive(move || {
+        let oldest = overview.read().queue_totals.oldest.clone();
+        let age = oldest.map(|(created, _)| Elapsed::running(created, Bound::Exact));
+        or_unknown(age.map(|age| age.text(Timestamp(clock.now()))))
+    });
+    let oldest_queue = part(|overview| match &overview.queue_totals.oldest {
+        Some((_, path)) => format!("in {}", visible_name(path.as_str())),
+        None => String::new(),
+    });
+    let out_rate = part(|overview| match overview.queue_totals.out_rate {
+        None => "not measured".to_owned(),
+        rate => format!("in · {} out", text::items_per_minute(rate)),
+    });
+
+    tiles(vec![
+        tile(
+            "Items",
+            part(|overview| format_number(overview.items)),
+            part(|overview| in_queues(overview.queues)),
+        ),
+        tile("Oldest item", oldest_age, oldest_queue),
+        tile(
+            "Per minute",
+            part(|overview| text::items_per_minute(overview.queue_totals.in_rate)),
+            out_rate,
+        ),
+        tile(
+            "Dead letters",
+            part(|overview| format_number(overview.queue_totals.dead_letters)),
+            part(|overview| in_queues(overview.queue_totals.dead_letter_queues)),
+        ),
+    ])
+}
+
+fn in_queues(count: u32) -> String {
+    match count {
+        0 => String::new(),
+        _ => format!("in {}", text::many(count.into(), "queue", "queues")),
+    }
+}
+
+fn grouped_list(ListData { view, limit, query }: ListData) -> AnyView {
+    let handle = ListHandle::with_groups();
+    let last_source = StoredValue::new(None);
+    let lines = memo(move |before: Option<&Vec<QueueLine>>| {
+        let source = view.source();
+        let is_same = last_source.with_value(|last| *last == source);
+        last_source.set_value(source);
+
+        let pinned = before.filter(|_| handle.is_paused() && is_same);
+        let pinned = pinned.map(Vec::as_slice).unwrap_or_default();
+        view.read(|list: &QueueList| queue_lines(list, pinned))
+            .unwrap_or_default()
+    });
+    let ordered = handle.stable_order(lines, move || view.source());
+    let shown = memo(move |_| ordered.read().keys.clone());
+
+    let counts = view.select(|list: &QueueList| (list.rows.len(), list.total));
+    let count = move || {
+        let (loaded, total) = counts.get();
+        RowCount { loaded, total }
+    };
+    load_more_rows(limit, handle, count);
+
+    let row = move |line: QueueLine, index: Signal<usize>| match line {
+        QueueLine::Heading(group) => heading_row(view, group, index),
+        QueueLine::Queue(path) => {
+            let wanted = path.clone();
+            let queue =
+                latest(move || view.read(|list: &QueueList| find_queue(&list.rows, &wanted))?);
+            queue_row("queue-row", &path, queue, index)
+        }
+    };
+
+    let state = memo(move |_| {
+        ListState::of(view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
+    });
+    let rows = move || match state.get() {
+        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Empty => nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
+        ListState::NoMatch => no_matches("q"),
+        ListState::Rows => untrack(|| queue_table(handle, Some(&SORTS), shown, row)),
+    };
+
+    view! { {dynamic(rows)} {dynamic(move || truncated_note(count()))} }.into_any()
+}
+
+/// The panel of the Overview.
+pub(super) fn worst_queues(overview: Memo<Overview>) -> AnyView {
+    let router = expect_context::<Router>();
+    let all_queues = memo(move |_| text::all_of(overview.read().queues, "queues"));
+    let paths = memo(move |_| {
+        let overview = overview.read();
+        let queues = overview.top_queues.iter().take(MAX_OVERVIEW_ROWS);
+        queues.map(|queue| queue.path.clone()).collect::<Vec<_>>()
+    });
+    let is_empty = memo(move |_| paths.with(Vec::is_empty));
+
+    let handle = ListHandle::new();
+    let ordered = handle.stable_order(paths, || ());
+    let shown = memo(move |_| ordered.read().keys.clone());
+    let row = move |path: ZnodePath, index: Signal<usize>| {
+        let wanted = path.clone();
+        let queue = latest(move || find_queue(&overview.read().top_queues, &wanted));
+        queue_row("overview-queue", &path, queue, index)
+    };
+
+    view! {
+        <section class="panel" data-testid="overview-queues">
+            <header class="panel-head">
+                <h2>"Queues"</h2>
+                <span class="spacer"></span>
+                <a class="link" href=router.live_href(Page::Queues)>{all_queues}</a>
+            </header>
+            {when(move || !is_empty.get(), move || queue_table(handle, None, shown, row))}
+            {dynamic(move || is_empty.get().then(|| absence_note("No queues found")))}
+        </section>
+    }
+    .into_any()
+}
+
+fn find_queue(queues: &[Queue], path: &ZnodePath) -> Option<Queue> {
+    queues.iter().find(|queue| queue.path == *path).cloned()
 }

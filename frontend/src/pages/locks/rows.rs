@@ -16,13 +16,13 @@ use crate::format::{Level, format_rate, recipe_title, visible_name};
 use crate::lists::{LockGroup, OpenParts};
 use crate::memo::memo;
 use crate::pages::heat::{heat_legend, heat_strip};
-use crate::pages::list::{Column, Row, Table, cells, grid, row_attributes};
+use crate::pages::list::{
+    Column, Row, Table, cells, grid, row_attributes, sortable_title, wide_row,
+};
 use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, Rewind, ViewHandle};
 use crate::text;
-
-const COLUMN_COUNT: &str = "8";
 
 const LOCK_COLUMNS: &[Column<Row<Lock>>] = &[
     Column::new("c-path", "Lock", lock_name),
@@ -121,37 +121,6 @@ pub(super) fn lock_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     };
     let count = memo(move |_| keys.with(Vec::len));
     rows_box("locks-box", count, grid(handle, table, keys, row))
-}
-
-/// A second click returns to the default order.
-fn sortable_title(
-    class: &'static str,
-    title: &'static str,
-    sort: LockSort,
-    sorts: &'static [UrlOption<LockSort>],
-) -> AnyView {
-    let router = expect_context::<Router>();
-    let option = sorts.iter().find(|option| option.value == sort);
-    let is_chosen = memo(move |_| router.option("sort", sorts) == sort);
-
-    let choose = move |_| {
-        let next = option.filter(|_| !is_chosen.get_untracked());
-        router.set_query("sort", next.map_or("", |option| option.in_url));
-    };
-    let direction = if sort == LockSort::Path {
-        "ascending"
-    } else {
-        "descending"
-    };
-
-    view! {
-        <span class=class role="columnheader" aria-sort=move || is_chosen.get().then_some(direction)>
-            <button type="button" class="sort" title=option.map(|option| option.label) on:click=choose>
-                {title} {icon(Icon::CHEVRON)}
-            </button>
-        </span>
-    }
-    .into_any()
 }
 
 pub(super) fn lock_row(view: ViewHandle, path: ZnodePath, index: Signal<usize>) -> AnyView {
@@ -481,19 +450,4 @@ pub(super) fn heading_row(
         {when(has_legend, heat_legend)}
     };
     wide_row("row group-row", "lock-group", index, content.into_any())
-}
-
-/// A row with one cell across all columns.
-fn wide_row(
-    class: &'static str,
-    testid: &'static str,
-    index: Signal<usize>,
-    content: AnyView,
-) -> AnyView {
-    view! {
-        <div class=class role="row" data-testid=testid aria-rowindex=move || (index.get() + 2).to_string()>
-            <div class="c-wide" role="gridcell" aria-colspan=COLUMN_COUNT>{content}</div>
-        </div>
-    }
-    .into_any()
 }

@@ -335,6 +335,13 @@ impl Queue {
         })
     }
 
+    /// Whether a finding is more than a notice.
+    pub fn has_problem(&self) -> bool {
+        self.findings
+            .iter()
+            .any(|finding| HarmLevel::of(finding).is_problem())
+    }
+
     /// A queue that only fills is listed with those that fall behind, although a batch may yet drain it.
     fn state_rank(&self) -> i64 {
         const MIN_DEPTH: u32 = 20;

@@ -35,7 +35,7 @@ pub use locks::{
     FamiliesQuery, IsLockQuery, LockDetail, LockList, LockListQuery, LockQuery, LockScope,
     LocksQuery, MemberQuery, SectionCounts,
 };
-pub use overview::{Overview, OverviewQuery, StatusQuery};
+pub use overview::{Overview, OverviewQuery, QueueTotals, StatusQuery};
 pub use problems::ProblemFilter;
 pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{

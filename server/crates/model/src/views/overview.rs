@@ -5,14 +5,16 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, StatusQuery};
-use zooscope_protocol::{ClusterInfo, Lock, LockFamily, LockKind, Queue, ZnodePath};
+use zooscope_protocol::redact::{Reader, Redact};
+use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, QueueTotals, StatusQuery};
+use zooscope_protocol::{
+    ClusterInfo, Lock, LockFamily, LockKind, Queue, QueueKind, QueueState, ZnodePath,
+};
 
 use super::families::folded_families;
 use super::locks::{has_problem, is_folded, summary};
 use super::queues::{all_queues, item_count};
-use super::{Query, deadlocks, lock, queue, queue_paths};
+use super::{Query, deadlocks, lock, queue};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -79,6 +81,7 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         limit: MAX_FINDINGS,
     };
     let listed = query.answer(revision, reader);
+    let queues = worst_first(revision);
 
     Overview {
         locks: saturating_u32(elections.len() + others.len()),
@@ -97,7 +100,8 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         finding_counts: listed.counts,
         top_locks: top_locks(revision, contended),
         top_families: top_families(revision),
-        top_queues: top_queues(revision),
+        top_queues: queues.iter().take(MAX_ROWS).cloned().collect(),
+        queue_totals: queue_totals(queues, reader),
         deadlocks: deadlocks(revision),
     }
 }
@@ -167,14 +171,52 @@ fn top_families(revision: &Revision) -> Vec<LockFamily> {
     families
 }
 
-fn top_queues(revision: &Revision) -> Vec<Queue> {
+fn worst_first(revision: &Revision) -> Vec<Queue> {
     let causes = revision.causes();
-
-    let mut paths = queue_paths(revision, "", QueueSort::Worst);
-    paths.sort_by_key(|path| causes.level(path).rank());
-    paths.truncate(MAX_ROWS);
-    paths
-        .iter()
+    let mut queues: Vec<Queue> = all_queues(revision)
         .filter_map(|path| queue(revision, path))
-        .collect()
+        .collect();
+
+    queues.sort_by_cached_key(|queue| {
+        let harm = causes.level(&queue.path).rank();
+        (harm, queue.sort_key(QueueSort::Worst), queue.path.clone())
+    });
+    queues
+}
+
+/// `queues` has the worst first.
+fn queue_totals(mut queues: Vec<Queue>, reader: &dyn Reader) -> QueueTotals {
+    // A hidden finding must not be counted.
+    queues.redact(reader);
+
+    let troubled = || queues.iter().filter(|queue| queue.has_problem());
+    let worst_state = troubled().next().and_then(|queue| queue.state);
+    let in_worst_state = troubled().filter(|queue| queue.state == worst_state);
+
+    let (dead, live): (Vec<&Queue>, Vec<&Queue>) = queues
+        .iter()
+        .partition(|queue| queue.kind == QueueKind::DeadLetter);
+    let due = live
+        .iter()
+        .filter(|queue| queue.state != Some(QueueState::Scheduled));
+    let oldest = due
+        .filter_map(|queue| Some((queue.oldest?, &queue.path)))
+        .min();
+    let sum = |rate: fn(&Queue) -> Option<f64>| {
+        live.iter()
+            .copied()
+            .filter_map(rate)
+            .reduce(|sum, rate| sum + rate)
+    };
+
+    QueueTotals {
+        with_problem: saturating_u32(troubled().count()),
+        worst_state,
+        in_worst_state: saturating_u32(in_worst_state.count()),
+        oldest: oldest.map(|(created, path)| (created, path.clone())),
+        in_rate: sum(|queue| queue.in_rate),
+        out_rate: sum(|queue| queue.out_rate),
+        dead_letters: dead.iter().map(|queue| u64::from(queue.depth)).sum(),
+        dead_letter_queues: saturating_u32(dead.iter().filter(|queue| queue.depth > 0).count()),
+    }
 }

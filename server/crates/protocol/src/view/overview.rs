@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::Deadlock;
 use crate::finding::FindingCount;
 use crate::redact::{Reader, Redact};
-use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue};
+use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue, QueueState, Timestamp, ZnodePath};
 
 /// The state of the cluster's mirror.
 #[derive(Debug, Clone, Copy)]
@@ -41,6 +41,7 @@ pub struct Overview {
     pub queues: u32,
     /// The number of items in all queues.
     pub items: u64,
+    pub queue_totals: QueueTotals,
     pub deadlocks: Vec<Deadlock>,
     /// The worst findings, at most 20.
     pub findings: Vec<Finding>,
@@ -51,8 +52,28 @@ pub struct Overview {
     pub top_locks: Vec<Lock>,
     /// The busiest families, at most 5, by pattern.
     pub top_families: Vec<LockFamily>,
-    /// The queues with the oldest items, at most 10. Those with problems are first.
+    /// The worst queues, at most 10.
     pub top_queues: Vec<Queue>,
+}
+
+/// The figures of all queues that the reader can see.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct QueueTotals {
+    /// The number of queues that have a problem.
+    pub with_problem: u32,
+    /// The state of the worst of them.
+    pub worst_state: Option<QueueState>,
+    /// How many of them are in that state.
+    pub in_worst_state: u32,
+    /// When the oldest item was created, and its queue. Without dead letters, and queues whose items are not due.
+    pub oldest: Option<(Timestamp, ZnodePath)>,
+    /// New items per second, without dead letters. `None` if no queue has a rate.
+    pub in_rate: Option<f64>,
+    /// The same for removed items.
+    pub out_rate: Option<f64>,
+    pub dead_letters: u64,
+    /// The number of directories that contain them.
+    pub dead_letter_queues: u32,
 }
 
 impl Redact for ClusterInfo {
