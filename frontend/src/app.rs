@@ -248,8 +248,8 @@ fn main_content(
         let route = router.route()?;
         let page = match route.page {
             _ if is_first_start() => Page::Clusters,
-            // A lock has a page of its own, not a pane beside its list.
-            page @ Page::Lock(_) => page,
+            // A lock or a queue has a page of its own, not a pane beside its list.
+            page @ (Page::Lock(_) | Page::Queue(_)) => page,
             page => page.list_page(),
         };
         Some((route.cluster, page))
@@ -325,7 +325,8 @@ fn page_view(page: &Page) -> AnyView {
         Page::Locks => pages::locks::Locks().into_any(),
         Page::Lock(path) => untrack(|| pages::lock::lock_page(path.clone())),
         Page::Family(pattern) => pages::locks::family_page(pattern.clone()),
-        Page::Queues | Page::Queue(_) => pages::queues::Queues().into_any(),
+        Page::Queues => pages::queues::Queues().into_any(),
+        Page::Queue(path) => untrack(|| pages::queue::queue_page(path.clone())),
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::waits::Waits().into_any(),
         Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),

@@ -27,7 +27,7 @@ pub(crate) mod oversize;
 pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod problems;
-mod queue;
+pub(crate) mod queue;
 pub(crate) mod queues;
 mod recipe_form;
 pub(crate) mod recipes;
