@@ -225,7 +225,7 @@ struct DemoFlags {
 
 #[derive(Debug, Clone, Copy, Args)]
 struct PaceFlag {
-    /// Begin with the stuck lock, the poison item and the deadlock, instead of one after the other.
+    /// Begin with the stuck lock, the hung consumer, the poison item and the deadlock, instead of one after the other.
     #[arg(long)]
     fast_forward: bool,
 }

@@ -9,6 +9,7 @@ use crate::{ApiClient, eventually};
 /// The cluster of `zooscope demo`.
 pub const DEMO: &str = "demo";
 pub const BILLING: &str = "/app/locks/billing";
+pub const THUMBS: &str = "/jobs/thumbs";
 
 // The keys of problems.
 pub const STUCK_LOCK: &str = "lock:/app/locks/billing";

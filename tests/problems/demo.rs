@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use harness::console::CLUSTER;
 use harness::demo::{
-    BILLING, DEADLOCK, DEMO, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK, open_problems,
-    wait_for_problem,
+    BILLING, DEADLOCK, DEMO, POISON_ITEM, STORY_TIMEOUT, STUCK_ITEM, STUCK_LOCK, THUMBS,
+    open_problems, wait_for_problem,
 };
 use harness::peers::workload_options;
 use harness::zookeeper::options;
@@ -16,6 +16,7 @@ use zooscope_demo::workload::Workload;
 use zooscope_demo::{ClientEvent, ClientLog, Pace};
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
 use zooscope_protocol::finding::HarmLevel;
+use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::problem::{Fix, ProblemRow};
 use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::view::ApplicationList;
@@ -44,6 +45,7 @@ const QUEUES: [&str; 5] = [
     "/jobs/thumbs",
     "/jobs/webhooks",
 ];
+const HUNG_CONSUMER: &str = "thumbnailer-03";
 
 type Holders = BTreeMap<String, BTreeSet<String>>;
 
@@ -96,7 +98,37 @@ async fn demo_blames_the_hanging_worker_first() {
     assert_eq!(connect.split(',').count(), 3, "{connect}");
 
     tokio::join!(follow_story(&console), compare_locks_with_log(&console));
+    wait_for_hung_consumer(&console).await;
     wait_for_healthy_kafka(&console).await;
+}
+
+/// The consumer already hangs when the lock turns critical, although it is not a problem yet.
+async fn wait_for_hung_consumer(console: &Console) {
+    /// About three times the longest work on an item.
+    const MIN_HANG_MS: u64 = 8_000;
+
+    let url = format!("/clusters/demo/history/lock?path={THUMBS}");
+    let has_hung_consumer = |timeline: &LockTimeline| {
+        timeline.contenders.iter().any(|claim| {
+            claim.identity.as_deref() == Some(HUNG_CONSUMER)
+                && claim.ended.is_none()
+                && claim.joined.millis_until(timeline.to) >= MIN_HANG_MS
+        })
+    };
+    let timeline = console.wait_for_json(&url, has_hung_consumer).await;
+
+    for consumer in ["thumbnailer-01", "thumbnailer-02", HUNG_CONSUMER] {
+        let claims = timeline.contenders.iter();
+        let count = claims
+            .filter(|claim| claim.identity.as_deref() == Some(consumer))
+            .count();
+        assert!(count >= 10, "{consumer} took {count} items");
+    }
+
+    let url = format!("/clusters/demo/queues/at?path={THUMBS}");
+    console
+        .wait_for_json(&url, |body: &QueueBody| body.queue.depth >= 6)
+        .await;
 }
 
 async fn wait_for_healthy_kafka(console: &Console) {
@@ -139,8 +171,10 @@ async fn follow_story(console: &Console) {
     assert_eq!(critical.blocker, warning.blocker);
     assert_eq!(critical.harm.blocked, 7);
 
-    for problem in open_problems(console, DEMO).await {
-        let is_later = [POISON_ITEM, DEADLOCK].contains(&problem.key.as_str());
+    let problems = open_problems(console, DEMO).await;
+    assert_eq!(problems[0].key.as_str(), STUCK_LOCK);
+    for problem in problems {
+        let is_later = [STUCK_ITEM, POISON_ITEM, DEADLOCK].contains(&problem.key.as_str());
         assert!(!is_later, "{problem:?}");
     }
 
@@ -298,8 +332,11 @@ async fn fix_poison_item(console: &Console) {
 }
 
 async fn fix_stuck_item(console: &Console) {
+    let blames_consumer = |problem: &ProblemRow| problem.blocker.as_deref() == Some(HUNG_CONSUMER);
+    wait_for_problem(console, CLUSTER, STUCK_ITEM, blames_consumer).await;
+
     take_fix(console, wait_for_fix(console, STUCK_ITEM).await).await;
-    wait_for_loss(console, "/jobs/thumbs").await;
+    wait_for_loss(console, THUMBS).await;
     wait_until_gone(console, STUCK_ITEM).await;
 }
 

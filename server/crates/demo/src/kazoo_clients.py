@@ -1,8 +1,8 @@
 """The kazoo clients of Zooscope's demo, each with a session of its own.
 
 Arguments: the connect string of each host, separated by spaces; the seconds between two deadlocks; and the seconds for which a fixed
-fault stays away. The deadlocks begin with the first line of its standard input, and it exits when that is closed. It writes one JSON
-object per event to the standard output.
+fault stays away. The lines `hang` and `deadlock` on its standard input begin these faults, and it exits when that is closed. It writes
+one JSON object per event to the standard output.
 """
 
 import contextlib
@@ -11,6 +11,7 @@ import json
 import logging
 import math
 import os
+import random
 import sys
 import threading
 import time
@@ -25,7 +26,9 @@ logging.disable(logging.CRITICAL)
 HOSTS = itertools.cycle(sys.argv[1].split())
 DEADLOCK_PERIOD = float(sys.argv[2])
 FIX_DURATION = float(sys.argv[3])
+MAX_DEPTH = 200
 CLIENTS = []
+next_hang = math.inf
 next_deadlock = math.inf
 
 
@@ -129,9 +132,9 @@ def candidate(path, term):
     return behavior
 
 
-def producer(make, path, interval, priority=lambda number: 100):
+def producer(path, interval, priority):
     def behavior(client):
-        queue = make(client.zk, path)
+        queue = Queue(client.zk, path)
         number = last_depth = slow_until = 0
         while True:
             # Consumers take at most two items in one interval, so the user has deleted the others.
@@ -141,7 +144,7 @@ def producer(make, path, interval, priority=lambda number: 100):
             last_depth = depth
 
             number += 1
-            if depth < 200:
+            if depth < MAX_DEPTH:
                 data = json.dumps({"number": number, "from": client.name}).encode()
                 queue.put(data, priority=priority(number))
                 client.report("enqueued", queue=path)
@@ -163,32 +166,49 @@ def queue_consumer(path, work):
     return behavior
 
 
-def locking_consumer(path, work):
+def gallery(path, interval):
     def behavior(client):
         queue = LockingQueue(client.zk, path)
-        if queue.get(timeout=5) is None:
-            return
-        client.report("took", queue=path)
-        time.sleep(work)
-        client.report("finished" if queue.consume() else "failed", queue=path)
+        for number in itertools.count(1):
+            if len(queue) < MAX_DEPTH:
+                product = random.choice(["chair", "lamp", "shoe", "vase"])
+                queue.put(json.dumps({"image": f"{product}-{number:04}.jpg", "width": 320}).encode())
+                client.report("enqueued", queue=path)
+            time.sleep(interval)
 
     return behavior
 
 
-def stuck_consumer(path):
-    """Takes one item and never finishes it."""
+def postpone_hang(seconds):
+    global next_hang
+    next_hang = time.monotonic() + seconds
+
+
+def thumbnailer(path, work, may_hang):
+    def hang(queue):
+        """Keeps the item until the user takes it away."""
+        try:
+            # kazoo raises an error unless another consumer has taken the item meanwhile.
+            with contextlib.suppress(NoNodeError):
+                while queue.holds_lock():
+                    time.sleep(2)
+        finally:
+            postpone_hang(FIX_DURATION)
 
     def behavior(client):
         queue = LockingQueue(client.zk, path)
+        # kazoo writes this into each claim. By default it is a random UUID.
+        queue.id = client.name.encode()
         if queue.get(timeout=5) is None:
             return
+
         client.report("took", queue=path)
-        # kazoo raises an error unless another consumer has taken the item meanwhile.
-        with contextlib.suppress(NoNodeError):
-            while queue.holds_lock():
-                time.sleep(2)
-        client.report("lost", queue=path)
-        time.sleep(FIX_DURATION)
+        if may_hang and time.monotonic() >= next_hang:
+            hang(queue)
+            client.report("lost", queue=path)
+        else:
+            time.sleep(work * random.triangular(0.5, 1.5))
+            client.report("finished" if queue.consume() else "failed", queue=path)
 
     return behavior
 
@@ -251,21 +271,21 @@ def main():
         spawn(f"uploader-{number:02}", lease("/app/semaphores/uploads", 10 + number, 1))
     for number in range(1, 4):
         spawn(f"leader-candidate-{number:02}", candidate("/app/election/leader", 120))
-    spawn("mailer-front", producer(Queue, "/jobs/mail", 1.0, lambda number: 10 if number % 10 == 0 else 100))
+    spawn("mailer-front", producer("/jobs/mail", 1.0, lambda number: 10 if number % 10 == 0 else 100))
     spawn("mailer-01", queue_consumer("/jobs/mail", 1.1))
-    spawn("gallery", producer(LockingQueue, "/jobs/thumbs", 5.0))
-    spawn("thumb-stuck", stuck_consumer("/jobs/thumbs"))
-    for number in range(1, 3):
-        spawn(f"thumb-maker-{number:02}", locking_consumer("/jobs/thumbs", 8))
+    # Three consumers keep up with the gallery, and two do not.
+    spawn("gallery", gallery("/jobs/thumbs", 0.7))
+    for number in range(1, 4):
+        spawn(f"thumbnailer-{number:02}", thumbnailer("/jobs/thumbs", 1.8, may_hang=number == 3))
     # The first gives up after two thirds of the period, which resolves the deadlock until the next period.
     spawn("transfer-01", transfer("/app/locks/account-a", "/app/locks/account-b", DEADLOCK_PERIOD * 2 / 3))
     spawn("transfer-02", transfer("/app/locks/account-b", "/app/locks/account-a", DEADLOCK_PERIOD))
 
-    if sys.stdin.readline():
-        postpone_deadlock(0)
-
     # The demo closes this pipe when it stops.
-    sys.stdin.read()
+    faults = {"hang": postpone_hang, "deadlock": postpone_deadlock}
+    for line in sys.stdin:
+        faults[line.strip()](0)
+
     endings = [threading.Thread(target=end, args=(zk,), daemon=True) for zk in list(CLIENTS)]
     for ending in endings:
         ending.start()

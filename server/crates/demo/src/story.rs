@@ -1,7 +1,7 @@
-//! The order of the demo's faults: a billing worker hangs, then an item begins to fail, then two clients deadlock.
+//! The order of the demo's faults: a billing worker hangs, then a consumer, then an item begins to fail, then two clients deadlock.
 //!
 //! With default thresholds, a stuck lock is a warning 30 seconds after its first waiter came, and critical after 60. The other faults
-//! come later than that, so that the stuck lock is the only problem at first.
+//! become problems later than that, so that the stuck lock is the only problem at first.
 
 use std::fmt::Debug;
 use std::sync::Arc;
@@ -32,6 +32,7 @@ pub trait Observer: Debug + Send + Sync {
 /// A fault that follows the hang.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Chapter {
+    HungConsumer,
     PoisonItem,
     Deadlock,
 }
@@ -74,6 +75,8 @@ impl Story {
     pub(crate) async fn wait_for(&self, chapter: Chapter) {
         let after_hang = match (self.pace, chapter) {
             (Pace::FastForward, _) => return,
+            // Its claim is a warning 30 seconds later.
+            (Pace::Story, Chapter::HungConsumer) => Duration::from_secs(45),
             (Pace::Story, Chapter::PoisonItem) => Duration::from_secs(70),
             (Pace::Story, Chapter::Deadlock) => Duration::from_secs(120),
         };

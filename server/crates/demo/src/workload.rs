@@ -14,7 +14,8 @@
 //! | `/jobs/imports` | a slow queue whose items are locked while they are processed | Curator's format |
 //! | `/jobs/audit` | a queue whose backlog grows and drains | Curator's format |
 //! | `/app/locks/inventory`, `/app/rw/catalog`, `/app/semaphores/uploads`, `/app/election/leader` | lock, read/write lock, semaphore with 2 leases, election | kazoo |
-//! | `/jobs/mail`, `/jobs/thumbs` | a queue that grows, and a locking queue with an item that is never finished | kazoo |
+//! | `/jobs/mail` | a queue that grows | kazoo |
+//! | `/jobs/thumbs` | a locking queue with three consumers; 45 seconds after the hang one of them hangs too, and items pile up | kazoo |
 //! | `/app/locks/account-a`, `/app/locks/account-b` | two sessions that deadlock two minutes after the hang, and then for two of every three minutes | kazoo |
 //! | `/app/config` | the JSON settings of staging and production, with five differences | zookeeper-client |
 //! | `/app/members` | the ephemeral members of two services | zookeeper-client |
@@ -148,14 +149,21 @@ impl Drop for Workload {
     }
 }
 
-/// Tells the script when to deadlock. The script closes its sessions when this future is dropped, because its input then ends.
-async fn direct_kazoo(mut input: ChildStdin, story: Story) {
-    story.wait_for(Chapter::Deadlock).await;
-    if let Err(error) = input.write_all(b"deadlock\n") {
-        tracing::warn!(%error, "the kazoo clients of the demo have stopped");
-    }
+/// Tells the script when its faults begin. The script closes its sessions when this future is dropped, because its input then ends.
+async fn direct_kazoo(input: ChildStdin, story: Story) {
+    tokio::join!(
+        begin_fault(&input, &story, Chapter::HungConsumer, "hang"),
+        begin_fault(&input, &story, Chapter::Deadlock, "deadlock"),
+    );
 
     std::future::pending::<()>().await;
+}
+
+async fn begin_fault(mut input: &ChildStdin, story: &Story, chapter: Chapter, command: &str) {
+    story.wait_for(chapter).await;
+    if let Err(error) = writeln!(input, "{command}") {
+        tracing::warn!(%error, "the kazoo clients of the demo have stopped");
+    }
 }
 
 /// The error is a message for the user.
