@@ -3,6 +3,7 @@
 
 pub mod browser_speed;
 pub mod busy_pages;
+pub mod busy_queue;
 pub mod caches;
 pub mod first_screen;
 pub mod fleet;

@@ -1,14 +1,14 @@
-//! Pages of the frontend while locks change hands all the time.
+//! Pages of the frontend while locks change hands all the time, and a busy queue.
 
 use std::error::Error;
 use std::time::Duration;
 
 use harness::Console;
 use harness::scale::busy_pages::{self, BusyPages};
-use harness::scale::seeded_zookeeper;
+use harness::scale::{busy_queue, seeded_zookeeper};
 use harness::zookeeper::PrivateZooKeeper;
 
-use super::{format_mebibytes, measurement_time};
+use super::{format_count, format_mebibytes, measurement_time};
 use crate::table::Row;
 
 const LOAD: &str = "200 locks, 1,000 changes a second";
@@ -92,6 +92,44 @@ pub(super) async fn busy_lock() -> Result<Vec<Row>, Box<dyn Error>> {
         "under 15 %",
         page.handovers_per_second >= MIN_HANDOVERS_PER_SECOND && page.share < MAX_MAIN_THREAD_SHARE,
     )])
+}
+
+pub(super) async fn busy_queue() -> Result<Vec<Row>, Box<dyn Error>> {
+    const MIN_ITEMS_PER_SECOND: f64 = 95.0;
+    const MIN_RECORDED_SHARE: f64 = 0.95;
+
+    let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
+    let connect = zookeeper.connect();
+    let console = Console::start_live(&connect).await;
+    let queue = busy_queue::measure(&connect, &console, measurement_time() / 2).await;
+
+    let has_load = queue.items_per_second >= MIN_ITEMS_PER_SECOND;
+    let recorded_share = queue.recorded as f64 / queue.compared as f64;
+    Ok(vec![
+        Row::new(
+            "one queue, 20 consumers, 100 items a second: recorded with their consumer",
+            format!(
+                "{:.1} % of {}; {:.0} bytes for each item; the console takes {:.2} cores",
+                recorded_share * 100.0,
+                format_count(queue.compared),
+                queue.bytes_per_item,
+                queue.cores_without_page
+            ),
+            "at least 95 %",
+            has_load && recorded_share >= MIN_RECORDED_SHARE,
+        ),
+        Row::new(
+            "the same: main thread, its page",
+            format!(
+                "{:.1} % at {:.0} items a second; the console takes {:.2} cores",
+                queue.page_share * 100.0,
+                queue.items_per_second,
+                queue.cores_with_page
+            ),
+            "under 15 %",
+            has_load && queue.page_share < MAX_MAIN_THREAD_SHARE,
+        ),
+    ])
 }
 
 fn format_frames(pages: &BusyPages) -> String {

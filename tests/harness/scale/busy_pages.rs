@@ -11,7 +11,7 @@ use crate::zookeeper::kazoo_contender;
 const LOCKS: usize = 200;
 const CHANGES_PER_SECOND: usize = 1_000;
 /// The page loads, and the browser compiles its program.
-const WARM_UP: Duration = Duration::from_secs(5);
+pub(super) const WARM_UP: Duration = Duration::from_secs(5);
 const SLOWDOWN: u32 = 6;
 const LOCK_ROW: &str = "[data-testid=lock-row]";
 
