@@ -1,7 +1,9 @@
 //! `make pictures`: runs the demo for three minutes, and replaces the pictures of the README in `assets`.
 
 use harness::browser::Browser;
-use harness::demo::{BILLING, DEADLOCK, DEMO, POISON_ITEM, STUCK_LOCK, wait_for_problem};
+use harness::demo::{
+    BILLING, DEADLOCK, DEMO, POISON_ITEM, STUCK_ITEM, STUCK_LOCK, THUMBS, wait_for_problem,
+};
 use harness::requirements::package_file;
 use harness::{Console, print_line};
 use zooscope_demo::Pace;
@@ -35,7 +37,11 @@ async fn main() {
 
     wait_for_problem(&console, DEMO, POISON_ITEM, has_incident).await;
     take("overview", "overview", "[data-testid=contention-row] svg").await;
-    take("queue", "queue?path=/jobs/webhooks", "main .figures").await;
+
+    let queue = format!("queue?path={THUMBS}");
+    open_screen(&console, &browser, &queue, "[data-testid=timeline]").await;
+    wait_for_problem(&console, DEMO, STUCK_ITEM, is_critical).await;
+    take("queue", &queue, "[data-testid=consumer].blocks .past-hold").await;
 
     wait_for_problem(&console, DEMO, DEADLOCK, has_incident).await;
     let deadlock = format!("problem?key={DEADLOCK}");
