@@ -1,6 +1,7 @@
 //! The timeline of a lock: its throughput, and one lane for each client. The lanes end in the present line of holders and waiters.
 
 mod axis;
+mod recording;
 mod row;
 mod state;
 mod throughput;
@@ -12,20 +13,16 @@ use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{LockKind, Severity, Timestamp, ZnodePath};
 
-use self::axis::Axis;
 use self::row::{LaneRow, client_details, lane_row};
-use self::state::SPANS;
 use self::throughput::{line_figures, throughput_chart, use_throughput};
 use crate::browser::closest_target;
 use crate::components::{
     ChartMark, Lines, ListHandle, ListKind, Plot, absence_note, dynamic, gap_legend, legend_entry,
-    local_time, mark_labels, option_control, prose, reset_zoom_button, rows_box, slice_rows,
-    virtual_rows, when,
+    local_time, mark_labels, prose, rows_box, slice_rows, virtual_rows, when,
 };
 use crate::format::format_number;
 use crate::memo::memo;
 use crate::pages::charts::ensemble_mark;
-use crate::router::LOCK_SPAN;
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
@@ -33,6 +30,8 @@ use crate::timeline::{
     lanes, lock_at,
 };
 
+pub(super) use self::axis::Axis;
+pub(super) use self::recording::{Recording, load_range, range_control, sample};
 pub(super) use self::row::session_link;
 pub(super) use self::state::LockState;
 
@@ -65,7 +64,7 @@ pub(crate) fn lock_lanes_in(
 
 pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOptions) -> AnyView {
     let lanes = use_lanes(state);
-    let axis = Axis::new(state);
+    let axis = Axis::new(state.recording, memo(move |_| state.blocked_since()));
     let selected = RwSignal::new(None::<LaneKey>);
 
     let is_by_name = memo(move |before: Option<&bool>| match &*state.lock.read() {
@@ -160,7 +159,7 @@ pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
             now: state.clock.moment.get().unwrap_or(Timestamp(i64::MAX)),
         };
 
-        let recorded = state.timeline.last_value(|timeline| {
+        let recorded = state.recording.timeline.last_value(|timeline| {
             lanes(LaneSources {
                 timeline: Some(timeline),
                 ..sources
@@ -171,9 +170,6 @@ pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
 }
 
 fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
-
     let entries = memo(move |_| {
         let words = state.words();
         let blame = state.blame.read();
@@ -205,7 +201,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
             (
                 "key-thinned",
                 "Thinned out",
-                !state.thinned.read().is_empty(),
+                !state.recording.thinned.read().is_empty(),
             ),
         ];
 
@@ -220,19 +216,13 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
             .collect_view()
     };
 
-    let control = move || match is_zoomed.get() {
-        // While the page shows the past, the time bar has this button.
-        true => rewind.moment().is_none().then(reset_zoom_button),
-        false => has_span_control.then(|| option_control("Time axis", LOCK_SPAN, &SPANS)),
-    };
-
     view! {
         <header class="panel-head">
             <h2>"Timeline"</h2>
-            <p class="legend soft">{dynamic(legend)} {dynamic(move || gap_legend(&state.gap_sides()))}</p>
+            <p class="legend soft">{dynamic(legend)} {dynamic(move || gap_legend(&state.recording.gap_sides()))}</p>
             <span class="spacer"></span>
             <span class="lanes-hint quiet">{text::CHART_HINT}</span>
-            {dynamic(control)}
+            {range_control(has_span_control)}
         </header>
     }
     .into_any()
@@ -252,35 +242,48 @@ fn chart_head(
     let marks = memo(move |_| {
         let mut marks = match given {
             Some(given) => given.get(),
-            None => state.timeline.last_value(release_marks).unwrap_or_default(),
+            None => state
+                .recording
+                .timeline
+                .last_value(release_marks)
+                .unwrap_or_default(),
         };
 
         state
+            .recording
             .timeline
             .last_value(|timeline| marks.extend(timeline.marks.iter().rev().map(ensemble_mark)));
         marks
     });
 
     let describe = move |at| {
-        let moment = state.timeline.last_value(|timeline| lock_at(timeline, at));
-        let is_recorded = state.recorded_since.get().is_some_and(|since| since <= at);
+        let moment = state
+            .recording
+            .timeline
+            .last_value(|timeline| lock_at(timeline, at));
+        let is_recorded = state
+            .recording
+            .recorded_since
+            .get()
+            .is_some_and(|since| since <= at);
         text::lock_moment(moment.flatten().filter(|_| is_recorded).as_ref())
     };
     let plot = Plot {
         testid: "chart",
         label: format!("Holders and waiters of {path}"),
-        range: state.range,
+        range: state.recording.range,
         key_steps: Signal::stored(KEY_STEPS),
         describe: Arc::new(describe),
         open: Callback::new(move |at| rewind.open(at)),
     };
 
-    let labels = view! { <div class="lanes-marks">{mark_labels(state.range, marks.into())}</div> };
+    let labels =
+        view! { <div class="lanes-marks">{mark_labels(state.recording.range, marks.into())}</div> };
 
     let caption = move || match rewind
         .pointed
         .get()
-        .filter(|at| state.range.get().contains(*at))
+        .filter(|at| state.recording.range.get().contains(*at))
     {
         Some(at) => describe(at),
         None => "One lane per client".to_owned(),
@@ -333,21 +336,26 @@ fn notes(state: LockState) -> AnyView {
     let sentences = memo(move |_| {
         let lock = state.lock.read();
         let unknown_waiters = lock.as_ref().filter(|lock| !lock.waiters_are_known());
-        let left_out = state.timeline.last_value(|timeline| timeline.left_out);
+        let left_out = state
+            .recording
+            .timeline
+            .last_value(|timeline| timeline.left_out);
 
         let sentences = [
             unknown_waiters.map(|_| text::WAITERS_UNKNOWN.to_owned()),
             state.line.read().as_ref().and_then(members_left_out),
-            text::thinned_periods(&state.thinned.read(), local_time),
+            text::thinned_periods(&state.recording.thinned.read(), local_time),
             left_out
                 .filter(|count| *count > 0)
                 .map(text::short_holds_left_out),
             state
+                .recording
                 .has_recording
                 .get()
                 .is_some_and(|has| !has)
                 .then(|| text::LANES_NOT_RECORDED.to_owned()),
             state
+                .recording
                 .timeline
                 .last_error()
                 .map(|error| format!("The past is not available. {}", error.message())),
@@ -364,8 +372,9 @@ fn notes(state: LockState) -> AnyView {
             .as_ref()
             .is_some_and(|line| !has_members(line));
         is_line_empty
-            && state.thinned.read().is_empty()
+            && state.recording.thinned.read().is_empty()
             && state
+                .recording
                 .timeline
                 .last_value(|timeline| timeline.contenders.is_empty())
                 == Some(true)

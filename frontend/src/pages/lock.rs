@@ -1,7 +1,7 @@
 //! The page of one lock: its blocker, its lanes, the distributions of its holds and waits, and the options.
 
-mod distribution;
-mod head;
+pub(super) mod distribution;
+pub(super) mod head;
 mod holds;
 pub(super) mod mark;
 
@@ -61,7 +61,8 @@ pub(crate) fn lock_page(path: String) -> AnyView {
 }
 
 fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
-    let can_load_past = move || !state.has_past.get() && state.recorded_since.get().is_some();
+    let can_load_past =
+        move || !state.has_past.get() && state.recording.recorded_since.get().is_some();
     let past_button = move || {
         button("show-past", "Show its past", move || {
             state.has_past.set(true);
@@ -134,7 +135,7 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
     let lock = path.to_string();
 
     // The holds that remain in a thinned period are only the longest.
-    let is_thinned = memo(move |_| !state.thinned.read().is_empty());
+    let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
     let own_path = path.clone();
     let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
 
@@ -146,7 +147,7 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
             {remedies::remedy_section(state.line, path)}
             {when(move || has_holds() && is_free(), no_options)}
         </div>
-        {when(move || has_holds() && state.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
+        {when(move || has_holds() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
     }
     .into_any()
 }
@@ -155,8 +156,8 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
 fn loaded_range(state: LockState) -> Memo<TimeRange> {
     memo(move |_| {
         let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
-        let loaded = state.timeline.last_value(loaded);
-        loaded.unwrap_or_else(|| state.range.get_untracked())
+        let loaded = state.recording.timeline.last_value(loaded);
+        loaded.unwrap_or_else(|| state.recording.range.get_untracked())
     })
 }
 

@@ -85,6 +85,15 @@ pub fn auto_range(
     now: Timestamp,
 ) -> TimeRange {
     let oldest = places(line).map(|(.., since)| since).min();
+    range_since(oldest, recorded_since, now)
+}
+
+/// The last five minutes, or more to show the time since `oldest` and some time before it.
+pub fn range_since(
+    oldest: Option<Timestamp>,
+    recorded_since: Option<Timestamp>,
+    now: Timestamp,
+) -> TimeRange {
     let age = oldest.map_or(0, |oldest| (now.0 - oldest.0).clamp(0, MAX_AUTO_SPAN_MS));
 
     let with_context = (age + age.min(CONTEXT_MS)).max(MIN_AUTO_SPAN_MS);

@@ -6,7 +6,7 @@ use zooscope_protocol::Timestamp;
 
 use crate::components::{dynamic, measured_width, percent, short_time, time_shapes};
 use crate::memo::memo;
-use crate::pages::lanes::state::LockState;
+use crate::pages::lanes::recording::Recording;
 use crate::state::{Rewind, shows_files, utc_offset_minutes};
 use crate::timeline::CHART_WIDTH;
 
@@ -15,69 +15,71 @@ const LABEL_WIDTH: f64 = 60.0;
 const TICK_DISTANCE: f64 = 90.0;
 
 #[derive(Clone, Copy)]
-pub(super) struct Axis {
-    state: LockState,
+pub(crate) struct Axis {
+    recording: Recording,
+    blocked_since: Memo<Option<Timestamp>>,
     element: NodeRef<Div>,
     width: Memo<f64>,
     ticks: Memo<Vec<(f64, String)>>,
 }
 
 impl Axis {
-    pub(super) fn new(state: LockState) -> Self {
+    pub(crate) fn new(recording: Recording, blocked_since: Memo<Option<Timestamp>>) -> Self {
         let element = NodeRef::<Div>::new();
         let width = measured_width(element);
 
         let ticks = memo(move |_| {
-            let range = state.range.get();
+            let range = recording.range.get();
             let count = (width.get() / TICK_DISTANCE) as i64 + 1;
             range.ticks(count, utc_offset_minutes(range.to))
         });
 
         Self {
-            state,
+            recording,
+            blocked_since,
             element,
             width,
             ticks,
         }
     }
 
-    pub(super) fn backdrop(self) -> AnyView {
-        let state = self.state;
+    pub(crate) fn backdrop(self) -> AnyView {
+        let recording = self.recording;
 
         let grid = move || {
             let ticks = self.ticks.read();
             let lines = ticks.iter().map(|(at, _)| format!("M{at:.1} 0V20"));
             vec![
-                state.thinned_shape(),
+                recording.thinned_shape(),
                 ("lane-grid", lines.collect::<String>()),
             ]
         };
         let zone = move || {
-            let left = percent(state.range.get().position(state.blocked_since()?));
+            let left = percent(recording.range.get().position(self.blocked_since.get()?));
             Some(view! { <span class="blocked-zone" style:left=left></span> })
         };
 
-        view! { <div class="lanes-backdrop">{time_shapes(move || state.gap_sides(), grid, Vec::new)} {dynamic(zone)}</div> }
+        view! { <div class="lanes-backdrop">{time_shapes(move || recording.gap_sides(), grid, Vec::new)} {dynamic(zone)}</div> }
             .into_any()
     }
 
     /// A label gives way to more important ones: the cursor, the end, and the start of the blocker's hold.
-    pub(super) fn labels(self) -> AnyView {
-        let state = self.state;
+    pub(crate) fn labels(self) -> AnyView {
+        let recording = self.recording;
         let rewind = expect_context::<Rewind>();
 
         let labels = move || {
-            let range = state.range.get();
+            let range = recording.range.get();
             let time = |class, at: Timestamp| (class, range.position(at), short_time(at));
 
-            let is_now = state.ends_at_line() && rewind.moment().is_none() && !shows_files();
+            let is_now = recording.reaches_moment() && rewind.moment().is_none() && !shows_files();
             let end = match is_now {
                 true => ("axis-end", CHART_WIDTH, "now".to_owned()),
                 false => time("axis-end", range.to),
             };
             let cursor = rewind.pointed.get().filter(|at| range.contains(*at));
             let cursor = cursor.map(|at| time("axis-cursor", at));
-            let blocked = state.blocked_since().map(|at| time("axis-blocked", at));
+            let blocked = self.blocked_since.get().map(|at| time("axis-blocked", at));
             let ticks = self
                 .ticks
                 .get()

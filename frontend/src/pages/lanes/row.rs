@@ -206,7 +206,7 @@ pub(super) fn lane_row(
     let path = row.select(|place| Some(place.member.path.to_string()));
 
     let shapes = move || {
-        let range = state.range.get();
+        let range = state.recording.range.get();
         let lane = lane.read();
         let Some(lane) = lane.as_ref() else {
             return Vec::new();
@@ -242,7 +242,7 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
         state, place, role, ..
     } = row;
     let since = row.select(|place| Some(place.since));
-    let left = memo(move |_| Some(percent(state.range.get().position(since.get()?))));
+    let left = memo(move |_| Some(percent(state.recording.range.get().position(since.get()?))));
 
     let overdue = memo(move |_| {
         let is_blocker = matches!(role.get(), Role::Blocker(_)) && row.is_first();

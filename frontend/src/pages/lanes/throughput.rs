@@ -40,23 +40,29 @@ pub(super) fn use_throughput(state: LockState) -> Memo<Throughput> {
 
             let from = timeline
                 .from
-                .max(state.recorded_since.get().unwrap_or(until));
+                .max(state.recording.recorded_since.get().unwrap_or(until));
 
             // Short holds are missing before the end of the last thinned period.
             let thinned_until = timeline.thinned.iter().map(|period| period.until);
             let from = thinned_until.fold(from, Timestamp::max);
             Throughput::new(&timeline.throughput, (from, until), &timeline.gaps)
         };
-        state.timeline.last_value(throughput).unwrap_or_default()
+        state
+            .recording
+            .timeline
+            .last_value(throughput)
+            .unwrap_or_default()
     })
 }
 
 /// The line has the colour of the blocker from the start of its hold.
 pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -> AnyView {
-    let shapes = memo(move |_| throughput.read().shapes(state.range.get()));
+    let shapes = memo(move |_| throughput.read().shapes(state.recording.range.get()));
     let split = memo(move |_| {
         let since = state.blocked_since();
-        since.map_or(CHART_WIDTH, |since| state.range.get().position(since))
+        since.map_or(CHART_WIDTH, |since| {
+            state.recording.range.get().position(since)
+        })
     });
 
     let window = move || match throughput.read().window_ms {
@@ -66,7 +72,7 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
 
     let line = move || time_shapes(Vec::new, move || shapes.get(), Vec::new);
     let failures = move || {
-        let marks = bars(state.range.get(), &state.unrecorded_failures());
+        let marks = bars(state.recording.range.get(), &state.unrecorded_failures());
         Vec::from_iter((!marks.is_empty()).then_some(("failed-attempt", marks)))
     };
     let blocked_line = move || {

@@ -92,6 +92,7 @@ pub(super) fn distributions(state: LockState) -> AnyView {
 fn distribution(state: LockState, quantity: Quantity) -> AnyView {
     let recorded = memo(move |_| {
         let recorded = state
+            .recording
             .timeline
             .last_value(|timeline| quantity.recorded(&timeline.durations));
         recorded.unwrap_or_default()
@@ -107,7 +108,11 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
     };
 
     let period = move || {
-        let range = state.range.get().fitted(Some(state.recorded_since.get()?));
+        let range = state
+            .recording
+            .range
+            .get()
+            .fitted(Some(state.recording.recorded_since.get()?));
         Some(
             match state.ends_at_line() && state.clock.moment.get().is_none() {
                 true => format!("Last {}", format_duration(range.span_ms().unsigned_abs())),
@@ -132,7 +137,7 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
 }
 
 /// A lower bound is rounded down, so that it does not look like a second duration of the present hold.
-fn percentile_text(all: &Percentiles, millis: u64) -> String {
+pub(crate) fn percentile_text(all: &Percentiles, millis: u64) -> String {
     if all.lower_bounds_from_ms.is_none_or(|from| millis < from) {
         return format_latency(millis);
     }
@@ -162,6 +167,22 @@ fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> An
             .map(|start| start.millis_until(now))
             .collect::<Vec<u64>>()
     });
+
+    let label = move || match quantity {
+        Quantity::Holds if present.read().len() > 1 => "Holding now",
+        Quantity::Holds => "This hold",
+        Quantity::Waits => "Waiting now",
+    };
+    marked_histogram(counts, present, label, move || quantity.level(state))
+}
+
+/// Marks the `present` durations, and puts the label on the longest.
+pub(crate) fn marked_histogram(
+    counts: Memo<Vec<u32>>,
+    present: Memo<Vec<u64>>,
+    label: impl Fn() -> &'static str + Send + 'static,
+    level: impl Fn() -> Level + Send + 'static,
+) -> AnyView {
     let longest = memo(move |_| present.read().iter().copied().max());
     let scale = memo(move |_| HistogramScale::new(&counts.read(), longest.get().unwrap_or(0)));
 
@@ -176,21 +197,16 @@ fn histogram(state: LockState, quantity: Quantity, counts: Memo<Vec<u32>>) -> An
     });
     let caption_at = memo(move |_| Some(scale.get().position(longest.get()?)));
 
-    let is_several = memo(move |_| present.read().len() > 1);
     let caption = move || {
         let at = caption_at.get()?.clamp(130.0, CHART_WIDTH - 130.0);
-        let text = match quantity {
-            Quantity::Holds if is_several.get() => "Holding now",
-            Quantity::Holds => "This hold",
-            Quantity::Waits => "Waiting now",
-        };
+        let text = label();
         Some(
             view! { <span class="present-label" style:left=percent(at) data-testid="present-mark">{text}</span> },
         )
     };
 
     view! {
-        <div class=move || format!("histogram level-{}", level_class(quantity.level(state))) aria-hidden="true">
+        <div class=move || format!("histogram level-{}", level_class(level())) aria-hidden="true">
             {time_shapes(Vec::new, move || bars.get(), move || marks.get())}
             {dynamic(caption)}
             {scale_labels(scale)}

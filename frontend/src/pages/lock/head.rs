@@ -259,7 +259,7 @@ fn hold_facts(state: LockState) -> AnyView {
 }
 
 /// Its location, or else the host of its connection, unless it is called by that.
-fn places_beside_name(member: &Member) -> Vec<(&'static str, String)> {
+pub(crate) fn places_beside_name(member: &Member) -> Vec<(&'static str, String)> {
     let name = member_name(member);
     let facts = location_facts(member.location.as_deref(), &name);
     if !facts.is_empty() {

@@ -91,6 +91,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
         // The headline of the page describes a hold that still lasts.
         let worst = memo(move |_| {
             let worst = state
+                .recording
                 .timeline
                 .last_value(|timeline| worst_hold(timeline, timeline.to))?;
             worst.filter(|worst| worst.is_over)
@@ -100,7 +101,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
         view! {
             {dynamic(move || worst.get().map(|worst| worst_hold_note(&worst, releaser)))}
             {contender_table(state)}
-            {dynamic(move || state.timeline.last_value(hand_over_note))}
+            {dynamic(move || state.recording.timeline.last_value(hand_over_note))}
         }
     };
 
@@ -108,7 +109,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
         <details class="section folded" open=move || is_open.get() data-testid="recorded-holds">
             <summary class="section-head" on:click=toggle>
                 <h2>"Recorded holds"</h2>
-                <span class="quiet">{move || state.timeline.last_value(acquisition_count)}</span>
+                <span class="quiet">{move || state.recording.timeline.last_value(acquisition_count)}</span>
             </summary>
             {when(move || is_open.get(), content)}
         </details>
@@ -118,7 +119,7 @@ pub(super) fn recorded_holds(state: LockState, path: String) -> AnyView {
 
 /// Warns of a holder that may still be working.
 pub(super) fn expired_holder_note(state: LockState) -> AnyView {
-    let sentence = memo(move |_| state.timeline.last_value(last_expiry)?);
+    let sentence = memo(move |_| state.recording.timeline.last_value(last_expiry)?);
     let note = |sentence: String| view! { <p class="aside warn" data-testid="expired-holder">{sentence}</p> };
     dynamic(move || sentence.get().map(note)).into_any()
 }
@@ -245,7 +246,7 @@ fn contender_table(state: LockState) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let key = |contender: &RecordedContender| (contender.joined, contender.name.clone());
     let keys = memo(move |_| {
-        let keys = state.timeline.last_value(|timeline| {
+        let keys = state.recording.timeline.last_value(|timeline| {
             let newest_first = timeline.contenders.iter().rev();
             newest_first.map(key).collect::<Vec<Key>>()
         });
@@ -255,7 +256,7 @@ fn contender_table(state: LockState) -> AnyView {
     let count = memo(move |_| keys.with(Vec::len));
     let row = move |wanted: Key, index: Signal<usize>| {
         let contender = latest(move || {
-            state.timeline.last_value(|timeline| {
+            state.recording.timeline.last_value(|timeline| {
                 let mut contenders = timeline.contenders.iter();
                 contenders.find(|other| key(other) == wanted).cloned()
             })?

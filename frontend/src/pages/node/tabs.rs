@@ -2,9 +2,8 @@
 
 use leptos::prelude::*;
 
-use crate::browser::{find_element, set_focus};
-use crate::components::dynamic;
-use crate::router::Router;
+use crate::components::tab_bar;
+use crate::router::{Router, UrlOption};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tab {
@@ -15,27 +14,19 @@ pub(super) enum Tab {
     Stat,
 }
 
+/// In the order of the variants.
+#[rustfmt::skip]
+static TABS: [UrlOption<Tab>; 5] = [
+    UrlOption { value: Tab::Data, in_url: "data", label: "Data" },
+    UrlOption { value: Tab::Children, in_url: "children", label: "Children" },
+    UrlOption { value: Tab::History, in_url: "history", label: "History" },
+    UrlOption { value: Tab::Access, in_url: "access", label: "Access" },
+    UrlOption { value: Tab::Stat, in_url: "stat", label: "Stat" },
+];
+
 impl Tab {
-    const ALL: [Self; 5] = [
-        Self::Data,
-        Self::Children,
-        Self::History,
-        Self::Access,
-        Self::Stat,
-    ];
-
-    fn label(self) -> &'static str {
-        match self {
-            Self::Data => "Data",
-            Self::Children => "Children",
-            Self::History => "History",
-            Self::Access => "Access",
-            Self::Stat => "Stat",
-        }
-    }
-
-    fn key(self) -> String {
-        self.label().to_lowercase()
+    fn key(self) -> &'static str {
+        TABS[self as usize].in_url
     }
 
     fn id(self) -> String {
@@ -45,12 +36,15 @@ impl Tab {
     /// A link to a change opens the history. Reactive.
     pub(super) fn in_url(router: Router) -> Option<Self> {
         let key = router.query("tab");
-        let named = Self::ALL.into_iter().find(|tab| tab.key() == key);
+        let named = TABS
+            .iter()
+            .map(|tab| tab.value)
+            .find(|tab| tab.key() == key);
         named.or_else(|| (!router.query("change").is_empty()).then_some(Self::History))
     }
 
     pub(super) fn open(self, router: Router) {
-        router.set_query("tab", &self.key());
+        router.set_query("tab", self.key());
     }
 }
 
@@ -61,46 +55,7 @@ pub(super) fn tab_list(
 ) -> AnyView {
     let router = expect_context::<Router>();
 
-    let handle_key = move |event: web_sys::KeyboardEvent| {
-        let count = Tab::ALL.len();
-        let index = open.get_untracked() as usize;
-        let next = match event.key().as_str() {
-            "ArrowRight" => (index + 1) % count,
-            "ArrowLeft" => (index + count - 1) % count,
-            "Home" => 0,
-            "End" => count - 1,
-            _ => return,
-        };
-
-        event.prevent_default();
-        event.stop_propagation();
-        Tab::ALL[next].open(router);
-        set_focus(find_element(&format!("#{}", Tab::ALL[next].id())));
-    };
-
-    let button = move |tab: Tab| {
-        let is_open = move || open.get() == tab;
-        view! {
-            <button
-                type="button"
-                role="tab"
-                id=tab.id()
-                data-testid=tab.id()
-                aria-selected=move || is_open().to_string()
-                tabindex=move || if is_open() { "0" } else { "-1" }
-                on:click=move |_| tab.open(router)
-            >
-                {tab.label()} {dynamic(move || badge(tab))}
-            </button>
-        }
-    };
-
-    view! {
-        <div class="znode-tabs" role="tablist" aria-label="Znode" on:keydown=handle_key>
-            {Tab::ALL.map(button).into_iter().collect_view()}
-        </div>
-    }
-    .into_any()
+    tab_bar("Znode", &TABS, open, move |tab| tab.open(router), badge)
 }
 
 /// Holds the content of a tab, and is hidden while another one is open.

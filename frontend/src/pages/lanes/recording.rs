@@ -1,0 +1,284 @@
+//! The range and the recorded holds of a timeline. Locks and queues share them, because a claim is recorded like a hold.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::history::{LockTimeline, ThinnedPeriod};
+use zooscope_protocol::request::{LockTimelineRequest, RecordedPeriodRequest};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use crate::api::{self, ApiError};
+use crate::browser::{scoped_timeout, sleep};
+use crate::components::{dynamic, option_control, reset_zoom_button};
+use crate::memo::memo;
+use crate::router::{LOCK_SPAN, Router, UrlOption};
+use crate::state::{
+    Clock, ClusterState, Fetch, Rewind, Stream, ViewContent, ViewHandle, browser_time_ms,
+    use_fetch, use_request,
+};
+use crate::timeline::{DAY_MS, HOUR_MS, Shape, TimeRange, clip_at, gap_sides, thinned_shape};
+
+const SAMPLE_INTERVAL_MS: i64 = 1_000;
+const MAX_CONTENDERS: u32 = 1_000;
+/// The debounce delay for panning and zooming.
+const LOAD_DELAY: Duration = Duration::from_millis(100);
+const MIN_RELOAD_INTERVAL_MS: i64 = 1_500;
+const RETRY_INTERVAL_MS: i64 = 10_000;
+/// A given range that ends at most this long ago follows the present.
+const MAX_RANGE_DELAY_MS: i64 = 15_000;
+
+/// `None` fits the present holds and waits.
+#[rustfmt::skip]
+static SPANS: [UrlOption<Option<i64>>; 5] = [
+    UrlOption { value: None, in_url: "", label: "Auto" },
+    UrlOption { value: Some(HOUR_MS / 12), in_url: "5m", label: "5m" },
+    UrlOption { value: Some(HOUR_MS), in_url: "1h", label: "1h" },
+    UrlOption { value: Some(DAY_MS), in_url: "24h", label: "24h" },
+    UrlOption { value: Some(7 * DAY_MS), in_url: "7d", label: "7d" },
+];
+
+/// All methods are reactive.
+#[derive(Clone, Copy)]
+pub(crate) struct Recording {
+    /// Never reaches beyond the moment that the page shows.
+    pub(crate) range: Memo<TimeRange>,
+    /// The start of the recording. `None` if nothing is recorded.
+    pub(crate) recorded_since: Memo<Option<Timestamp>>,
+    /// `None` until the console has said it.
+    pub(crate) has_recording: Memo<Option<bool>>,
+    /// Has nothing that happened after the moment that the page shows.
+    pub(crate) timeline: Fetch<LockTimeline>,
+    /// The parts of the range that lack short holds. They are known also if nothing of the lock is left in them.
+    pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
+    pub(crate) clock: Clock,
+}
+
+impl Recording {
+    /// Without a `given` range, the user chooses one. A zoom replaces both. `auto` gets the start of the recording and the present.
+    pub(crate) fn follow(
+        path: &ZnodePath,
+        given: Option<Signal<TimeRange>>,
+        has_past: Signal<bool>,
+        auto: impl Fn(Option<Timestamp>, Timestamp) -> TimeRange + Send + Sync + 'static,
+    ) -> Self {
+        let clock = expect_context::<Stream>().clock;
+
+        let period = use_request(|| Some(RecordedPeriodRequest {}));
+        let recorded_since = memo(move |_| period.last_value(|period| period.since)?);
+        let has_recording = memo(move |_| period.last_value(|period| period.since.is_some()));
+        // A console that has just started has recorded nothing yet.
+        period.refresh_every(Duration::from_secs(2), move || {
+            recorded_since.get().is_none()
+        });
+
+        let range = follow_range(auto, recorded_since, given);
+        let is_wanted = memo(move |_| has_past.get() && recorded_since.get().is_some());
+        let timeline = load_timeline(path.clone(), range, is_wanted);
+
+        let thinned = memo(move |_| {
+            let range = range.get();
+            let periods = timeline.last_value(|timeline| timeline.thinned.clone());
+            let periods = periods.filter(|_| timeline.last_error().is_none());
+            let periods = periods.or_else(|| period.last_value(|period| period.thinned.clone()));
+
+            let mut periods = periods.unwrap_or_default();
+            periods.retain(|period| period.since <= range.to && range.from < period.until);
+            periods
+        });
+
+        Self {
+            range,
+            recorded_since,
+            has_recording,
+            timeline,
+            thinned,
+            clock,
+        }
+    }
+
+    /// Whether the range ends at the moment that the page shows.
+    pub(crate) fn reaches_moment(self) -> bool {
+        self.range.get().to.0 >= self.clock.now()
+    }
+
+    /// The edges of the times that are not recorded.
+    pub(crate) fn gap_sides(self) -> Vec<(f64, f64)> {
+        let range = self.range.get();
+        let gaps = |timeline: &LockTimeline| gap_sides(range, &timeline.gaps);
+        let mut sides = self.timeline.last_value(gaps).unwrap_or_default();
+
+        let start = self
+            .recorded_since
+            .get()
+            .filter(|start| *start > range.from);
+        sides.extend(start.map(|start| (0.0, range.position(start))));
+        sides
+    }
+
+    /// A path that covers the thinned periods.
+    pub(super) fn thinned_shape(self) -> Shape {
+        thinned_shape(self.range.get(), &self.thinned.read())
+    }
+}
+
+/// Chooses the span, or ends the zoom.
+pub(crate) fn range_control(has_spans: bool) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let is_zoomed = memo(move |_| rewind.zoom.read().is_some());
+
+    let control = move || match is_zoomed.get() {
+        // While the page shows the past, the time bar has this button.
+        true => rewind.moment().is_none().then(reset_zoom_button),
+        false => has_spans.then(|| option_control("Time axis", LOCK_SPAN, &SPANS)),
+    };
+    dynamic(control).into_any()
+}
+
+/// Copies a change at once, unless the last copy is less than a second old. A moment in the past is never delayed.
+pub(crate) fn sample<C>(view: ViewHandle, clock: Clock) -> ReadSignal<Option<C>>
+where
+    C: ViewContent + Clone + PartialEq + Send + Sync + 'static,
+{
+    let (line, set_line) = signal(None::<C>);
+    let due = Trigger::new();
+    let copied_at = StoredValue::new(0);
+
+    Effect::new(move || {
+        due.track();
+        let is_ready = view.is_ready();
+        let is_live = is_ready && clock.moment.get().is_none();
+
+        let wait = copied_at.get_value() + SAMPLE_INTERVAL_MS - browser_time_ms();
+        if is_live && (1..=SAMPLE_INTERVAL_MS).contains(&wait) {
+            return scoped_timeout(
+                move || due.notify(),
+                Duration::from_millis(wait.unsigned_abs()),
+            );
+        }
+
+        let current = view.read(C::clone).filter(|_| is_ready);
+        if *line.read_untracked() != current {
+            copied_at.set_value(if is_live { browser_time_ms() } else { 0 });
+            set_line.set(current);
+        }
+    });
+
+    line
+}
+
+fn follow_range(
+    auto: impl Fn(Option<Timestamp>, Timestamp) -> TimeRange + Send + Sync + 'static,
+    recorded_since: Memo<Option<Timestamp>>,
+    given: Option<Signal<TimeRange>>,
+) -> Memo<TimeRange> {
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+    let clock = expect_context::<Stream>().clock;
+
+    memo(move |_| {
+        let now = Timestamp(clock.now());
+        if let Some(zoom) = rewind.zoom.get().filter(|zoom| zoom.from < now) {
+            return TimeRange::between(zoom.from, zoom.to.min(now));
+        }
+
+        if let Some(given) = given.map(|given| given.get()) {
+            let follows_present = given.to.0 + MAX_RANGE_DELAY_MS >= now.0;
+            let to = if follows_present { now } else { given.to };
+            return TimeRange::between(given.from.min(to), to);
+        }
+
+        match router.option(LOCK_SPAN, &SPANS) {
+            Some(span) => TimeRange::ending_at(now, span).fitted(recorded_since.get()),
+            None => auto(recorded_since.get(), now),
+        }
+    })
+}
+
+fn load_timeline(
+    path: ZnodePath,
+    range: Memo<TimeRange>,
+    is_wanted: Memo<bool>,
+) -> Fetch<LockTimeline> {
+    let clock = expect_context::<Stream>().clock;
+
+    load_range(range, is_wanted, move |cluster, range| {
+        let moment = clock.moment.get_untracked();
+        let request = LockTimelineRequest {
+            path: path.clone(),
+            from: Some(range.from),
+            to: Some(range.to),
+            limit: Some(MAX_CONTENDERS),
+        };
+
+        async move {
+            let mut timeline = api::read(&cluster, &request).await?;
+            if let Some(moment) = moment {
+                clip_at(&mut timeline, moment);
+            }
+            Ok(timeline)
+        }
+    })
+}
+
+/// A range that follows the present is loaded again when it has moved by a few pixels, and less often if the console is slow.
+/// `load` gets the cluster and the range to request.
+pub(crate) fn load_range<T, F>(
+    range: Memo<TimeRange>,
+    is_wanted: Memo<bool>,
+    load: impl Fn(String, TimeRange) -> F + Clone + 'static,
+) -> Fetch<T>
+where
+    T: Send + Sync + 'static,
+    F: Future<Output = Result<T, ApiError>> + 'static,
+{
+    const RELOADS_PER_SPAN: i64 = 200;
+    const PAUSE_FACTOR: i64 = 5;
+
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+    let clock = expect_context::<Stream>().clock;
+
+    // Only the cluster tells whether the present is the end of some files.
+    let info = expect_context::<ClusterState>().info;
+    let key = move || {
+        let knows_present = info.read().is_some() || clock.files().is_some();
+        let choice = (
+            router.query(LOCK_SPAN),
+            rewind.zoom.get(),
+            clock.moment.get(),
+        );
+        (knows_present && is_wanted.get()).then(|| (router.cluster(), choice))
+    };
+
+    let loaded = StoredValue::new(None::<TimeRange>);
+    let next_load = StoredValue::new(0);
+    let fetch = use_fetch(key, move |(cluster, _)| {
+        let load = load.clone();
+
+        async move {
+            sleep(LOAD_DELAY).await;
+            let range = range.get_untracked();
+            // The end is exclusive, and the moment of the page is often that of a change.
+            let to = Timestamp(range.to.0 + 1);
+
+            let started = browser_time_ms();
+            let answer = load(cluster, TimeRange { to, ..range }).await;
+
+            let pause = match answer {
+                Ok(_) => (range.span_ms() / RELOADS_PER_SPAN).max(MIN_RELOAD_INTERVAL_MS),
+                Err(_) => RETRY_INTERVAL_MS,
+            };
+
+            let now = browser_time_ms();
+            next_load.set_value(now + pause.max((now - started) * PAUSE_FACTOR).min(60_000));
+            loaded.set_value(answer.is_ok().then_some(range));
+            answer
+        }
+    });
+
+    let is_due = move || {
+        browser_time_ms() >= next_load.get_value() && loaded.get_value() != Some(range.get())
+    };
+    fetch.refresh_every(Duration::from_secs(1), is_due);
+    fetch
+}
