@@ -28,6 +28,7 @@ pub(crate) mod overview;
 pub(crate) mod problem;
 pub(crate) mod problems;
 pub(crate) mod queue;
+mod queue_timeline;
 pub(crate) mod queues;
 mod recipe_form;
 pub(crate) mod recipes;

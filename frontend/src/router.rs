@@ -448,7 +448,9 @@ impl Route {
     /// The list beside which the selected object is shown.
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
-        let object_keys = ["item", "session", "change", "tab", "as", ZOOM, LOCK_SPAN];
+        let object_keys = [
+            "item", "has", "session", "change", "tab", "as", ZOOM, LOCK_SPAN,
+        ];
         object_keys
             .into_iter()
             .fold(Self { page, ..self }, |route, key| route.with(key, ""))

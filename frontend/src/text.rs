@@ -5,6 +5,7 @@
 mod actions;
 mod applications;
 mod history;
+mod items;
 mod lock;
 mod lock_list;
 mod queue;
@@ -23,6 +24,7 @@ use crate::format::{format_duration, format_number};
 pub use self::actions::*;
 pub use self::applications::*;
 pub use self::history::*;
+pub use self::items::*;
 pub use self::lock::*;
 pub use self::lock_list::*;
 pub use self::queue::*;

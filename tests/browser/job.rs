@@ -14,7 +14,6 @@ use crate::helpers::{
 
 const QUEUE: &str = "/job/mail";
 const ENTRIES: &str = "/job/mail/entries";
-const DEAD_LETTERS: &str = "/job/mail-dead-letter";
 const PROGRESS: &str = "[data-testid=job-progress]";
 
 #[tokio::test]
@@ -85,12 +84,11 @@ async fn marked_items_are_dead_lettered_and_replayed() {
         [items[1].as_str()]
     );
 
-    open_screen(
-        &browser,
-        &fixture.console,
-        &format!("queue?path={DEAD_LETTERS}"),
-    )
-    .await;
+    open_screen(&browser, &fixture.console, &format!("queue?path={QUEUE}")).await;
+    browser
+        .wait_for_text("[data-testid=tab-dead-letters]", "3")
+        .await;
+    browser.click("tab-dead-letters").await;
     browser.wait_for_count("[data-testid=item-row]", 3).await;
 
     let letters = row_paths(&browser, "item").await;

@@ -1,9 +1,9 @@
 //! The list of queues.
 
 use fantoccini::key::Key;
+use harness::Peer;
 use harness::browser::Browser;
 use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL};
-use harness::{Peer, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
 
@@ -12,6 +12,7 @@ use crate::helpers::{open_screen, row_paths, row_selector, wait_for_rows};
 
 const OLD: &str = "/queues/old";
 const DEEP: &str = "/queues/deep";
+const DOTS: &str = "[data-testid=item-dots] .item-dots[d^=M]";
 const NEW_ITEMS: usize = 3;
 
 #[tokio::test]
@@ -71,24 +72,13 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
     let names = zookeeper::wait_for_children(observer, DEEP, 3).await;
     wait_for_rows(browser, "item", &names).await;
 
-    // A sample is taken every ten seconds, and the chart is loaded as often.
-    let peak = "return document.querySelector('[data-testid=chart-peak]')?.textContent";
-    eventually("the chart shows the depth", TIMEOUT * 2, async || {
-        let text = browser.script(peak).await;
-        if text == "highest 3" {
-            Ok(())
-        } else {
-            Err(text)
-        }
-    })
-    .await;
     browser
-        .find("[data-testid=chart-panel] path.line[d^=M]")
+        .find("[data-testid=depth-chart] path.line[d^=M]")
         .await;
-
     browser
-        .wait_for_text("[data-testid=queue-page] .figures", "Nothing out for")
+        .wait_for_text("[data-testid=queue-facts]", "Nothing out for")
         .await;
+    assert_eq!(browser.count(DOTS).await, 0, "no item has left yet");
 
     // Escape closes the item before its queue.
     browser
@@ -108,9 +98,10 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
         .wait_until_gone(&row_selector("item", &names[0]))
         .await;
     assert_eq!(row_paths(browser, "item").await, names[1..]);
+    browser.wait_for_count(DOTS, 1).await;
 
     browser
-        .wait_for_text("[data-testid=queue-page] .figures", "2")
+        .wait_for_exact_text("[data-testid=queue-depth]", "2")
         .await;
 }
 

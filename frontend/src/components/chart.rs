@@ -8,7 +8,7 @@ use zooscope_protocol::Timestamp;
 
 use crate::components::plot::{measured_width, percent};
 use crate::components::{Plot, dynamic, legend_entry, short_time, time_axis, time_shapes};
-use crate::format::{format_average, format_duration, format_latency, format_size, or_unknown};
+use crate::format::{format_average, format_latency, format_size, or_unknown};
 use crate::state::Rewind;
 use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, label_lines, scale_top};
 
@@ -21,7 +21,6 @@ const MARK_CHARACTER_WIDTH: f64 = 7.0;
 #[derive(Clone, Copy, PartialEq)]
 pub(crate) enum Unit {
     Count,
-    Seconds,
     Microseconds,
     Bytes,
 }
@@ -30,7 +29,6 @@ impl Unit {
     pub(crate) fn format(self, value: f64) -> String {
         match self {
             Self::Count => format_average(value),
-            Self::Seconds => format_duration((value * 1_000.0) as u64),
             Self::Microseconds if value < 1e3 && value > 0.0 => format!("{:.2} ms", value / 1e3),
             Self::Microseconds if value < 1e4 && value > 0.0 => format!("{:.1} ms", value / 1e3),
             Self::Microseconds => format_latency((value / 1e3) as u64),

@@ -1,4 +1,4 @@
-//! The charts of a queue and the trends of locks, from the recording. Each is loaded again when its range changes: let a range that
+//! The trends of queues and locks, from the recording. Each is loaded again when its range changes: let a range that
 //! follows the present end at [`Rewind::recent`].
 
 use std::sync::Arc;
@@ -11,15 +11,14 @@ use zooscope_protocol::history::QueueHistory;
 use zooscope_protocol::request::{QueueHistoryRequest, Request};
 
 use crate::components::{
-    ChartData, ChartMark, Panel, Plot, Quantity, Series, Trend, Unit, chart, dynamic, prose,
-    trend_chart, trend_shapes,
+    ChartMark, Plot, Quantity, Trend, dynamic, prose, trend_chart, trend_shapes,
 };
 use crate::format::{format_number, or_unknown};
 use crate::memo::memo;
 use crate::pages::heat::waiter_trend;
 use crate::router::Router;
 use crate::state::{Fetch, Rewind, use_fetch};
-use crate::timeline::{Steps, TimeRange, gap_sides};
+use crate::timeline::{Steps, TimeRange};
 use crate::{api, text};
 
 const ROW_KEY_STEPS: usize = 60;
@@ -79,88 +78,6 @@ fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<(TimeRange, 
             to: Some(range.to),
         })
     })
-}
-
-fn queue_panels(history: &QueueHistory) -> Vec<Panel> {
-    let series = |name: &str, class, values: &[Option<f64>], factor: f64| {
-        let values: Vec<_> = values
-            .iter()
-            .map(|value| value.map(|value| value * factor))
-            .collect();
-        let steps = Steps::of_columns(history.from, history.column_ms, &values);
-        Series {
-            name: name.to_owned(),
-            class,
-            steps,
-        }
-    };
-    let panel = |unit, series| Panel {
-        title: None,
-        unit,
-        series: vec![series],
-        note: None,
-    };
-
-    let rates = Panel {
-        title: None,
-        unit: Unit::Count,
-        series: vec![
-            series("In", "series-2", &history.in_rate, 60.0),
-            series("Out", "series-3", &history.out_rate, 60.0),
-        ],
-        note: Some("per minute".to_owned()),
-    };
-
-    let mut panels = vec![
-        panel(
-            Unit::Count,
-            series("Depth", "series-1", &history.depth, 1.0),
-        ),
-        rates,
-        panel(
-            Unit::Seconds,
-            series("Oldest item", "series-4", &history.oldest_ms, 0.001),
-        ),
-    ];
-
-    // Most recipes do not show their consumers.
-    if history.consumers.iter().any(Option::is_some) {
-        panels.push(panel(
-            Unit::Count,
-            series("Consumers", "series-3", &history.consumers, 1.0),
-        ));
-    }
-
-    panels
-}
-
-/// The user's zoom replaces `range`.
-pub(super) fn queue_chart(
-    path: String,
-    range: Signal<TimeRange>,
-    marks: Signal<Vec<ChartMark>>,
-) -> AnyView {
-    let label = format!("History of {path}");
-    let history = use_queue_history(path, zoomed(range));
-    let range = zoomed(Signal::derive(move || {
-        let loaded = history.last_value(|(range, _)| *range);
-        loaded.unwrap_or_else(|| range.get())
-    }));
-
-    let data = memo(move |_| {
-        let data = |history: &QueueHistory| ChartData {
-            panels: queue_panels(history),
-            gaps: gap_sides(range.get(), &history.gaps),
-            marks: marks.get(),
-        };
-
-        // Empty panels keep their place while the history loads.
-        history
-            .last_value(|(_, history)| data(history))
-            .unwrap_or_else(|| data(&QueueHistory::default()))
-    });
-
-    view! { {chart(label, range, data)} {chart_note(history)} }.into_any()
 }
 
 /// In the span of the page. It has no values until they are loaded.

@@ -264,7 +264,7 @@ pub fn remedy_line(remedy: &Remedy) -> String {
     }
 }
 
-fn pod_warning(remedy: &Remedy) -> Option<String> {
+pub fn pod_warning(remedy: &Remedy) -> Option<String> {
     let ClientPod {
         pod,
         address,

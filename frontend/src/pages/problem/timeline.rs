@@ -1,14 +1,15 @@
-//! The lanes of a problem's lock or the chart of its queue, with its steps as marks.
+//! The lanes of a problem's lock or the timeline of its queue, with its steps as marks.
 
 use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKind};
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
-use crate::components::{ChartMark, reset_zoom_button, when};
+use crate::components::ChartMark;
 use crate::memo::memo;
-use crate::pages::charts::{depth_sparkline, queue_chart, waiter_sparkline};
+use crate::pages::charts::{depth_sparkline, waiter_sparkline};
 use crate::pages::lanes::lock_lanes_in;
 use crate::pages::problem::parts::{ProblemMemo, problem_part};
+use crate::pages::queue_timeline::queue_timeline_in;
 use crate::state::{Fetch, Rewind, Stream};
 use crate::timeline::{HOUR_MS, TimeRange};
 
@@ -63,27 +64,16 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
         marks.unwrap_or_default()
     });
 
-    // While the page shows the past, the time bar has this button.
-    let can_reset = move || rewind.zoom.read().is_some() && clock.moment.get().is_none();
-
     // A deadlock shows its cycle instead.
     let subject = |problem: &ProblemRow| subject(problem).filter(|_| problem.cycle.is_empty());
 
     problem_part(problem, subject, move |subject| {
-        match subject {
-        None => ().into_any(),
-        Some(Subject::Lock(path)) => {
-            view! { <div data-testid="problem-timeline">{lock_lanes_in(path, range.into(), marks.into())}</div> }
-                .into_any()
-        }
-        Some(Subject::Queue(path)) => view! {
-            <section class="panel" data-testid="problem-timeline">
-                <header class="panel-head"><h2>"Timeline"</h2> <span class="spacer"></span> {when(can_reset, reset_zoom_button)}</header>
-                <div class="panel-body">{queue_chart(path, range.into(), marks.into())}</div>
-            </section>
-        }
-        .into_any(),
-    }
+        let panel = match subject {
+            None => return ().into_any(),
+            Some(Subject::Lock(path)) => lock_lanes_in(path, range.into(), marks.into()),
+            Some(Subject::Queue(path)) => queue_timeline_in(&path, range.into(), marks.into()),
+        };
+        view! { <div data-testid="problem-timeline">{panel}</div> }.into_any()
     })
 }
 

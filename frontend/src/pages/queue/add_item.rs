@@ -54,7 +54,7 @@ pub(crate) fn put_button(context: QueueContext) -> impl IntoView {
     let open = move || context.put_dialog_open.set(true);
     guarded_button(
         "put-button",
-        "Add test item…",
+        "Add item…",
         move || context.action_disabled_reason(Permission::Put),
         open,
     )

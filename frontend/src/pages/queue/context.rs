@@ -6,12 +6,15 @@ use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath};
 
+use crate::components::recipe_disabled_reason;
 use crate::memo::memo;
-use crate::state::{ClusterState, ViewHandle, expected_item};
+use crate::pages::list::FIRST_ROWS;
+use crate::pages::queue_timeline::SampledQueue;
+use crate::state::{ClusterState, expected_item};
 
 #[derive(Clone, Copy)]
 pub(crate) struct QueueContext {
-    pub(crate) view: ViewHandle,
+    pub(crate) sampled: SampledQueue,
     pub(crate) queue: Memo<Option<Queue>>,
     pub(crate) path: StoredValue<ZnodePath>,
     pub(crate) disabled_reason: Memo<Option<String>>,
@@ -22,16 +25,18 @@ pub(crate) struct QueueContext {
 }
 
 impl QueueContext {
-    pub(crate) fn new(
-        view: ViewHandle,
-        path: ZnodePath,
-        queue: Memo<Option<Queue>>,
-        disabled_reason: Memo<Option<String>>,
-    ) -> Self {
+    pub(crate) fn follow(path: ZnodePath) -> Self {
+        let sampled = SampledQueue::follow(path, FIRST_ROWS);
+        let SampledQueue { queue, path, .. } = sampled;
+        let disabled_reason = memo(move |_| match queue.read().as_ref() {
+            None => Some("No queue at this path".to_owned()),
+            Some(queue) => recipe_disabled_reason(queue.protection.as_deref(), queue.confidence),
+        });
+
         Self {
-            view,
+            sampled,
             queue,
-            path: StoredValue::new(path),
+            path,
             disabled_reason,
             menu_item: RwSignal::new(None),
             put_dialog_open: RwSignal::new(false),
@@ -43,7 +48,9 @@ impl QueueContext {
     pub(crate) fn item(self, name: &str) -> Option<Item> {
         let find =
             |detail: &QueueDetail| detail.items.iter().find(|item| item.name == name).cloned();
-        self.view.read(find).flatten()
+        self.sampled
+            .inspect(find)?
+            .or_else(|| self.sampled.claim(name)?.item)
     }
 
     /// Whether this item, or else any item, is a poison item. Reactive.
@@ -83,7 +90,7 @@ impl QueueContext {
                 .collect()
         };
 
-        self.view.read(visible).unwrap_or_default()
+        self.sampled.inspect(visible).unwrap_or_default()
     }
 
     pub(crate) fn is_dead_letter_queue(self) -> bool {
@@ -107,7 +114,8 @@ impl QueueContext {
         };
         let by_items =
             |detail: &QueueDetail| detail.items.iter().any(|item| item.priority.is_some());
-        self.queue.read().as_ref().is_some_and(by_kind) || self.view.read(by_items) == Some(true)
+        self.queue.read().as_ref().is_some_and(by_kind)
+            || self.sampled.inspect(by_items) == Some(true)
     }
 
     pub(crate) fn supports_move_to_front(self) -> bool {

@@ -12,7 +12,7 @@ pub use self::template::{LinkTemplate, TemplateError};
 use crate::address::host_of;
 use crate::location::Location;
 use crate::problem::ProblemClient;
-use crate::{Item, Member, Session, SessionId, Timestamp};
+use crate::{Member, Session, SessionId, Timestamp};
 
 /// A problem may have a hundred clients, and each would get every link.
 const MAX_CLIENTS: usize = 4;
@@ -140,22 +140,6 @@ impl From<&Member> for LinkClient {
                 location,
                 member.identity.as_deref(),
                 member.client.as_deref(),
-            )
-        }
-    }
-}
-
-/// The consumer that has taken an item.
-impl From<&Item> for LinkClient {
-    fn from(item: &Item) -> Self {
-        let name = item.owner.clone().or_else(|| item.client.clone());
-        Self {
-            label: name.or_else(|| item.taken_by.map(|session| format!("Session {session}"))),
-            session: item.taken_by,
-            ..Self::new(
-                item.location.as_deref(),
-                item.owner.as_deref(),
-                item.client.as_deref(),
             )
         }
     }

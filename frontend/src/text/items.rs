@@ -1,0 +1,183 @@
+//! The sentences on the page of a queue, and the story of an item.
+
+use zooscope_protocol::item_history::{ItemAction, LeftItem};
+use zooscope_protocol::{ActionKind, Queue, QueueKind, QueueState, Timestamp};
+
+use crate::format::{format_duration, identity_name, short_session};
+use crate::text::many;
+
+pub const LEFT_IS_NOT_PROCESSED: &str =
+    "ZooKeeper does not show whether an item was processed. Its data is not kept.";
+
+/// The headline of a queue without a stuck consumer.
+pub fn queue_sentence(queue: &Queue) -> String {
+    let sentence = match queue.state {
+        Some(QueueState::Stuck) => "One item is stuck",
+        Some(QueueState::PoisonItem) => "One item keeps coming back",
+        Some(QueueState::Stopped) => "No item is leaving this queue",
+        Some(QueueState::FallingBehind) => "Items arrive faster than they leave",
+        Some(QueueState::CatchingUp) => "Consumers are catching up",
+        Some(QueueState::DrainingInBatches) => "This queue drains in batches",
+        Some(QueueState::KeepingUp) => "Consumers are keeping up",
+        Some(QueueState::Scheduled) => "No item is due yet",
+        Some(QueueState::Empty) => "This queue is empty",
+        None if queue.kind == QueueKind::DeadLetter => {
+            return many(queue.depth.into(), "dead letter", "dead letters");
+        }
+        Some(QueueState::NotKnownYet) | None => {
+            return many(
+                queue.depth.into(),
+                "item is in this queue",
+                "items are in this queue",
+            );
+        }
+    };
+    sentence.to_owned()
+}
+
+/// The end of a long name, which has the sequence number: `…18211`.
+pub fn item_suffix(name: &str) -> String {
+    match name.char_indices().nth_back(4) {
+        Some((start @ 4.., _)) => format!("…{}", &name[start..]),
+        _ => name.to_owned(),
+    }
+}
+
+/// One line in the story of an item.
+#[derive(Clone, Debug, PartialEq, Eq)]
+pub struct ItemStep {
+    pub at: Timestamp,
+    pub label: String,
+    pub note: Option<String>,
+    pub is_return: bool,
+}
+
+impl ItemStep {
+    pub fn new(at: Timestamp, label: impl Into<String>) -> Self {
+        Self {
+            at,
+            label: label.into(),
+            note: None,
+            is_return: false,
+        }
+    }
+
+    fn returned(at: Timestamp, label: impl Into<String>) -> Self {
+        Self {
+            is_return: true,
+            ..Self::new(at, label)
+        }
+    }
+
+    fn with_note(self, note: String) -> Self {
+        Self {
+            note: Some(note),
+            ..self
+        }
+    }
+}
+
+fn item_action(action: &ItemAction) -> String {
+    let verb = match action.kind {
+        ActionKind::GiveBack => "Returned",
+        ActionKind::Requeue => "Requeued",
+        ActionKind::DeadLetter => "Moved to the dead letters",
+        ActionKind::Replay => "Put back",
+        ActionKind::Delete => "Deleted",
+        _ => "Removed",
+    };
+    format!(
+        "{verb} by {}",
+        action.user.as_deref().unwrap_or("an operator")
+    )
+}
+
+/// Never says that the item was processed.
+pub fn item_departure(item: &LeftItem) -> String {
+    match (&item.removed_by, item.returns) {
+        (Some(action), _) => item_action(action),
+        (None, _) if !item.observed => "Left during a gap in the recording".to_owned(),
+        (None, 0) => "Left".to_owned(),
+        (None, returns) => format!("Left after {}", many(returns.into(), "return", "returns")),
+    }
+}
+
+/// The names of the consumers that had the item, the first one first.
+pub fn item_consumers(item: &LeftItem) -> Vec<String> {
+    let names = item
+        .claims
+        .iter()
+        .map(|claim| identity_name(claim.consumer.as_deref()).or(claim.session.map(short_session)));
+    names
+        .map(|name| name.unwrap_or_else(|| "an unknown consumer".to_owned()))
+        .collect()
+}
+
+/// `znodes` are those of one item, the oldest first. Of many, only the first and the last have lines of their own.
+pub fn item_story(znodes: &[LeftItem]) -> Vec<ItemStep> {
+    let mut steps = Vec::new();
+
+    for (index, item) in znodes.iter().enumerate() {
+        if znodes.len() > 3 && (1..znodes.len() - 1).contains(&index) {
+            if index == 1 {
+                let label = format!("Came back and left {} more times", znodes.len() - 2);
+                steps.push(ItemStep::returned(item.added, label));
+            }
+            continue;
+        }
+
+        let name = item_suffix(&item.name);
+        steps.push(match index {
+            0 => ItemStep::new(item.added, format!("Added as {name}")),
+            _ => ItemStep::returned(item.added, format!("Came back as {name}")),
+        });
+
+        for (claim, consumer) in item.claims.iter().zip(item_consumers(item)) {
+            steps.push(ItemStep::new(claim.taken, format!("Taken by {consumer}")));
+            if let Some(at) = claim.returned {
+                let action = claim.returned_by.as_ref().map(item_action);
+                steps.push(ItemStep::returned(
+                    at,
+                    action.as_deref().unwrap_or("Went back to the queue"),
+                ));
+            }
+        }
+
+        let left = ItemStep::new(item.left, item_departure(item));
+        let stay = format_duration(item.added.millis_until(item.left));
+        steps.push(match item.observed {
+            true => left.with_note(format!("{stay} after it was added")),
+            false => left,
+        });
+    }
+
+    steps
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn story_folds_many_returns() {
+        let znode = |number: u32| LeftItem {
+            name: format!("queue-{number:010}"),
+            observed: true,
+            returns: number,
+            ..LeftItem::default()
+        };
+        let story = item_story(&[0, 1, 2, 3].map(znode));
+        let labels: Vec<String> = story.into_iter().map(|step| step.label).collect();
+
+        assert_eq!(
+            labels,
+            [
+                "Added as …00000",
+                "Left",
+                "Came back and left 2 more times",
+                "Came back as …00003",
+                "Left after 3 returns"
+            ]
+        );
+    }
+}
