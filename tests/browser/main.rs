@@ -34,6 +34,7 @@ mod outages;
 mod oversize;
 mod overview;
 mod problems;
+mod queue_page;
 mod queues;
 mod recipes;
 mod release;
