@@ -258,7 +258,7 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
             let (state, consequence) = match has_reacquired {
                 true => (
                     " has acquired the lock again.",
-                    " Unless several threads share its session, the old hold is over. ",
+                    " Unless several threads share its session, or its library restores a deleted lock, the old hold is over. ",
                 ),
                 false => (
                     " may still be running. Stop its process.",

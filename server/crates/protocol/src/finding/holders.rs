@@ -254,8 +254,8 @@ impl FindingType for ReleasedHolderAlive {
         if self.has_reacquired {
             return format!(
                 "{} was released from {} at {released:#}, and has acquired it again since. Unless \
-                 several threads share its session, the old hold is over and you can dismiss this \
-                 problem.",
+                 several threads share its session, or its library restores a deleted lock, the old \
+                 hold is over and you can dismiss this problem.",
                 self.holder.text_with_address(),
                 self.lock.text()
             );
