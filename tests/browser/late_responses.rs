@@ -199,7 +199,7 @@ async fn recipe_is_removed_after_leaving_the_page() {
     open_as(&browser, &fixture.console, "bob", "recipes").await;
     hold_response(&browser, "/recipes/ours", browser.click("recipe-remove")).await;
     browser.click_selector(".rail-item[href$=queues]").await;
-    browser.wait_for_text("h1", "Queues").await;
+    browser.find_id("queues-page").await;
     deliver_response(&browser).await;
     browser.find_id("toast-lead").await;
 

@@ -91,7 +91,7 @@ async fn overview_shows_problems_first() {
     browser.click("problem-open").await;
     browser.find_id("problem-page").await;
     browser.script("history.back()").await;
-    browser.click_selector(&format!("{queue} a")).await;
+    browser.click_selector(&format!("{queue} .c-path")).await;
     browser.find_id("queue-page").await;
     browser.script("history.back()").await;
 

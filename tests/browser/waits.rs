@@ -131,7 +131,7 @@ async fn graph_can_close_during_a_drag_or_a_frame() {
     click(&node).await;
     browser.script("document.querySelector('.graph-window').dispatchEvent(new PointerEvent('pointerdown', {bubbles: true}))").await;
     click(".rail-item[href$=queues]").await;
-    browser.wait_for_text("h1", "Queues").await;
+    browser.find_id("queues-page").await;
     browser
         .script("window.dispatchEvent(new PointerEvent('pointermove', {clientX: 50}))")
         .await;
