@@ -242,7 +242,7 @@ fn notes(picture: QueuePicture) -> AnyView {
                 .files()
                 .filter(|_| has_dots)
                 .map(|_| "Items that left are not read from files.".to_owned()),
-            error.map(|error| format!("The past is not available. {}", error.message())),
+            error.map(|error| format!("A part of the past is missing. {}", error.message())),
         ];
         sentences
             .into_iter()

@@ -40,6 +40,9 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
 
     let recorded = memo(move |_| {
         let recorded = match phase {
+            // The last answer may be about another range.
+            Phase::Processing if recording.timeline.last_error().is_some() => None,
+            Phase::Waiting if picture.waits.last_error().is_some() => None,
             Phase::Processing => recording
                 .timeline
                 .last_value(|all| (all.durations.held, all.durations.held_histogram.clone())),

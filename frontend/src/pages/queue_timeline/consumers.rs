@@ -67,7 +67,15 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
                 ..sources
             })
         });
-        recorded.unwrap_or_else(|| consumer_lanes(sources))
+        let mut lanes = recorded.unwrap_or_else(|| consumer_lanes(sources));
+
+        // The bars of an earlier answer stay true, but its last minute is over.
+        if recording.timeline.last_error().is_some() {
+            for lane in &mut lanes {
+                lane.per_minute = None;
+            }
+        }
+        lanes
     })
 }
 
@@ -99,8 +107,7 @@ pub(super) fn consumer_rows(
     };
     let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
 
-    let is_empty =
-        move || count.get() == 0 && picture.recording.timeline.last_value(|_| ()).is_some();
+    let is_empty = move || count.get() == 0 && picture.recording.timeline.value(|_| ()).is_some();
     view! {
         {rows_box("lanes-box", count, rows)}
         {when(is_empty, || absence_note("No claim was seen in this period."))}
