@@ -16,7 +16,8 @@ use zooscope_protocol::{DeadLetterOrigin, Finding, FindingCode, Severity, ZnodeP
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
-    finding_list, loading_state, protection_note, tab_bar, team_note, unless_left_out, when,
+    finding_list, loading_state, local_seconds, protection_note, tab_bar, team_note,
+    unless_left_out, when,
 };
 use crate::format::format_number;
 use crate::memo::memo;
@@ -192,7 +193,11 @@ impl Panels {
                 .last_value(|waits| waits.since.map(|_| waits.count))??,
             Tab::DeadLetters => u64::from(self.dead_letters?.queue.read().as_ref()?.depth),
         };
-        let hint = (tab == Tab::Left).then_some("Recorded in the period of the timeline");
+        let since = match tab {
+            Tab::Left => self.picture.waits.last_value(|waits| waits.since)?,
+            Tab::Items | Tab::DeadLetters => None,
+        };
+        let hint = since.map(|since| format!("Recorded since {}", local_seconds(since)));
 
         Some(view! { <span class="pill num" title=hint>{format_number(count)}</span> }.into_any())
     }

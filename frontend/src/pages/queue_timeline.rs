@@ -265,7 +265,7 @@ fn missed_items(waits: &ItemWaits) -> Option<String> {
 
 fn missing_dots(waits: &ItemWaits) -> Option<String> {
     if waits.since.is_none() {
-        return Some("The items of this queue are not recorded.".to_owned());
+        return Some("The items of this queue are not recorded for this time.".to_owned());
     }
 
     let drawn = waits.dots.len() as u64;

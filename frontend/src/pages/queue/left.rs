@@ -156,7 +156,7 @@ fn searched_period(left: Fetch<LeftItems>) -> String {
             "Searched back to {}. Items that left too quickly to be read are missing.",
             local_seconds(since)
         ),
-        None => "The items of this queue are not recorded.".to_owned(),
+        None => "The items of this queue are not recorded for this time.".to_owned(),
     }
 }
 
