@@ -52,7 +52,8 @@ impl FindingType for TakenLong {
 
     fn summary(&self) -> impl Into<Summary> {
         format!(
-            "A consumer took {} at {:#} and still has it.",
+            "{} took {} at {:#} and still has it.",
+            self.claim.consumer_name().unwrap_or("A consumer"),
             self.claim.item.name(),
             self.claim.since
         )
@@ -60,7 +61,8 @@ impl FindingType for TakenLong {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "A consumer took {} at {:#} and held on to it.",
+            "{} took {} at {:#} and held on to it.",
+            self.claim.consumer_name().unwrap_or("A consumer"),
             self.claim.item.name(),
             self.claim.since
         ))
@@ -133,7 +135,8 @@ impl FindingType for ConsumerDisconnected {
 
     fn past(&self) -> Past {
         Past::brief(format!(
-            "A consumer took {} at {:#} and held on to it.",
+            "{} took {} at {:#} and held on to it.",
+            self.claim.consumer_name().unwrap_or("A consumer"),
             self.claim.item.name(),
             self.claim.since
         ))
