@@ -86,7 +86,7 @@ async fn item_is_added_moved_deleted_and_restored() {
     browser.click("restore-button").await;
     plan_text(&browser).await;
     check_appearance(&browser, "restore").await;
-    confirm_plan(&browser, "deleted by mistake", &head).await;
+    confirm_plan(&browser, "deleted by mistake", "mail").await;
     browser.wait_for_text(".toasts", "Restored").await;
     check_appearance(&browser, "restored").await;
 

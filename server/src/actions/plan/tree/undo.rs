@@ -7,6 +7,7 @@ use zooscope_changes::{
     UndoInput, UndoneTransfer, ZnodeSnapshot, to_u32, undo_scopes,
 };
 use zooscope_cluster::Reread;
+use zooscope_model::recipe_directory;
 use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
 use zooscope_protocol::action::{
     AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
@@ -14,6 +15,7 @@ use zooscope_protocol::action::{
 use zooscope_protocol::audit::AuditOutcome;
 use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::protection::DirectoryKind;
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
 
 use super::creation::{add_sequence_number, check_undo_of_creation};
@@ -335,7 +337,15 @@ async fn single_plan(caller: &Caller, draft: TreeDraft) -> Result<(Plan, Payload
     }
 
     let mut plan = part.plan(draft.job.digest(&caller.digest_salt()), &mut steps);
-    plan.confirm = Confirmation::by_name(Prompt::ZnodeName, draft.scope.name());
+    plan.confirm = match recipe_directory(
+        &caller.mirror.current(),
+        &draft.scope.parent().unwrap_or_default(),
+    ) {
+        Some((DirectoryKind::Queue, queue)) if !queue.is_root() => {
+            Confirmation::by_name(Prompt::QueueName, queue.name())
+        }
+        _ => Confirmation::by_name(Prompt::ZnodeName, draft.scope.name()),
+    };
     plan.warnings = Statement::all(draft.warnings);
     plan.notes = caller
         .app
