@@ -21,7 +21,7 @@ use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, Stream, use_view};
 use crate::text;
 
-const MAX_OVERVIEW_ROWS: usize = 4;
+const MAX_OVERVIEW_ROWS: usize = 3;
 
 const SORTS: [UrlOption<QueueSort>; 4] = [
     UrlOption {

@@ -85,7 +85,15 @@ pub fn queue_row_detail(queue: &Queue, problem: Option<&ProblemRow>) -> QueueRow
     let fault = worst
         .filter(|_| queue.has_problem())
         .map(|finding| finding.code().title());
+    let surplus = queue
+        .in_rate
+        .zip(queue.out_rate)
+        .map(|(added, removed)| added - removed);
+    let growth = surplus
+        .filter(|surplus| *surplus > 0.0 && queue.state == Some(QueueState::FallingBehind))
+        .map(|surplus| format!("Growing by {} a minute", items_per_minute(Some(surplus))));
     let known = fault
+        .or(growth)
         .or_else(|| queue.state_detail())
         .or_else(|| queue.application.clone());
 

@@ -13,7 +13,7 @@ use crate::state::{Reviews, expected_item};
 use crate::text;
 
 const TAKE_BACK: ItemControl = ItemControl {
-    label: "Take back…",
+    label: "Return…",
     testid: "option-give-back",
     permission: Permission::GiveBack,
 };

@@ -11,7 +11,7 @@ use zooscope_protocol::{Queue, QueueState, ZnodePath};
 
 use crate::components::{
     Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, path_text,
-    rows_box, text_of, time_axis, worst_level,
+    rows_box, text_of, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::lists::QueueGroup;
@@ -71,7 +71,6 @@ pub(super) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     keys: Memo<Vec<K>>,
     row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
 ) -> AnyView {
-    let rewind = expect_context::<Rewind>();
     let sortable = |class: &'static str, title: &'static str, sort: QueueSort| match sorts {
         Some(sorts) => sortable_title(class, title, sort, sorts),
         None => view! { <span class=class role="columnheader">{title}</span> }.into_any(),
@@ -81,10 +80,7 @@ pub(super) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
         <div class="row head" role="row" aria-rowindex="1">
             {sortable("c-path", "Queue", QueueSort::Path)}
             <span class="c-state" role="columnheader">"State"</span>
-            <div class="c-trend" role="columnheader">
-                <span class="hidden-label">"Items over time"</span>
-                {time_axis(move || rewind.axis())}
-            </div>
+            <span class="c-trend" role="columnheader">"Items over time"</span>
             {sortable("c-depth right", "Items", QueueSort::Depth)}
             {sortable("c-oldest right", "Oldest", QueueSort::Oldest)}
             <span class="c-in right" role="columnheader" title=RATE_HINT>"In/min"</span>
