@@ -73,6 +73,7 @@ pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
 
 // Queues.
 pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
+pub const ITEM_RETURNS: &str = "This item keeps coming back under new names.";
 pub const ITEM_GONE: &str = "This item is no longer in the queue.";
 pub const ITEM_TAKEN: &str = "A consumer is processing this item.";
 pub const NO_QUEUE_BODY: &str =

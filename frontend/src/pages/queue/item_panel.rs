@@ -67,6 +67,21 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
                 .as_ref()
                 .is_some_and(|queue| queue.depth as usize <= loaded.get())
     };
+
+    // A poison item gets a new name each time that it is put back.
+    let item_name = name.clone();
+    let is_returning = memo(move |before: Option<&bool>| {
+        context.is_returning((before != Some(&true)).then_some(&item_name))
+    });
+    let absence = move || {
+        let note = if is_returning.get() {
+            text::ITEM_RETURNS
+        } else {
+            text::ITEM_GONE
+        };
+        is_gone().then(|| view! { <p class="soft">{note}</p> })
+    };
+
     let has_data = move || last_seen.read().as_ref().is_some_and(Item::has_stat);
     let data_section = move || {
         view! {
@@ -109,7 +124,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
                     {icon(Icon::CLOSE)}
                 </button>
             </header>
-            {when(is_gone, || view! { <p class="soft">{text::ITEM_GONE}</p> })}
+            {dynamic(absence)}
             <p class="lock-facts">{consumer_facts(claim)}</p>
             {dynamic(failed)}
             {dynamic(move || origin.get().map(|origin| dead_letter_facts(&origin)))}
