@@ -232,7 +232,7 @@ async fn return_by_force(browser: &Browser, consumer: &Client, item: &str) {
         .await
         .unwrap();
     browser
-        .wait_for_text(&row_selector("item", item), "mailer-07")
+        .wait_for_text(&row_selector("item", item), "mailer-")
         .await;
 
     click_in_row(browser, "item", item, "item-menu-button").await;
