@@ -369,7 +369,8 @@ proptest! {
         }
         for lock in 0..4 {
             let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
-            zk.kazoo(&format!("/l/{lock}"), &sessions);
+            // In a possible election, the order of the requests would matter, too.
+            zk.go(&format!("/l/{lock}"), &sessions);
         }
         let revision = zk.revision();
         prop_assert_eq!(!views::deadlocks(&revision).is_empty(), has_deadlock(&revision));
