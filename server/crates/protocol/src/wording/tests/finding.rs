@@ -167,6 +167,7 @@ fn detection_reasons_have_sentences() {
                 "`<32 hex>__lock__<seq>`: the lowest number holds.",
             )),
         },
+        DetectionReason::Handovers,
         DetectionReason::ItemsLeftInOrder,
         DetectionReason::Declared {
             recipe: Verbatim::new("orders"),
