@@ -209,7 +209,7 @@ impl UsualHolds {
         thresholds: &Thresholds,
     ) {
         self.update(family_pattern(lock), |recent| {
-            recent.add(duration_ms, at, thresholds)
+            recent.add(duration_ms, at, thresholds);
         });
     }
 

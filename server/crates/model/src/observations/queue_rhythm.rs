@@ -132,7 +132,7 @@ impl QueueRhythm {
 
             if is_scheduled {
                 usual.update(QueueTime::Pause.key(path), |recent| {
-                    recent.accept(pause_ms, at)
+                    recent.accept(pause_ms, at);
                 });
                 return;
             }
