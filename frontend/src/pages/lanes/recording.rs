@@ -19,10 +19,12 @@ use crate::state::{
 use crate::timeline::{DAY_MS, HOUR_MS, Shape, TimeRange, clip_at, gap_sides, thinned_shape};
 
 const SAMPLE_INTERVAL_MS: i64 = 1_000;
+const BUSY_SAMPLE_INTERVAL_MS: i64 = 2_000;
 const MAX_CONTENDERS: u32 = 1_000;
 /// The debounce delay for panning and zooming.
 const LOAD_DELAY: Duration = Duration::from_millis(100);
 const MIN_RELOAD_INTERVAL_MS: i64 = 1_500;
+const LARGE_RELOAD_INTERVAL_MS: i64 = 4_000;
 const RETRY_INTERVAL_MS: i64 = 10_000;
 /// A given range that ends at most this long ago follows the present.
 const MAX_RANGE_DELAY_MS: i64 = 15_000;
@@ -134,8 +136,12 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
     dynamic(control).into_any()
 }
 
-/// Copies a change at once, unless the last copy is less than a second old. A moment in the past is never delayed.
-pub(crate) fn sample<C>(view: ViewHandle, clock: Clock) -> ReadSignal<Option<C>>
+/// Copies a change at once, unless the last copy is less than a second old, or two if it `is_busy`. A moment in the past is never delayed.
+pub(crate) fn sample<C>(
+    view: ViewHandle,
+    clock: Clock,
+    is_busy: fn(&C) -> bool,
+) -> ReadSignal<Option<C>>
 where
     C: ViewContent + Clone + PartialEq + Send + Sync + 'static,
 {
@@ -148,8 +154,12 @@ where
         let is_ready = view.is_ready();
         let is_live = is_ready && clock.moment.get().is_none();
 
-        let wait = copied_at.get_value() + SAMPLE_INTERVAL_MS - browser_time_ms();
-        if is_live && (1..=SAMPLE_INTERVAL_MS).contains(&wait) {
+        let interval_ms = match line.with_untracked(|line| line.as_ref().is_some_and(is_busy)) {
+            true => BUSY_SAMPLE_INTERVAL_MS,
+            false => SAMPLE_INTERVAL_MS,
+        };
+        let wait = copied_at.get_value() + interval_ms - browser_time_ms();
+        if is_live && (1..=interval_ms).contains(&wait) {
             return scoped_timeout(
                 move || due.notify(),
                 Duration::from_millis(wait.unsigned_abs()),
@@ -201,7 +211,8 @@ fn load_timeline(
 ) -> Fetch<LockTimeline> {
     let clock = expect_context::<Stream>().clock;
 
-    load_range(range, is_wanted, move |cluster, range| {
+    let is_large = |timeline: &LockTimeline| timeline.is_queue && timeline.left_out > 0;
+    load_range(range, is_wanted, is_large, move |cluster, range| {
         let moment = clock.moment.get_untracked();
         let request = LockTimelineRequest {
             path: path.clone(),
@@ -220,11 +231,12 @@ fn load_timeline(
     })
 }
 
-/// A range that follows the present is loaded again when it has moved by a few pixels, and less often if the console is slow.
-/// `load` gets the cluster and the range to request.
+/// A range that follows the present is loaded again when it has moved by a few pixels, and less often if the console is slow
+/// or its answer `is_large`. `load` gets the cluster and the range to request.
 pub(crate) fn load_range<T, F>(
     range: Memo<TimeRange>,
     is_wanted: Memo<bool>,
+    is_large: fn(&T) -> bool,
     load: impl Fn(String, TimeRange) -> F + Clone + 'static,
 ) -> Fetch<T>
 where
@@ -264,7 +276,10 @@ where
             let started = browser_time_ms();
             let answer = load(cluster, TimeRange { to, ..range }).await;
 
-            let pause = match answer {
+            let pause = match &answer {
+                Ok(answer) if is_large(answer) => {
+                    (range.span_ms() / RELOADS_PER_SPAN).max(LARGE_RELOAD_INTERVAL_MS)
+                }
                 Ok(_) => (range.span_ms() / RELOADS_PER_SPAN).max(MIN_RELOAD_INTERVAL_MS),
                 Err(_) => RETRY_INTERVAL_MS,
             };

@@ -41,7 +41,7 @@ impl LockState {
         let view = use_view(move || View::Lock {
             path: subscribed.clone(),
         });
-        let line = sample::<LockDetail>(view, clock);
+        let line = sample::<LockDetail>(view, clock, |_| false);
         let lock = memo(move |_| with_first_members(line.read().as_ref()?));
 
         let blame = memo(move |_| {

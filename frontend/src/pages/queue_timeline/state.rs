@@ -18,6 +18,10 @@ use crate::router::{Page, Router};
 use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view};
 use crate::timeline::{TimeRange, range_since};
 
+/// Items a second. From here on, each sample replaces all visible rows, which is expensive and too fast to read.
+const BUSY_RATE: f64 = 20.0;
+const MANY_DOTS: usize = 1_000;
+
 /// One queue at the moment that the page shows. It changes at most once a second, however busy the queue is.
 #[derive(Clone, Copy)]
 pub(crate) struct SampledQueue {
@@ -39,7 +43,13 @@ impl SampledQueue {
             start: 0,
             limit: limit.get(),
         });
-        let detail = sample::<QueueDetail>(view, expect_context::<Stream>().clock);
+        let is_busy = |detail: &QueueDetail| {
+            detail
+                .queue
+                .as_ref()
+                .is_some_and(|queue| queue.out_rate >= Some(BUSY_RATE))
+        };
+        let detail = sample(view, expect_context::<Stream>().clock, is_busy);
 
         Self {
             path: StoredValue::new(path),
@@ -160,25 +170,36 @@ impl QueuePicture {
         });
 
         let is_recorded = memo(move |_| has_past.get() && recording.recorded_since.get().is_some());
-        let history = load_range(recording.range, is_recorded, move |cluster, range| {
-            let request = QueueHistoryRequest {
-                path: path.get_value(),
-                from: Some(range.from),
-                to: Some(range.to),
-            };
-            async move { api::read(&cluster, &request).await }
-        });
+        let history = load_range(
+            recording.range,
+            is_recorded,
+            |_| false,
+            move |cluster, range| {
+                let request = QueueHistoryRequest {
+                    path: path.get_value(),
+                    from: Some(range.from),
+                    to: Some(range.to),
+                };
+                async move { api::read(&cluster, &request).await }
+            },
+        );
 
         let has_item_history =
             memo(move |_| is_recorded.get() && recording.clock.files().is_none());
-        let waits = load_range(recording.range, has_item_history, move |cluster, range| {
-            let request = ItemWaitsRequest {
-                path: path.get_value(),
-                from: Some(range.from),
-                to: Some(range.to),
-            };
-            async move { api::read(&cluster, &request).await }
-        });
+        let is_large = |waits: &ItemWaits| waits.dots.len() >= MANY_DOTS;
+        let waits = load_range(
+            recording.range,
+            has_item_history,
+            is_large,
+            move |cluster, range| {
+                let request = ItemWaitsRequest {
+                    path: path.get_value(),
+                    from: Some(range.from),
+                    to: Some(range.to),
+                };
+                async move { api::read(&cluster, &request).await }
+            },
+        );
 
         Self {
             sampled,
