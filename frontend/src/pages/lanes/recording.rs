@@ -24,7 +24,7 @@ const MAX_CONTENDERS: u32 = 1_000;
 /// The debounce delay for panning and zooming.
 const LOAD_DELAY: Duration = Duration::from_millis(100);
 const MIN_RELOAD_INTERVAL_MS: i64 = 1_500;
-const LARGE_RELOAD_INTERVAL_MS: i64 = 4_000;
+const LARGE_RELOAD_INTERVAL_MS: i64 = 6_000;
 const RETRY_INTERVAL_MS: i64 = 10_000;
 /// A given range that ends at most this long ago follows the present.
 const MAX_RANGE_DELAY_MS: i64 = 15_000;
@@ -149,9 +149,12 @@ where
     let due = Trigger::new();
     let copied_at = StoredValue::new(0);
 
+    // The view changes with every frame, which need not wake the effect while it waits.
+    let is_ready = memo(move |_| view.is_ready());
+
     Effect::new(move || {
         due.track();
-        let is_ready = view.is_ready();
+        let is_ready = is_ready.get();
         let is_live = is_ready && clock.moment.get().is_none();
 
         let interval_ms = match line.with_untracked(|line| line.as_ref().is_some_and(is_busy)) {
