@@ -66,7 +66,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyQu
     queue
 }
 
-/// Writes the znodes of kazoo's `LockingQueue`. Each item is added for one consumer, because a race of all would mostly load ZooKeeper.
+/// Writes the znodes of kazoo's `LockingQueue`. Each item is assigned to one consumer: competing for it would mostly measure ZooKeeper.
 async fn run_consumer(
     connect: &str,
     producer: &Client,

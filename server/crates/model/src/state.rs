@@ -181,7 +181,7 @@ impl ClusterState {
         }
     }
 
-    /// An estimate needs a waiter, so there is none between two attempts.
+    /// There is no estimate between two attempts, because nobody is waiting then.
     fn had_estimate_before_timeout(&self, path: &ZnodePath) -> bool {
         let observations = &self.observations;
         let attempts = observations.failed_attempts.get(path);

@@ -272,7 +272,7 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
     }
 
     for ((session, ..), mut locks) in leaks {
-        // The oldest hold leads, so that the problem keeps its key while the leak goes on.
+        // Put the oldest hold first, so the problem's key stays the same as more holds leak.
         locks.sort_by_key(|(czxid, ..)| *czxid);
         let mut locks = locks.into_iter();
         let Some((_, position, mut first)) = locks.next() else {
