@@ -9,6 +9,7 @@ pub(super) mod parts;
 pub(super) mod timeline;
 
 use leptos::prelude::*;
+use zooscope_protocol::duration::Bound;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::link::LinkClient;
@@ -38,7 +39,7 @@ use crate::components::{
     level_mark, local_and_utc, local_seconds, problem_level, prose, short_time, skeleton,
     watches_link, when,
 };
-use crate::format::{Level, format_preview, location_facts};
+use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
@@ -337,11 +338,24 @@ fn step_line(step: &ProblemStep) -> AnyView {
         .clone()
         .map(|note| view! { ": " <span class="soft">{prose(&note)}</span> });
 
+    let (time, period) = match step.after {
+        Some(after) => (
+            UNKNOWN.to_owned(),
+            Some(format!(
+                " between {} and {}",
+                short_time(after),
+                short_time(step.at)
+            )),
+        ),
+        None => (short_time(step.at), None),
+    };
+    let exact_time = step.after.is_none().then(|| local_and_utc(step.at));
+
     view! {
         <li class="problem-step">
-            <time class="quiet num" title=local_and_utc(step.at)>{short_time(step.at)}</time>
+            <time class="quiet num" title=exact_time>{time}</time>
             <span class=class>{icon(symbol)}</span>
-            <span>{step.label.clone()} {note}</span>
+            <span>{step.label.clone()} {period} {note}</span>
         </li>
     }
     .into_any()
@@ -356,7 +370,7 @@ fn rewind_link(problem: ProblemMemo) -> AnyView {
     let period = |problem: &ProblemRow| {
         (
             scope_page(&problem.finding.about).0,
-            problem.since.zip(problem.until),
+            problem.since.zip(problem.ended_after.or(problem.until)),
         )
     };
     problem_part(problem, period, |(page, period)| {
@@ -429,8 +443,10 @@ fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyVie
 
 fn incident_line(incident: &Incident) -> AnyView {
     let (page, _) = scope_page(&incident.finding.about);
-    let link = moment_link(page, Some(incident.since).zip(incident.until));
-    let length = time_between(Some(incident.since), incident.until);
+    let until = incident.ended_after.or(incident.until);
+    let link = moment_link(page, Some(incident.since).zip(until));
+    let sign = incident.ended_after.map(|_| Bound::AtLeast.sign());
+    let length = time_between(Some(incident.since), until);
 
     let actions = (!incident.actions.is_empty()).then(|| {
         let lines = incident
@@ -444,7 +460,7 @@ fn incident_line(incident: &Incident) -> AnyView {
 
     view! {
         <li data-testid="incident">
-            {date(incident.since)} <span class="soft num">{length}</span> <span class="spacer"></span> {link}
+            {date(incident.since)} <span class="soft num">{sign} {length}</span> <span class="spacer"></span> {link}
             {actions}
             {missing_actions_note(incident)}
         </li>

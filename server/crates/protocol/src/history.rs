@@ -395,6 +395,8 @@ pub struct Incident {
     pub since: Timestamp,
     /// When it ended. `None` if it is open.
     pub until: Option<Timestamp>,
+    /// Set if it ended while the console had no live data: between this time and `until`.
+    pub ended_after: Option<Timestamp>,
     /// The affected sessions, at most 100.
     pub sessions: Vec<SessionId>,
     /// Related actions of operators, the oldest first.

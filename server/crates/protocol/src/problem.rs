@@ -234,6 +234,8 @@ pub struct ProblemRow {
     pub since: Option<Timestamp>,
     /// The end of the newest occurrence. `None` unless it is resolved.
     pub until: Option<Timestamp>,
+    /// Set if it ended while the console had no live data: between this time and `until`.
+    pub ended_after: Option<Timestamp>,
     /// The number of its newest incident. Muting that one mutes the problem.
     pub incident: Option<u64>,
     /// Its alerts are muted until this time.
@@ -314,6 +316,8 @@ pub struct ProblemDetail {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct ProblemStep {
     pub at: Timestamp,
+    /// Set if it happened while the console had no live data: between this time and `at`.
+    pub after: Option<Timestamp>,
     pub kind: StepKind,
     /// For people, such as `Force-released by ann`.
     pub label: String,
@@ -485,17 +489,25 @@ impl ProblemRow {
         let since = self.began?;
         let until = match self.state {
             ProblemState::Open => None,
-            _ => Some(self.until?),
+            _ => Some(self.ended_after.or(self.until)?),
         };
 
         let hold_bound = self.summary.phrases().find_map(|phrase| match phrase {
             Phrase::TimeHeld(held) if held.since == since => Some(held.bound),
             _ => None,
         });
+
+        let is_end_seen = self.ended_after.is_none() && self.state != ProblemState::Unwatched;
+        let bound = match hold_bound.unwrap_or(Bound::Exact) {
+            bound if is_end_seen => bound,
+            Bound::Exact | Bound::AtLeast => Bound::AtLeast,
+            Bound::AtMost | Bound::About => Bound::About,
+        };
+
         Some(Elapsed {
             since,
             until,
-            bound: hold_bound.unwrap_or(Bound::Exact),
+            bound,
         })
     }
 

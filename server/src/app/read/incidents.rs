@@ -208,6 +208,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
         finding: record.finding.clone(),
         since: record.since,
         until: record.until,
+        ended_after: record.ended_after(),
         sessions: record.sessions.clone(),
         actions,
         actions_incomplete,

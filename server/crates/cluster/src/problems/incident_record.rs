@@ -9,6 +9,8 @@ use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
 
 const MAX_BLOCKERS: usize = 16;
+/// What has changed after a longer time without a sample has no exact time.
+pub(super) const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 
 /// An incident as it is saved. Users see it only after redaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -18,6 +20,8 @@ pub struct IncidentRecord {
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
+    /// When the console last saw its cause. After a crash, it may be a minute too early.
+    pub seen_at: Option<Timestamp>,
     /// It has ended only because the console can no longer see its fault.
     #[serde(default)]
     pub is_unwatched: bool,
@@ -56,6 +60,7 @@ impl IncidentRecord {
             finding: cause.finding.clone(),
             since,
             until: None,
+            seen_at: None,
             is_unwatched: false,
             sessions: Vec::new(),
             muted_until: None,
@@ -101,6 +106,13 @@ impl IncidentRecord {
     pub fn holder(&self) -> Option<&Blocker> {
         let present = self.blockers.iter().find(|blocker| blocker.end.is_none());
         present.or(self.blockers.first())
+    }
+
+    /// Set if it ended while the console had no live data: between this time and `until`.
+    pub fn ended_after(&self) -> Option<Timestamp> {
+        let until = self.until.filter(|_| !self.is_unwatched)?;
+        self.seen_at
+            .filter(|seen| seen.millis_until(until) > MAX_SAMPLE_GAP_MS)
     }
 
     /// The end of its mute, unless that has passed.

@@ -13,7 +13,7 @@ use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
-use super::incident_record::{IncidentRecord, is_same_kind};
+use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS, is_same_kind};
 use crate::recorder::EndedHold;
 use crate::recorder::summary_database::KEEP_MS;
 
@@ -27,8 +27,8 @@ const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
 const FLAP_WINDOW_MS: u64 = 10 * 60 * 1_000;
 /// How long the two reports of the servers take that some findings need.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
-/// If a holder is gone after a longer time without a sample, the end of its hold is unknown.
-const MAX_SAMPLE_GAP_MS: u64 = 5_000;
+/// How often an incident is saved only to note that it lasts.
+const SAVE_INTERVAL_MS: i64 = 60_000;
 const MAX_OPEN: usize = 1_000;
 const MAX_KEPT: usize = 5_000;
 
@@ -109,8 +109,10 @@ impl Incidents {
         now: ClockReading,
     ) -> Self {
         let mut incidents = Self::default();
-        for record in records {
+        for mut record in records {
             if record.until.is_none() {
+                record.seen_at.get_or_insert(record.since);
+
                 let is_about_ensemble = record.finding.is_about_ensemble();
                 let gone_since =
                     is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION));
@@ -151,7 +153,15 @@ impl Incidents {
             };
 
             let needs_reports = finding.profile().evidence == Evidence::Reports;
-            *gone_since = needs_reports.then(|| not_before(now, WATCH_REPORTS_DURATION));
+            let delay = if needs_reports {
+                WATCH_REPORTS_DURATION
+            } else {
+                Duration::ZERO
+            };
+
+            // An end that was seen before the gap keeps its time.
+            let time = gone_since.map_or(now.time, |gone| gone.time);
+            *gone_since = Some(not_before(ClockReading { time, ..now }, delay));
         }
     }
 
@@ -200,6 +210,8 @@ impl Incidents {
             }
         }
 
+        self.mark_seen(&present, now.time);
+
         // While the whole ensemble is down, its other problems are not reported.
         let hides_servers = |cause: &Cause| matches!(cause.finding.statement.fact(), Some(FindingFact::EnsembleDown(outage)) if outage.hides_servers());
         if causes.iter().any(hides_servers) {
@@ -209,6 +221,21 @@ impl Incidents {
         }
 
         self.close_old(&present, is_live, now);
+    }
+
+    fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
+        let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
+
+        for id in present {
+            let Some(record) = self.records.get_mut(id) else {
+                continue;
+            };
+
+            let earlier = Arc::make_mut(record).seen_at.replace(now);
+            if earlier.map(interval) != Some(interval(now)) {
+                self.unsaved.insert(*id);
+            }
+        }
     }
 
     fn open_records(&self) -> impl Iterator<Item = &Arc<IncidentRecord>> {
@@ -1011,6 +1038,24 @@ mod tests {
 
         let sentence = "worker-1 on 10.0.0.7 held /l for ≥ 20 s and blocked 1 client.";
         assert_eq!(blocker_sentences(&run), [sentence]);
+    }
+
+    #[test]
+    fn only_an_end_in_a_gap_has_two_times() {
+        for (seconds_seen_gone, ended_after, until) in
+            [(0, Some(20_000), 621_000), (2, None, 21_000)]
+        {
+            let mut run = Simulation::new();
+            run_hold(&mut run, 21, 1, 0, 1);
+            run.run(seconds_seen_gone, &[]);
+
+            run.second += 600;
+            run.incidents.resume(run.now());
+            run.run(11, &[]);
+
+            assert_eq!(run.newest().ended_after(), ended_after.map(Timestamp));
+            assert_eq!(run.newest().until, Some(Timestamp(until)));
+        }
     }
 
     #[test]

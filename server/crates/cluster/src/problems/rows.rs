@@ -295,6 +295,7 @@ fn row(
         began,
         since,
         until: current.and_then(|record| record.until),
+        ended_after: current.and_then(|record| record.ended_after()),
         incident: newest.map(|record| record.id),
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
         acted_at: newest.and_then(|record| record.acted_at),

@@ -24,9 +24,17 @@ impl ProblemRow {
                 .map(|at| step(at, StepKind::Detected, "Detected")),
         );
         steps.extend(actions.iter().filter_map(action_step));
-        steps.extend(self.until.map(|at| match self.state {
-            ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
-            _ => step(at, StepKind::Resolved, "Resolved"),
+        steps.extend(self.until.map(|at| {
+            match self.state {
+                ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
+                _ => ProblemStep {
+                    after: self.ended_after,
+                    note: self
+                        .ended_after
+                        .map(|_| "the console had no live data then".to_owned()),
+                    ..step(at, StepKind::Resolved, "Resolved")
+                },
+            }
         }));
 
         // An eviction has one event for each lock.
@@ -39,6 +47,7 @@ impl ProblemRow {
 fn step(at: Timestamp, kind: StepKind, label: impl Into<String>) -> ProblemStep {
     ProblemStep {
         at,
+        after: None,
         kind,
         label: label.into(),
         note: None,
