@@ -3,7 +3,7 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::finding::{Harm, HarmLevel};
+use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
@@ -225,6 +225,11 @@ impl IncidentRecord {
     }
 
     fn follow_worst_phase(&mut self, cause: &Cause) {
+        // A server lags while it recovers.
+        if cause.finding.profile().role == FindingRole::LostServer {
+            self.worst_phase = Some(cause.finding.clone());
+        }
+
         let Some(worst) = self.blockers.first() else {
             return;
         };

@@ -412,13 +412,13 @@ impl Incidents {
         const MAX_ANNOUNCED: usize = 2 * Cause::MAX_SYMPTOMS;
 
         let mut due = Vec::new();
-        for (id, gone_since) in &self.open {
+        for id in self.open.keys() {
             let record = self.records.get_mut(id);
             let Some(record) = record.filter(|record| record.remaining_mute(now).is_none()) else {
                 continue;
             };
-            // It was fixed before its first alert.
-            if gone_since.is_some() && record.announced.is_none() {
+            // It may have ended.
+            if record.seen_at != Some(now) {
                 continue;
             }
 
@@ -474,12 +474,23 @@ impl Incidents {
         was_withheld
     }
 
-    /// Closes all incidents as unwatched, and returns the last alerts that receivers still wait for.
-    pub(super) fn close_all(&mut self, now: Timestamp) -> Vec<DueAlert> {
-        let open = std::mem::take(&mut self.open).into_keys();
-        let mut due = Vec::new();
+    /// Closes incidents as unwatched, and returns the last alerts that receivers still wait for.
+    pub(super) fn stop_watching(
+        &mut self,
+        is_affected: impl Fn(&Finding) -> bool,
+        now: Timestamp,
+    ) -> Vec<DueAlert> {
+        let mut ids: Vec<u64> = self.open.keys().chain(&self.withheld).copied().collect();
+        ids.retain(|id| {
+            self.records
+                .get(id)
+                .is_some_and(|record| is_affected(&record.finding))
+        });
 
-        for id in open.chain(self.withheld.clone()) {
+        let mut due = Vec::new();
+        for id in ids {
+            self.open.remove(&id);
+            self.restored.remove(&id);
             self.stop_withholding(id);
             let Some(record) = self.records.get_mut(&id) else {
                 continue;
@@ -487,7 +498,7 @@ impl Incidents {
 
             if record.until.is_none() {
                 let record = Arc::make_mut(record);
-                record.close(now);
+                record.close(record.seen_at.unwrap_or(now));
                 record.is_unwatched = true;
                 self.unsaved.insert(id);
             }
@@ -1237,6 +1248,55 @@ mod tests {
         run.incidents.mute(2, Some(Timestamp(1_000_000)));
         run.incidents.mute(2, None);
         assert_eq!(run.run(700, &[]), ["710-Warn"]);
+    }
+
+    #[test]
+    fn incident_is_announced_only_while_it_is_seen() {
+        let mut run = Simulation::new();
+        run.run(11, &[lock(Severity::Warn)]);
+        run.incidents.mute(1, Some(Timestamp(20_000)));
+        run.run(5, &[lock(Severity::Critical)]);
+
+        run.is_live = false;
+        assert_eq!(run.run(10, &[]), [""; 0], "the mute ends in a gap");
+        run.is_live = true;
+        assert_eq!(run.run(2, &[]), [""; 0], "it is gone");
+        assert_eq!(run.run(1, &[lock(Severity::Critical)]), ["28+Critical"]);
+    }
+
+    #[test]
+    fn dropped_tree_ends_only_the_alerts_of_znodes() {
+        let risk = finding(
+            FindingCode::QuorumAtRisk,
+            Severity::Warn,
+            FindingScope::Ensemble,
+        );
+        let mut run = Simulation::new();
+        run.run(11, &[lock(Severity::Warn), risk]);
+
+        let due = run
+            .incidents
+            .stop_watching(|finding| !finding.is_about_ensemble(), run.now().time);
+        assert_eq!((due.len(), run.incidents.open.len()), (1, 1));
+        assert!(due[0].record.is_unwatched);
+        assert_eq!(due[0].record.key().as_str(), "lock:/l");
+    }
+
+    #[test]
+    fn lost_server_is_not_resolved_as_a_lagging_one() {
+        let of_server = |code| {
+            [finding(
+                code,
+                Severity::Warn,
+                FindingScope::Server("a".to_owned()),
+            )]
+        };
+        let mut run = Simulation::new();
+        run.run(30, &of_server(FindingCode::ServerUnavailable));
+        run.run(4, &of_server(FindingCode::FollowerLags));
+        run.run(4, &[]);
+
+        assert_eq!(run.newest().finding.code(), FindingCode::ServerUnavailable);
     }
 
     #[test]

@@ -18,7 +18,7 @@ use zooscope_protocol::{
     ZnodePath, Zxid,
 };
 
-use super::incident_record::IncidentRecord;
+use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
 use super::incidents::{self, DueAlert, Incidents};
 use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
@@ -123,7 +123,21 @@ impl Monitor {
     }
 
     fn observe(&self) {
-        self.sample(&self.mirror.current(), self.mirror.clock().read());
+        let last_answer = self.mirror.last_answer();
+        let revision = self.mirror.current();
+        let now = self.mirror.clock().read();
+
+        if revision.info.status == ClusterStatus::TooLarge {
+            self.stop_watching(|finding| !finding.is_about_ensemble());
+        }
+
+        // Just after a suspend, the mirror still calls its old tree live.
+        if last_answer.is_some_and(|at| at.millis_until(now.time) > MAX_SAMPLE_GAP_MS) {
+            self.sampling.lock().live_since = None;
+            self.update_incidents(None, now);
+        } else {
+            self.sample(&revision, now);
+        }
     }
 
     /// Updates the incidents from the revision that is the newest at this time.
@@ -215,8 +229,12 @@ impl Monitor {
 
     /// For a stopped cluster that does not start again. Receivers would keep its alerts open for ever. Blocks.
     pub fn close_incidents(&self) {
+        self.stop_watching(|_| true);
+    }
+
+    fn stop_watching(&self, is_affected: impl Fn(&Finding) -> bool) {
         let mut incidents = self.incidents.lock();
-        let due = incidents.close_all(self.mirror.clock().now());
+        let due = incidents.stop_watching(is_affected, self.mirror.clock().now());
         self.announce_and_save(incidents, due);
     }
 
