@@ -31,7 +31,7 @@ pub(crate) mod outbox;
 
 pub use alertmanager::ALERTS_PATH;
 use alertmanager::{IncidentsByCluster, PostableAlert, RepeatTask};
-pub use message::{Addresses, Format, problem_link};
+pub use message::{Addresses, Format, incident_link, problem_link};
 use message::{Alert, Message};
 use outbox::{Outbox, QUEUE_LENGTH};
 
@@ -353,7 +353,7 @@ impl SendError {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
-    use zooscope_protocol::fact::Client;
+    use zooscope_protocol::fact::{Client, Statement};
     use zooscope_protocol::finding::holds::{HoldStart, WaitingLong};
     use zooscope_protocol::link::LinkTemplate;
     use zooscope_protocol::problem::{Blocker, Cause};
@@ -516,8 +516,45 @@ mod tests {
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
         assert!(text.contains("Long wait: /locks/a&amp;b (prod)"), "{text}");
         assert!(!text.contains("<!channel>"), "{text}");
-        let url = "<https://zk.example/c/prod/problem?key=lock%3A%2Flocks%2Fa%26b|";
+        let url = "<https://zk.example/c/prod/incident?id=7|";
         assert!(text.contains(url), "{text}");
+    }
+
+    #[test]
+    fn resolution_in_a_gap_has_both_times() {
+        for (seen_at, is_in_gap) in [(4_000, true), (599_000, false)] {
+            let incident = IncidentRecord {
+                seen_at: Some(Timestamp(seen_at)),
+                until: Some(Timestamp(600_000)),
+                ..incident(Severity::Warn, false)
+            };
+            let sentence = Alert::new("prod", &incident).message(&addresses()).sentence;
+
+            assert_eq!(sentence.contains("between"), is_in_gap, "{sentence}");
+            assert_eq!(
+                sentence.contains("00:00:04 UTC and 1970-01-01 00:10:00 UTC"),
+                is_in_gap
+            );
+        }
+    }
+
+    #[test]
+    fn lost_server_says_why_it_is_critical() {
+        let finding = |code, sentence: &str| Finding {
+            statement: Statement::without_fact(code, sentence.to_owned()),
+            about: FindingScope::Ensemble,
+            ..finding(Severity::Critical)
+        };
+        let mut cause = Cause::alone(finding(FindingCode::ServerUnavailable, "It is down."));
+        cause
+            .symptoms
+            .push(finding(FindingCode::QuorumAtRisk, "Two are left."));
+
+        let alert = Alert::new("prod", &IncidentRecord::new(1, &cause, Timestamp(0)));
+        assert_eq!(
+            alert.message(&addresses()).sentence,
+            "It is down. Two are left."
+        );
     }
 
     #[test]

@@ -96,7 +96,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
         (&json!("opened"), &json!({"lock": "/locks/pay"}))
     );
 
-    let link = console.url("/c/test/problem?key=lock%3A%2Flocks%2Fpay");
+    let link = console.url(&format!("/c/test/incident?id={}", incident.id));
     assert_eq!(opened["url"], link);
     let code: FindingCode = opened["type"].as_str().unwrap().parse().unwrap();
     assert_eq!(opened["explanation"], json!(code.explanation()));

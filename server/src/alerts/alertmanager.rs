@@ -493,7 +493,7 @@ mod tests {
             "alertname": "ZooKeeperProblem", "cluster": "prod", "severity": "warning",
             "problem": "lock:/locks/a&b", "lock": "/locks/a&b",
         });
-        let url = "https://zk.example/c/prod/problem?key=lock%3A%2Flocks%2Fa%26b";
+        let url = "https://zk.example/c/prod/incident?id=7";
         assert_eq!(alert["labels"], labels);
         assert_eq!(alert["annotations"]["blocker"], "worker-1");
         assert_eq!(alert["annotations"]["runbook_url"], url);

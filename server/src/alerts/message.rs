@@ -37,16 +37,20 @@ pub struct Addresses {
 pub(super) struct Alert {
     pub(super) cluster: String,
     pub(super) incident: u64,
+    /// Set if a later incident continues the alert of `incident`.
+    continued_by: Option<u64>,
     pub(super) code: FindingCode,
     pub(super) severity: Severity,
     /// `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
+    severity_reason: Option<Finding>,
     pub(super) clients: Vec<ProblemClient>,
     /// The blocker of a problem that is about one lock.
     holder: Option<Blocker>,
     pub(super) since: Timestamp,
     /// `None` while the incident is open.
     pub(super) until: Option<Timestamp>,
+    ended_after: Option<Timestamp>,
     /// It has ended only because the console can no longer see its fault.
     #[serde(default)]
     pub(super) is_unwatched: bool,
@@ -87,6 +91,9 @@ pub(super) struct Message<'a> {
     pub(super) note: Option<&'a TeamNote>,
     pub(super) since: Timestamp,
     until: Option<Timestamp>,
+    /// Set if it ended in a gap: between this time and `until`.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    ended_after: Option<Timestamp>,
     pub(super) url: String,
     pub(super) links: Vec<Link>,
 }
@@ -98,13 +105,16 @@ impl Alert {
         Self {
             cluster: cluster.to_owned(),
             incident: incident.alert_id(),
+            continued_by: incident.announced_as.map(|_| incident.id),
             code: incident.finding.code(),
             severity: incident.finding.severity,
             finding: Some(incident.finding.clone()),
+            severity_reason: incident.severity_reason.clone(),
             clients: incident.clients.iter().take(MAX_CLIENTS).cloned().collect(),
             holder: holder.cloned(),
             since: incident.since,
             until: incident.until,
+            ended_after: incident.ended_after(),
             is_unwatched: incident.is_unwatched,
             raised_at: clock::now(),
         }
@@ -114,11 +124,15 @@ impl Alert {
     /// the time before it was hidden.
     pub(super) fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
         self.finding = self.finding.and_then(|finding| finding.redacted(reader));
+        self.severity_reason = self
+            .severity_reason
+            .and_then(|finding| finding.redacted(reader));
         self.clients.redact(reader);
         self.holder = self.holder.and_then(|holder| holder.redacted(reader));
         if self.finding.is_none() {
             self.clients.clear();
             self.holder = None;
+            self.severity_reason = None;
         }
 
         (self.finding.is_some() || self.until.is_some()).then_some(self)
@@ -144,6 +158,24 @@ impl Alert {
         links(templates, &self.cluster, &clients, period)
     }
 
+    fn opening(&self, finding: &Finding) -> String {
+        let findings = std::iter::once(finding).chain(&self.severity_reason);
+        let sentences: Vec<String> = findings
+            .map(|finding| finding.sentence_at(self.raised_at))
+            .collect();
+        sentences.join(" ")
+    }
+
+    fn resolution(&self, finding: &Finding) -> String {
+        let sentence = finding.past_sentence_with(self.holder.as_ref());
+        match self.ended_after.zip(self.until) {
+            Some((after, until)) => format!(
+                "{sentence} It ended between {after:#} and {until:#}, while the console had no live data."
+            ),
+            None => sentence,
+        }
+    }
+
     pub(super) fn message(&self, addresses: &Addresses) -> Message<'_> {
         let finding = self.finding.as_ref();
         let about = finding.map(|finding| finding.about.clone());
@@ -158,8 +190,8 @@ impl Alert {
             _ if event == Event::Unwatched => {
                 "Zooscope can no longer watch this problem, so it may still exist.".to_owned()
             }
-            Some(finding) if event == Event::Resolved => finding.past_sentence(),
-            Some(finding) => finding.sentence_at(self.raised_at),
+            Some(finding) if event == Event::Resolved => self.resolution(finding),
+            Some(finding) => self.opening(finding),
             None => "A rule now hides the details of this incident.".to_owned(),
         };
         let title = finding.map_or_else(|| format!("Incident {}", self.incident), Finding::title);
@@ -170,7 +202,11 @@ impl Alert {
             incident: self.incident,
             code: self.code.into(),
             severity: self.severity,
-            url: problem_link(&addresses.public_url, &self.cluster, key.as_ref()),
+            url: incident_link(
+                &addresses.public_url,
+                &self.cluster,
+                self.continued_by.unwrap_or(self.incident),
+            ),
             links: self.links(&addresses.links),
             problem: key,
             clients: &self.clients,
@@ -181,6 +217,7 @@ impl Alert {
             note: finding.and_then(|finding| finding.note.as_deref()),
             since: self.since,
             until: self.until,
+            ended_after: self.ended_after,
             title,
         }
     }
@@ -207,6 +244,7 @@ impl<'a> Message<'a> {
             note: None,
             since: clock::now(),
             until: None,
+            ended_after: None,
         }
     }
 
@@ -257,6 +295,11 @@ impl<'a> Message<'a> {
             self.url
         )
     }
+}
+
+/// The page of one incident. It stays the same if the problem returns.
+pub fn incident_link(public_url: &str, cluster: &str, incident: u64) -> String {
+    format!("{public_url}/c/{cluster}/incident?id={incident}")
 }
 
 /// The page of a problem, or the list of all.

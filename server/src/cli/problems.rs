@@ -100,7 +100,7 @@ pub(super) fn severity(severity: Severity) -> &'static str {
 fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> String {
     let label = match problem.state {
         ProblemState::Open => painted(problem.finding.severity),
-        ProblemState::Unconfirmed => Tone::Muted.paint("unconfirmed"),
+        ProblemState::Unconfirmed => Tone::Muted.paint("recovering"),
         ProblemState::Unwatched => Tone::Muted.paint("unwatched"),
         ProblemState::Resolved => Tone::Muted.paint("resolved"),
     };
@@ -120,7 +120,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
     let paragraphs = [
         Some(title),
         Some(sentence),
-        risk_to_quorum(problem),
+        severity_reason(problem),
         clients(problem, false),
         clients(problem, true),
         blocked(problem),
@@ -160,11 +160,9 @@ fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String
     lines(label, &title) + &body
 }
 
-/// It makes the loss of a server critical, and says not to restart another.
-fn risk_to_quorum(problem: &ProblemRow) -> Option<String> {
-    let mut symptoms = problem.symptoms.iter();
-    let risk = symptoms.find(|symptom| symptom.profile().role == FindingRole::FollowsLostServer)?;
-    Some(risk.statement.to_string())
+fn severity_reason(problem: &ProblemRow) -> Option<String> {
+    let reason = problem.finding.severity_reason(&problem.symptoms)?;
+    Some(reason.statement.to_string())
 }
 
 fn queue_state(problem: &ProblemRow) -> Option<String> {

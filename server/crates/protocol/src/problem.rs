@@ -428,6 +428,22 @@ impl Finding {
         matches!(self.about, FindingScope::Lock(_)) && !is_doubted
     }
 
+    /// The symptom that makes the problem of this finding critical, or that says what a lost server means for the quorum.
+    pub fn severity_reason<'a>(&self, symptoms: &'a [Self]) -> Option<&'a Self> {
+        let tells_of_waits = |finding: &Self| {
+            matches!(
+                finding.profile().role,
+                FindingRole::Deadlock | FindingRole::Hold | FindingRole::Wait
+            )
+        };
+
+        symptoms.iter().find(|symptom| {
+            let is_repetition = tells_of_waits(self) && tells_of_waits(symptom);
+            symptom.profile().role == FindingRole::FollowsLostServer
+                || symptom.severity == Severity::Critical && !is_repetition
+        })
+    }
+
     /// Its lock, or the locks of its deadlock.
     pub fn locks(&self) -> Vec<&ZnodePath> {
         match &self.about {

@@ -31,6 +31,8 @@ pub struct IncidentRecord {
     pub announced: Option<Severity>,
     /// The worst finding of each other code and scope that has belonged to it.
     pub symptoms: Vec<Finding>,
+    /// The symptom that explains the severity of `finding`.
+    pub severity_reason: Option<Finding>,
     /// In the order in which they appeared.
     pub clients: Vec<ProblemClient>,
     /// At its peak.
@@ -66,6 +68,7 @@ impl IncidentRecord {
             muted_until: None,
             announced: None,
             symptoms: Vec::new(),
+            severity_reason: None,
             clients: Vec::new(),
             harm: cause.harm,
             announced_findings: Vec::new(),
@@ -124,6 +127,9 @@ impl IncidentRecord {
     pub fn redacted(&self, reader: &dyn Reader) -> Option<Self> {
         let mut record = self.clone();
         record.symptoms.redact(reader);
+        record.severity_reason = record
+            .severity_reason
+            .and_then(|finding| finding.redacted(reader));
         record.announced_findings.redact(reader);
         record.clients.redact(reader);
         record.blockers.redact(reader);
@@ -151,6 +157,7 @@ impl IncidentRecord {
             let index = symptoms.position(|symptom| symptom.severity >= Severity::Warn)?;
             record.finding = record.symptoms.remove(index);
             record.blockers.clear();
+            record.severity_reason = None;
             record.worst_phase = None;
             record.harm = Harm {
                 level: HarmLevel::of(&record.finding),
@@ -169,6 +176,7 @@ impl IncidentRecord {
 
         if cause.finding.severity >= self.finding.severity {
             self.replace_finding(&cause.finding);
+            self.severity_reason = cause.finding.severity_reason(&cause.symptoms).cloned();
         }
         for finding in cause.findings() {
             self.add_symptom(finding);

@@ -306,7 +306,6 @@ fn row(
 fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
     let role = finding.profile().role;
     let blocker = main_blocker(role, blockers).map(Blocker::sentence);
-    let is_wait = matches!(role, FindingRole::Hold | FindingRole::Wait);
 
     match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
@@ -315,9 +314,7 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
             format!("{blocker} Now: {}", finding.statement)
         }
         (ProblemState::Open, Some(blocker)) => format!("{} Earlier: {blocker}", finding.statement),
-        (_, None) => finding.past_sentence(),
-        (_, Some(blocker)) if is_wait => blocker,
-        (_, Some(blocker)) => format!("{} {blocker}", finding.past_sentence()),
+        _ => finding.past_sentence_with(main_blocker(role, blockers)),
     }
 }
 

@@ -2,12 +2,22 @@
 
 use super::counted;
 use crate::address::host_of;
+use crate::finding::FindingRole;
 use crate::location::AddressSource;
 use crate::problem::{Blocker, HoldEnd, ProblemClient};
 use crate::summary::{Phrase, Summary};
 use crate::{Finding, FindingScope, ZnodePath};
 
 impl Finding {
+    /// What happened, with the holder that was to blame. Redact both first.
+    pub fn past_sentence_with(&self, blocker: Option<&Blocker>) -> String {
+        match (blocker, self.profile().role) {
+            (None, _) => self.past_sentence(),
+            (Some(blocker), FindingRole::Hold | FindingRole::Wait) => blocker.sentence(),
+            (Some(blocker), _) => format!("{} {}", self.past_sentence(), blocker.sentence()),
+        }
+    }
+
     /// The title of the problem that it causes, such as `Poison item: /jobs/mail`. Redact the finding first.
     pub fn title(&self) -> String {
         const MAX_LOCKS: usize = 3;
