@@ -330,7 +330,9 @@ fn page_view(page: &Page) -> AnyView {
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
         Page::Waits => pages::waits::Waits().into_any(),
         Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),
-        Page::Problems | Page::Problem(_) => pages::problems::Problems().into_any(),
+        Page::Problems | Page::Problem(_) | Page::Incident(_) => {
+            pages::problems::Problems().into_any()
+        }
         Page::Recipes => pages::recipes::Recipes().into_any(),
         Page::Clusters => pages::clusters::clusters_page(),
         Page::Tree(_) => pages::tree::Tree().into_any(),

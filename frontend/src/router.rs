@@ -10,6 +10,7 @@ use std::sync::OnceLock;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
 use zooscope_protocol::auth::SignInError;
+use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::{Capabilities, Event, EventKind, Timestamp};
 
 pub use self::declaration::*;
@@ -47,6 +48,8 @@ pub enum Page {
     Problems,
     /// The key of its cause.
     Problem(String),
+    /// Its number.
+    Incident(String),
     Applications,
     /// Its key.
     Application(String),
@@ -182,7 +185,7 @@ impl Page {
     pub fn place(&self) -> Place {
         match self {
             Self::Overview => Place::Overview,
-            Self::Problems | Self::Problem(_) => Place::Problems,
+            Self::Problems | Self::Problem(_) | Self::Incident(_) => Place::Problems,
             Self::Locks | Self::Lock(_) | Self::Family(_) => Place::Locks,
             Self::Waits | Self::Sessions | Self::Session(_) => Place::Locks,
             Self::Queues | Self::Queue(_) => Place::Queues,
@@ -228,6 +231,7 @@ impl Page {
             Self::Session(_) => "session",
             Self::Problems => "problems",
             Self::Problem(_) => "problem",
+            Self::Incident(_) => "incident",
             Self::Applications => "applications",
             Self::Application(_) => "application",
             Self::Recipes => "recipes",
@@ -247,8 +251,17 @@ impl Page {
         match self {
             Self::Lock(path) | Self::Queue(path) | Self::Tree(Some(path)) => Some(("path", path)),
             Self::Family(pattern) => Some(("pattern", pattern)),
-            Self::Session(id) | Self::Audit(Some(id)) => Some(("id", id)),
+            Self::Session(id) | Self::Incident(id) | Self::Audit(Some(id)) => Some(("id", id)),
             Self::Problem(key) | Self::Application(key) => Some(("key", key)),
+            _ => None,
+        }
+    }
+
+    /// What to ask the server for, on the page of a problem or an incident.
+    pub fn problem_key(&self) -> Option<String> {
+        match self {
+            Self::Problem(key) => Some(key.clone()),
+            Self::Incident(id) => Some(ProblemKey::of_incident(id).0),
             _ => None,
         }
     }
@@ -259,7 +272,7 @@ impl Page {
             Self::Lock(_) => Self::Locks,
             Self::Queue(_) => Self::Queues,
             Self::Session(_) => Self::Sessions,
-            Self::Problem(_) => Self::Problems,
+            Self::Problem(_) | Self::Incident(_) => Self::Problems,
             Self::Application(_) => Self::Applications,
             Self::Tree(_) => Self::Tree(None),
             Self::Audit(_) => Self::Audit(None),
@@ -290,7 +303,8 @@ impl Page {
             | Self::Session(_)
             | Self::Ensemble
             | Self::Problems
-            | Self::Problem(_) => true,
+            | Self::Problem(_)
+            | Self::Incident(_) => true,
             Self::Applications
             | Self::Application(_)
             | Self::Recipes
@@ -364,6 +378,7 @@ impl Route {
             "queue" => Page::Queue(take("path")?),
             "session" => Page::Session(take("id")?),
             "problem" => Page::Problem(take("key")?),
+            "incident" => Page::Incident(take("id")?),
             "application" => Page::Application(take("key")?),
             "tree" => Page::Tree(take("path")),
             "audit" => Page::Audit(take("id")),
@@ -578,6 +593,7 @@ mod tests {
             Page::Session("0x10000a1b2c30001".to_owned()),
             Page::Problems,
             Page::Problem("deadlock:/a,/b c".to_owned()),
+            Page::Incident("17".to_owned()),
             Page::Recipes,
             Page::Clusters,
             Page::Audit(None),

@@ -102,7 +102,9 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .await;
     check_appearance(&browser, "problem").await;
     assert_is_copied(&browser, "report", &["ann", "bob", "/app/mail"]).await;
-    assert_is_copied(&browser, "link", &["/problem?key=deadlock:/app/index"]).await;
+    browser.find("[data-permalink]").await;
+    let permalink = browser.attribute(PAGE, "data-permalink").await.unwrap();
+    assert_is_copied(&browser, "link", &["/incident?id=", &permalink]).await;
 
     browser.type_keys(".").await;
     assert!(plan_text(&browser).await.contains("/app/"));
@@ -171,6 +173,11 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     browser.wait_for_text(ANSWER, "are deadlocked").await;
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
+
+    browser.open(&fixture.console.url(&permalink)).await;
+    browser.wait_for_text(ANSWER, "were deadlocked").await;
+    assert_eq!(browser.count("[data-testid=problem-returned]").await, 0);
+
     browser.close().await;
 }
 

@@ -186,10 +186,11 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
 
         for part in [
             "# Stuck lock or election: /locks/pay",
-            "- Blocked time: ",
-            "/c/test/problem?key=lock%3A%2Flocks%2Fpay>",
+            "- Duration: ",
+            "- Severity: warning, resolved",
+            &format!("/c/test/incident?id={}>", incident.id),
             r"/locks/pay\#holder on ",
-            r"/locks/pay\#waiter requested /locks/pay",
+            r"- Waited: /locks/pay\#waiter",
             notes[0].as_str(),
         ] {
             assert!(report.text.contains(part), "{part}: {}", report.text);

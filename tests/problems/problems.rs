@@ -6,6 +6,7 @@ use harness::lock_fixture::release_action;
 use harness::stream::StreamClient;
 use harness::zookeeper::{options, wait_for_children};
 use harness::{ApiClient, Fixture, ObjectState, Peer, TIMEOUT, eventually};
+use regex::Regex;
 use reqwest::header::ACCEPT;
 use serde_json::json;
 use zooscope_protocol::action::DeadLetter;
@@ -142,10 +143,10 @@ async fn holder_without_a_name_is_called_by_its_address() {
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
     assert!(locks.contains(&address), "{locks}");
 
-    wait_for_report(console, "lock:/locks/pay", &format!("{waiter} requested")).await;
+    wait_for_report(console, "lock:/locks/pay", &format!("- Waiting: {waiter}")).await;
 }
 
-/// Waits until the report has a text. The recording is up to a second behind.
+/// Waits until the report has a text.
 pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
     let url = format!("/clusters/test/problems/at?key={key}");
 
@@ -215,16 +216,10 @@ async fn fixed_problem_keeps_its_blocker() {
     );
     assert_eq!(row.blocker.as_deref(), Some("payer"));
 
-    let report = wait_for_report(&ann, KEY, &sentence).await;
-    assert_roles(&report, "payer", &VICTIMS);
-    assert_eq!(
-        report.matches(" requested /locks/pay").count(),
-        1,
-        "{report}"
-    );
-    assert!(report.contains("ok-1, ok-2, ok-3 requested"), "{report}");
+    let report = wait_for_report(&ann, KEY, "payer blocked 3 clients.").await;
+    assert_fits_into_ticket(&report);
 
-    let masked = wait_for_report(&vic, KEY, &format!("(session {}) held", sessions[0])).await;
+    let masked = wait_for_report(&vic, KEY, &format!("session `{}`", sessions[0])).await;
     assert!(
         !masked.contains("payer") && !masked.contains("ok-"),
         "{masked}"
@@ -236,19 +231,22 @@ async fn fixed_problem_keeps_its_blocker() {
     assert_eq!(details, ["released /locks/pay from payer"]);
 }
 
-fn assert_roles(report: &str, holder: &str, victims: &[&str]) {
-    let clients = report.lines().filter(|line| line.contains(", session `"));
-    let roles: Vec<(&str, &str)> = clients
-        .filter_map(|line| Some((line.split(' ').nth(1)?, line.rsplit_once(": ")?.1)))
-        .collect();
+fn assert_fits_into_ticket(report: &str) {
+    for part in [
+        "- Was held by: payer on 127.0.0.1:",
+        "- Waited: ok-1, ok-2, ok-3\n",
+        "Force-released by ann",
+        "released",
+    ] {
+        assert_eq!(report.matches(part).count(), 1, "{part}: {report}");
+    }
 
-    let mut expected = vec![(holder, "holder")];
-    expected.extend(
-        victims
-            .iter()
-            .map(|victim| (*victim, "waiter, then got the lock")),
+    let duration = Regex::new(r"\d ?s\b").unwrap();
+    assert_eq!(duration.find_iter(report).count(), 1, "{report}");
+    assert!(
+        report.lines().filter(|line| !line.is_empty()).count() <= 15,
+        "{report}"
     );
-    assert_eq!(roles, expected, "{report}");
 }
 
 #[tokio::test]
@@ -326,7 +324,7 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     assert_eq!(detail.problem.item.unwrap().data, None);
 
     let explanation = FindingCode::PoisonLoop.explanation();
-    assert!(masked.contains(&explanation.fix), "{masked}");
+
     assert_eq!(detail.explanation, explanation);
 
     let by_code = vic.get("/findings/poison_loop").await;

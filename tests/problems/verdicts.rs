@@ -248,11 +248,10 @@ async fn released_holder_is_named_until_it_ends_or_is_dismissed() {
     );
     assert_eq!(kazoo.report().await.get("ann").unwrap().holds, Some(true));
 
-    // A dated line follows the heading only if there is an action.
     wait_for_report(
         &fixture.console,
         "released_holder_alive:/a",
-        "## Actions\n\n- 2",
+        "Force-released by",
     )
     .await;
 

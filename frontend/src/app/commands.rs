@@ -156,7 +156,11 @@ impl Commands {
         if self.router.is_rewound() && !shows_files() {
             offers.push(Offer::new("Go live", Command::GoLive));
         }
-        if let Some(Page::Problem(key)) = self.router.route().map(|route| route.page) {
+        if let Some(key) = self
+            .router
+            .route()
+            .and_then(|route| route.page.problem_key())
+        {
             offers.push(Offer::new("Copy report", Command::CopyReport(key)));
         }
         offers.retain(|offer| matches(&offer.label, query));

@@ -378,8 +378,15 @@ pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
     toasts.show_message(level, message.to_owned());
 }
 
+/// A page whose URL changes its meaning over time has a better one in `data-permalink`.
 pub(crate) fn copy_page_link(toasts: Toasts) {
-    let url = window().location().href().unwrap_or_default();
+    let location = window().location();
+    let page = crate::browser::find_element("[data-permalink]");
+    let url = match page.and_then(|page| page.get_attribute("data-permalink")) {
+        Some(path) => location.origin().unwrap_or_default() + &path,
+        None => location.href().unwrap_or_default(),
+    };
+
     spawn_local(async move { copy_text(toasts, &url, "Copied the link.").await });
 }
 

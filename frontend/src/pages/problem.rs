@@ -23,14 +23,14 @@ use zooscope_protocol::{FindingCode, Timestamp, View};
 pub(super) use self::banner::problem_banner;
 use self::cycle::cycle_panel;
 use self::figures::{figures, time_between};
+use self::headline::recap_or_headline;
 pub(super) use self::headline::session_headline;
-use self::headline::{headline, headline_detail};
 use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, election_marks, fix, fix_actions, page_of, problem_blocker, problem_name,
-    problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
+    ProblemMemo, election_marks, fix, fix_actions, incident_key, page_of, problem_blocker,
+    problem_name, problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
 use crate::components::{
@@ -43,7 +43,7 @@ use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
 use crate::pages::deadlocks::session_link;
 use crate::pages::events::event_line;
-use crate::router::{MOMENT, Page, Router};
+use crate::router::{MOMENT, Page, Route, Router};
 use crate::state::{Fetch, OpenProblems, Stream, Toasts, use_fetch, use_view};
 use crate::{api, text};
 
@@ -69,8 +69,20 @@ pub(super) fn problem_page(key: String) -> AnyView {
         None => skeleton(6),
     };
 
+    let router = expect_context::<Router>();
+    let permalink = move || {
+        let page = Page::Incident(problem.read().as_ref()?.current_incident()?.to_string());
+        Some(
+            Route {
+                page,
+                ..router.route()?
+            }
+            .href(),
+        )
+    };
+
     view! {
-        <section class="page scrolls problem-page" aria-label="Problem" data-testid="problem-page">
+        <section class="page scrolls problem-page" data-permalink=permalink aria-label="Problem" data-testid="problem-page">
             {problem_head(problem)}
             <div class="body problem-panels">{dynamic(body)}</div>
         </section>
@@ -84,7 +96,7 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
 
     let tools = move || {
         view! {
-            <span class="live-only">{mute_control(problem)}</span>
+            <span class="live-only">{when(move || is_newest(problem), move || mute_control(problem))}</span>
             {link_button()}
             {report_button(problem)}
         }
@@ -136,7 +148,7 @@ fn fetch_detail(problem: ProblemMemo) -> Fetch<ProblemDetail> {
         );
         Some((
             router.cluster(),
-            problem.key.clone(),
+            incident_key(problem),
             clock.moment.get(),
             changes,
         ))
@@ -153,10 +165,11 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
 
     view! {
         <div class="problem-answer" data-testid="problem-answer">
-            {headline(problem)} {headline_detail(problem)} {suspect_links(problem)}
+            {recap_or_headline(problem)} {suspect_links(problem)}
         </div>
         {next_step(problem, detail)}
-        {released_holders(problem)}
+        {return_note(problem)}
+        {when(move || is_newest(problem), move || released_holders(problem))}
         {cycle_panel(problem)}
         {timeline::timeline(problem, detail)}
         {figures(problem, detail)}
@@ -221,10 +234,33 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
             let buttons = view! { {election_marks(problem)} <span class="main-fix" data-main-action=main_action>{fix_actions(problem)}</span> };
             to_do(level, dynamic(advice).into_any(), buttons.into_any())
         }
-        ProblemState::Unconfirmed => footnote(text::PROBLEM_UNCONFIRMED),
+
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
-        ProblemState::Resolved => ().into_any(),
+        ProblemState::Unconfirmed | ProblemState::Resolved => ().into_any(),
     })
+}
+
+fn is_newest(problem: ProblemMemo) -> bool {
+    problem
+        .read()
+        .as_ref()
+        .is_some_and(|problem| !problem.has_returned)
+}
+
+fn return_note(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let newest = |problem: &ProblemRow| problem.has_returned.then(|| page_of(problem));
+
+    let note = move |page| {
+        view! {
+            <section class="panel problem-to-do is-warn" data-testid="problem-returned">
+                <h2 class="warn">{level_mark(Level::Warn)} "Returned"</h2>
+                <p class="problem-advice">"This problem came back after this incident."</p>
+                <a class="button" href=router.live_href(page)>"Open latest"</a>
+            </section>
+        }
+    };
+    problem_part(problem, newest, move |page| page.map(note).into_any())
 }
 
 /// A release leaves the old holder running, which is a problem of its own.
@@ -442,6 +478,7 @@ fn incidents_panel(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyVie
 }
 
 fn incident_line(incident: &Incident) -> AnyView {
+    let href = expect_context::<Router>().live_href(Page::Incident(incident.id.to_string()));
     let (page, _) = scope_page(&incident.finding.about);
     let until = incident.ended_after.or(incident.until);
     let link = moment_link(page, Some(incident.since).zip(until));
@@ -460,7 +497,7 @@ fn incident_line(incident: &Incident) -> AnyView {
 
     view! {
         <li data-testid="incident">
-            {date(incident.since)} <span class="soft num">{sign} {length}</span> <span class="spacer"></span> {link}
+            <a class="link" href=href>{date(incident.since)}</a> <span class="soft num">{sign} {length}</span> <span class="spacer"></span> {link}
             {actions}
             {missing_actions_note(incident)}
         </li>

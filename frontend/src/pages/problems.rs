@@ -40,10 +40,7 @@ static STATES: [UrlOption<bool>; 2] = [
 #[component]
 pub(crate) fn Problems() -> impl IntoView {
     let router = expect_context::<Router>();
-    let selected = memo(move |_| match router.route()?.page {
-        Page::Problem(key) => Some(key),
-        _ => None,
-    });
+    let selected = memo(move |_| router.route()?.page.problem_key());
 
     dynamic(move || {
         let key = selected.get();

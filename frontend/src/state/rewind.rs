@@ -206,6 +206,7 @@ impl Rewind {
                     | Page::Lock(_)
                     | Page::Family(_)
                     | Page::Problem(_)
+                    | Page::Incident(_)
                     | Page::Queues
                     | Page::Queue(_)
                     | Page::Problems

@@ -9,7 +9,8 @@ use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{Incident, MuteRequest};
-use zooscope_protocol::request::IncidentRequest;
+use zooscope_protocol::problem::ProblemKey;
+use zooscope_protocol::request::{IncidentRequest, ProblemRequest};
 
 use super::extractors::{Body, Query, accepts};
 use super::{HttpError, report};
@@ -29,10 +30,9 @@ pub(super) async fn get(
         return Ok(Json(context.read(request).await?).into_response());
     }
 
-    let id = request.id.parse().ok();
-    let history = id.and_then(|id| context.visible().problems().find_incident(id));
-    let history = history.ok_or(ReadRefusal::NoSuchIncident)?;
-    Ok(report::respond(&context, history, None).await)
+    let record = find(&context, &request.id).ok_or(ReadRefusal::NoSuchIncident)?;
+    let key = ProblemKey::of_incident(record.id).0;
+    report::respond(&context, ProblemRequest { key, at: None }).await
 }
 
 /// Stops the alerts of an incident for a while.

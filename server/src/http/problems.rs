@@ -6,7 +6,7 @@ use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::problem::{Cause, CausesQuery, DismissRequest, ProblemKey};
+use zooscope_protocol::problem::{Cause, CausesQuery, DismissRequest};
 use zooscope_protocol::request::ProblemRequest;
 
 use super::extractors::{Body, Query, accepts};
@@ -23,10 +23,7 @@ pub(super) async fn get(
         return Ok(Json(context.read(request).await?).into_response());
     }
 
-    let problems = context.visible().problems_at(request.at).await;
-    let history = problems.find(&ProblemKey(request.key));
-    let history = history.ok_or(ReadRefusal::NoSuchProblem)?;
-    Ok(report::respond(&context, history, request.at).await)
+    report::respond(&context, request).await
 }
 
 /// Ends the note about the released holders of a lock. Like a mute, it needs an operator and is audited.

@@ -28,6 +28,21 @@ pub(super) fn headline_detail(problem: ProblemMemo) -> AnyView {
     view! { <p class="headline-detail">{sentence(problem, phrases)}</p> }.into_any()
 }
 
+pub(super) fn recap_or_headline(problem: ProblemMemo) -> AnyView {
+    problem_part(
+        problem,
+        |problem| problem.recap.is_empty(),
+        move |is_empty| {
+            if is_empty {
+                return (headline(problem), headline_detail(problem)).into_any();
+            }
+
+            let recap = sentence(problem, |problem| problem.recap.clone());
+            view! { <p class="headline recap">{recap}</p> }.into_any()
+        },
+    )
+}
+
 /// The open problem that a session causes, for the page of that session.
 pub(crate) fn session_headline(session: SessionId) -> AnyView {
     let router = expect_context::<Router>();

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
-use zooscope_protocol::problem::{Fix, ProblemRow, ProblemState};
+use zooscope_protocol::problem::{Fix, ProblemKey, ProblemRow, ProblemState};
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
@@ -34,6 +34,13 @@ pub(crate) fn page_of(problem: &ProblemRow) -> Page {
     Page::Problem(problem.key.to_string())
 }
 
+/// Selects the incident that a row describes, or else its problem.
+pub(super) fn incident_key(problem: &ProblemRow) -> ProblemKey {
+    problem
+        .current_incident()
+        .map_or_else(|| problem.key.clone(), ProblemKey::of_incident)
+}
+
 /// Says what the console could not see. It belongs next to each "No problems found".
 pub(crate) fn caveat_note() -> AnyView {
     let problems = expect_context::<OpenProblems>();
@@ -56,7 +63,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
 
     problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => level_pill(level),
-        ProblemState::Unconfirmed => unsure("Not seen now", text::PROBLEM_UNCONFIRMED),
+        ProblemState::Unconfirmed => unsure("Recovering", text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => unsure("Not watched", text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => {
             view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()
@@ -260,7 +267,7 @@ pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
-    let key = text_of(problem, |problem| problem.key.to_string());
+    let key = text_of(problem, |problem| incident_key(problem).0);
 
     let copy = move || copy_report(router, toasts, key.get_untracked());
     guarded_button("problem-copy-report", "Copy report", || None, copy)

@@ -315,6 +315,17 @@ pub enum Severity {
 
 nothing_to_redact!(Severity);
 
+impl Severity {
+    /// For people, and for the labels of alerts. The API says `warn`.
+    pub fn word(self) -> &'static str {
+        match self {
+            Self::Info => "info",
+            Self::Warn => "warning",
+            Self::Critical => "critical",
+        }
+    }
+}
+
 #[cfg(test)]
 mod tests {
     use serde_json::json;

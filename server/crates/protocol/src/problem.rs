@@ -200,6 +200,8 @@ pub struct ProblemRow {
     pub sentence: String,
     /// For people: a headline and a short sentence.
     pub summary: Summary,
+    /// For people: the whole story of a long hold that has ended, as the headline of its page. Empty for other problems.
+    pub recap: Vec<Phrase>,
     /// For people: the name of the client, item or server that causes it. `None` if the evidence names none.
     pub blocker: Option<String>,
     /// The client that `blocker` names, if it is one holder, contender or consumer.
@@ -238,6 +240,8 @@ pub struct ProblemRow {
     pub ended_after: Option<Timestamp>,
     /// The number of its newest incident. Muting that one mutes the problem.
     pub incident: Option<u64>,
+    /// Whether this row is about an earlier incident, after which the problem came back.
+    pub has_returned: bool,
     /// Its alerts are muted until this time.
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
@@ -370,6 +374,16 @@ impl ProblemKey {
         Self(format!("lock:{path}"))
     }
 
+    /// Selects one incident, instead of the newest of a problem. `id` is its number.
+    pub fn of_incident(id: impl fmt::Display) -> Self {
+        Self(format!("incident:{id}"))
+    }
+
+    /// `None` unless it comes from [`Self::of_incident`].
+    pub fn incident(&self) -> Option<u64> {
+        self.0.strip_prefix("incident:")?.parse().ok()
+    }
+
     pub fn as_str(&self) -> &str {
         &self.0
     }
@@ -498,6 +512,11 @@ impl ProblemRow {
     pub fn order(&self, other: &Self) -> Ordering {
         let rank = |row: &Self| (row.state, Reverse(row.until), Reverse(row.harm));
         (rank(self), &self.key).cmp(&(rank(other), &other.key))
+    }
+
+    /// The incident that it describes. `None` in the first seconds of a problem, and for an info.
+    pub fn current_incident(&self) -> Option<u64> {
+        self.since.and(self.incident)
     }
 
     /// Its age, or how long it lasted. If it began with a hold, it has the bound of that hold. `None` while its end is not confirmed.

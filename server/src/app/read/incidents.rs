@@ -24,7 +24,7 @@ use crate::audit::{
 /// The maximum number of entries of the audit log that are read for a page.
 const MAX_ACTIONS: usize = 1_000;
 /// An action may be recorded shortly after the problem has ended.
-pub const ACTION_DELAY_MS: i64 = 10_000;
+const ACTION_DELAY_MS: i64 = 10_000;
 
 impl Read for IncidentsRequest {
     async fn answer(self, source: Source) -> Result<IncidentPage, Refusal> {

@@ -118,6 +118,10 @@ impl Problems {
 
     /// The problem with this key, or the one of which it has become a symptom.
     pub fn find(mut self, key: &ProblemKey) -> Option<ProblemHistory> {
+        if let Some(id) = key.incident() {
+            return self.find_incident(id);
+        }
+
         let key = absorbing_key(key, &self.causes, &self.records).unwrap_or_else(|| key.clone());
         self.causes.retain(|cause| cause.key() == key);
         self.records.retain(|record| record.key() == key);
@@ -125,14 +129,50 @@ impl Problems {
         self.into_history()
     }
 
-    /// One incident, as if its problem had no others.
-    pub fn find_incident(mut self, id: u64) -> Option<ProblemHistory> {
-        self.records.retain(|record| record.id == id);
-        let record = self.records.first()?;
-        self.causes
-            .retain(|cause| record.until.is_none() && cause.key() == record.key());
+    /// One incident with those before it. While it is a symptom of another problem, that one stands in.
+    fn find_incident(mut self, id: u64) -> Option<ProblemHistory> {
+        let record = self.records.iter().find(|record| record.id == id)?.clone();
+        let key = record.key();
 
-        self.into_history()
+        if record.until.is_none() {
+            let own = self.causes.iter().find(|cause| cause.key() == key);
+            let cause = own.or_else(|| {
+                self.causes
+                    .iter()
+                    .find(|cause| cause.absorbed_keys().contains(&key))
+            });
+            let key = cause.map_or(key, Cause::key);
+            return self.find(&key);
+        }
+
+        self.records.retain(|other| other.key() == key);
+        let count = self.records.len();
+        self.records
+            .retain(|other| other.id == id || recency(other) > recency(&record));
+
+        let is_back = |cause: Cause| cause.key() == key && cause.harm.level.is_problem();
+        let has_returned = self.causes.drain(..).any(is_back) || self.records.len() < count;
+
+        let mut history = self.into_history()?;
+        history.row.has_returned = has_returned;
+        Some(history)
+    }
+
+    /// One row for each incident, the newest first. An open one that has become a symptom is left out.
+    pub fn occurrences(self) -> Vec<ProblemRow> {
+        let (open, ended): (Vec<_>, Vec<_>) = self
+            .records
+            .into_iter()
+            .partition(|record| record.until.is_none());
+
+        let mut all = rows(self.causes, &open, self.moment);
+        all.retain(|row| row.incident.is_some());
+        for record in ended {
+            all.extend(rows(Vec::new(), &[record], self.moment));
+        }
+
+        all.sort_by_key(|row| Reverse(row.incident));
+        all
     }
 
     fn into_history(mut self) -> Option<ProblemHistory> {
@@ -258,6 +298,7 @@ fn row(
         .collect();
     let sentence = sentence(&cause.finding, state, &blockers);
     let summary = summary(&cause, state, &blockers);
+    let recap = recap(&cause.finding, state, &blockers);
     let (blocker, blocking_client) = blocker(&cause, state, &blockers);
 
     let since = current.map(|record| record.since);
@@ -278,6 +319,7 @@ fn row(
         title: cause.finding.title(),
         sentence,
         summary,
+        recap,
         blocker,
         blocking_client,
         cycle: cause.finding.cycle(),
@@ -297,6 +339,7 @@ fn row(
         until: current.and_then(|record| record.until),
         ended_after: current.and_then(|record| record.ended_after()),
         incident: newest.map(|record| record.id),
+        has_returned: false,
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
         acted_at: newest.and_then(|record| record.acted_at),
     }
@@ -334,6 +377,19 @@ fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary 
         }
         _ => finding.past_summary(),
     }
+}
+
+fn recap(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Vec<Phrase> {
+    let is_wait = matches!(
+        finding.profile().role,
+        FindingRole::Hold | FindingRole::Wait
+    );
+    let blocker = blockers
+        .first()
+        .filter(|_| is_wait && state != ProblemState::Open);
+    blocker
+        .map(|blocker| blocker.recap(finding))
+        .unwrap_or_default()
 }
 
 /// Explains why the problem has more blocked clients than its lock has waiters.
@@ -543,5 +599,27 @@ mod tests {
             summary(&rows),
             ["lock:/then open 1", "lock:/before resolved 1"]
         );
+    }
+
+    #[test]
+    fn incident_keeps_its_row_when_the_problem_returns() {
+        let find = |id| {
+            let records = vec![
+                record(3, "/again", 40, None),
+                record(2, "/over", 20, Some(25)),
+                record(1, "/again", 10, Some(15)),
+            ];
+            let causes = vec![wait("/again", "new", Severity::Warn)];
+            let problems = Problems::present(causes, true, Caveats::default(), records, NOW.time);
+
+            let row = problems.find(&ProblemKey::of_incident(id))?.row;
+            assert_eq!(row.current_incident(), Some(id));
+            Some((row.state, row.has_returned))
+        };
+
+        assert_eq!(find(1), Some((ProblemState::Resolved, true)));
+        assert_eq!(find(2), Some((ProblemState::Resolved, false)));
+        assert_eq!(find(3), Some((ProblemState::Open, false)));
+        assert_eq!(find(4), None);
     }
 }

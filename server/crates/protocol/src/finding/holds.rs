@@ -399,7 +399,7 @@ impl LongHold {
         }
     }
 
-    fn usual(&self) -> Option<String> {
+    pub(crate) fn usual(&self) -> Option<String> {
         Some(format_usual_hold(self.usual_ms?, self.is_usual_estimated))
     }
 

@@ -40,7 +40,7 @@ impl Request for ProblemsRequest {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemRequest {
-    /// The key of a symptom leads to its cause.
+    /// The key of a symptom leads to its cause. `incident:17` selects that incident instead of the newest.
     pub key: String,
     /// A time in the past. By default now.
     pub at: Option<Timestamp>,

@@ -6,7 +6,7 @@ use crate::finding::FindingRole;
 use crate::location::AddressSource;
 use crate::problem::{Blocker, HoldEnd, ProblemClient};
 use crate::summary::{Phrase, Summary};
-use crate::{Finding, FindingScope, ZnodePath};
+use crate::{Finding, FindingFact, FindingScope, ZnodePath};
 
 impl Finding {
     /// What happened, with the holder that was to blame. Redact both first.
@@ -45,25 +45,41 @@ impl Blocker {
     /// Who held the lock, where, for how long, how many clients it blocked, and who released it or that its session expired.
     /// Redact the blocker first.
     pub fn sentence(&self) -> String {
+        Phrase::join(&self.phrases(None), self.until)
+    }
+
+    /// The same in parts, with the usual hold of its lock if the finding of its problem has one.
+    pub fn recap(&self, finding: &Finding) -> Vec<Phrase> {
+        self.phrases(match finding.statement.fact() {
+            Some(FindingFact::HeldLong(fact)) => fact.hold.usual(),
+            _ => None,
+        })
+    }
+
+    fn phrases(&self, usual: Option<String>) -> Vec<Phrase> {
         let verb = if self.end.is_some() {
             "held"
         } else {
             "has held"
         };
+        let usual = usual.map(|usual| format!(" (typically {usual})"));
         let blocked = match self.blocked {
             0 => String::new(),
             count => format!(" and blocked {}", counted(count, "client")),
         };
-        let end = self.end_phrase();
-        let end = end.map(|end| format!(" {}", Phrase::join(&[end], self.until)));
 
-        format!(
-            "{} {verb} {} for {}{blocked}.{}",
-            client_and_host(&self.client),
-            self.lock,
-            self.time_held().text(self.until),
-            end.unwrap_or_default()
-        )
+        let mut phrases = vec![
+            Phrase::Blocker(self.client.label()),
+            format!("{} {verb} ", whereabouts(&self.client)).into(),
+            Phrase::Path(self.lock.to_string()),
+            " for ".into(),
+            Phrase::TimeHeld(self.time_held()),
+            format!("{}{blocked}.", usual.unwrap_or_default()).into(),
+        ];
+        if let Some(end) = self.end_phrase() {
+            phrases.extend([" ".into(), end]);
+        }
+        phrases
     }
 
     /// The same with a headline, for a hold that has ended.
@@ -113,32 +129,31 @@ impl Blocker {
     }
 }
 
-/// For the start of a sentence.
-fn client_and_host(client: &ProblemClient) -> String {
+/// To follow the label of a client. It is empty, or begins with a space.
+fn whereabouts(client: &ProblemClient) -> String {
     let location = client.location.as_deref();
     if let Some(location) = location
         && let Some(pod) = &location.pod
     {
         if let Some(address) = location.foreign_address(client.address.as_deref()) {
-            let name = client.label();
-            return format!("{name} (connected from {address}, so it may not be pod {pod})");
+            return format!(" (connected from {address}, so it may not be pod {pod})");
         }
 
         return match client.label() {
-            name if name == pod.name => format!("{name} in namespace {}", pod.namespace),
-            name if location.source == AddressSource::Connection => {
-                format!("{name} (connected from pod {pod})")
+            name if name == pod.name => format!(" in namespace {}", pod.namespace),
+            _ if location.source == AddressSource::Connection => {
+                format!(" (connected from pod {pod})")
             }
-            name => format!("{name} in pod {pod}"),
+            _ => format!(" in pod {pod}"),
         };
     }
 
     let host_name = location.and_then(|location| location.host.as_deref());
     let host = host_name.or_else(|| client.address.as_deref().map(host_of));
     match (&client.name, host, client.session) {
-        (Some(name), Some(host), _) if name != host => format!("{name} on {host}"),
+        (Some(name), Some(host), _) if name != host => format!(" on {host}"),
         // Findings call a client by its session if it is masked or has lost its connection.
-        (None, Some(_), Some(session)) => format!("{} (session {session})", client.label()),
-        _ => client.label(),
+        (None, Some(_), Some(session)) => format!(" (session {session})"),
+        _ => String::new(),
     }
 }
