@@ -245,8 +245,12 @@ impl QueueTask {
         }
     }
 
-    /// The body according to the current rules. `None` if they hide the alert from the receiver.
+    /// The body according to the current rules. `None` if they hide the alert from the receiver, or if it would page too late.
     fn body(&self, alert: Alert) -> Option<String> {
+        if self.outbox.is_outdated(&alert) {
+            return None;
+        }
+
         let policy = self.delivery.authorizer.policy();
         let Receiver { role, format, .. } = self.delivery.receiver;
 
@@ -604,6 +608,25 @@ mod tests {
 
         let masks = Masks(vec![PathPattern::parse("/locks/**").unwrap()]);
         assert_eq!(body(&masks, Format::Json)["links"], json!([session]));
+    }
+
+    #[tokio::test]
+    async fn waiting_alert_is_outdated_by_its_resolution() {
+        let folder = tempfile::tempdir().unwrap();
+        let (sender, queue) = mpsc::channel(1);
+        let mut outbox = Outbox::open(folder.path(), &receiver(), queue);
+        let alert = |cluster, is_open| Alert::new(cluster, &incident(Severity::Critical, is_open));
+
+        for (cluster, is_open, is_outdated) in [
+            ("prod", true, false),
+            ("other", false, false),
+            ("prod", false, true),
+        ] {
+            sender.try_send(alert(cluster, is_open)).unwrap();
+            outbox.save().await;
+            assert_eq!(outbox.is_outdated(&alert("prod", true)), is_outdated);
+        }
+        assert!(!outbox.is_outdated(&alert("prod", false)));
     }
 
     #[test]

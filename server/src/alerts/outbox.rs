@@ -97,6 +97,16 @@ impl Outbox {
         unresolved.any(|incident| is_about(alert, incident))
     }
 
+    /// Whether the alert opens an incident whose resolution already waits behind it.
+    pub(super) fn is_outdated(&self, alert: &Alert) -> bool {
+        let incident = (alert.cluster.clone(), alert.incident);
+        let resolves = |later: &Alert| {
+            later.until.is_some() && !later.is_unwatched && is_about(later, &incident)
+        };
+
+        alert.until.is_none() && self.state.pending.iter().any(resolves)
+    }
+
     /// Saves the alerts that arrive until `work` is done.
     pub(super) async fn save_during<T>(&mut self, work: impl Future<Output = T>) -> T {
         let mut work = std::pin::pin!(work);
