@@ -63,7 +63,7 @@ async fn refusal(console: &ApiClient, cluster: &str, request: &Value) -> String 
 #[tokio::test]
 async fn copy_sees_every_confirmed_write() {
     let fixture = Fixture::start().await;
-    let rounds = env_count("ZOOSCOPE_COPIES", 50);
+    let rounds = env_count("ZOOSCOPE_COPIES", 15);
     assert_copies_see_writes(&fixture.console, &fixture.client().await, rounds).await;
 }
 

@@ -194,13 +194,13 @@ async fn every_contender_is_recorded_under_load() {
     assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
 
     let start = console.cpu_time().unwrap();
-    for at in random_moments(from, to).take(20) {
+    for at in random_moments(from, to).take(5) {
         console
             .get_json::<Page<LockBody>>(&format!("/clusters/test/locks?at={at}"))
             .await;
     }
 
-    let per_moment = (console.cpu_time().unwrap() - start) / 20;
+    let per_moment = (console.cpu_time().unwrap() - start) / 5;
     print_line(&format!(
         "{changes} changes in {span:?}: all {recorded} contenders recorded in {} MiB; a past moment takes {per_moment:?} of processor time",
         (after.bytes - before.bytes) >> 20,

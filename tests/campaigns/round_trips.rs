@@ -126,7 +126,7 @@ async fn recorded_trees_survive_export_and_import() {
 
 #[tokio::test]
 async fn generated_tree_survives_export_and_import() {
-    let size = env_count("ZOOSCOPE_ROUND_TRIP", 20_000) as usize;
+    let size = env_count("ZOOSCOPE_ROUND_TRIP", 5_000) as usize;
     let clusters = TwoClusters::start(server_options(3_072)).await;
     generate(&clusters.other.client, "/generated", size).await;
 

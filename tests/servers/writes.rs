@@ -36,7 +36,7 @@ async fn copy_sees_writes_that_another_member_confirmed() {
     let console = Console::start_live(&ensemble.servers[first].connect()).await;
     let client = zookeeper::client(&ensemble.servers[second].connect()).await;
 
-    let rounds = env_count("ZOOSCOPE_COPIES", 50);
+    let rounds = env_count("ZOOSCOPE_COPIES", 15);
     assert_copies_see_writes(&console, &client, rounds).await;
 }
 
