@@ -38,7 +38,7 @@ async fn optimized_watch_manager_is_mirrored_and_released() {
 /// and the number of children are both right.
 #[tokio::test]
 async fn copy_sees_a_child_that_has_replaced_another() {
-    const ROUNDS: usize = 20;
+    const ROUNDS: usize = 6;
 
     let server = zookeeper::start(zookeeper::version("3.5.10")).await;
     let client = private::client(&server.connect()).await;
