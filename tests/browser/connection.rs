@@ -104,7 +104,31 @@ async fn lost_connection_is_shown_and_recovers() {
     restart_console(&browser, &mut console, &button).await;
 
     go_offline_and_back(&browser, &button).await;
+
+    harness::zookeeper::put(&observer, "/connection/note", b"old").await;
+    open_screen(&browser, &console, "tree?path=/connection/note").await;
+    type_without_live_data(&browser, &proxy).await;
     browser.close().await;
+}
+
+async fn type_without_live_data(browser: &Browser, proxy: &Proxy) {
+    const SAVE: &str = "[data-testid=editor-review]";
+
+    browser.wait_for_editor_text("editor-text", "old").await;
+    proxy.cut();
+    browser
+        .wait_for_attribute(CONNECTION_STATE, "data-state", "stale")
+        .await;
+
+    browser.replace_editor_text("editor-text", "new").await;
+    browser.wait_until_enabled(SAVE, false).await;
+
+    proxy.heal();
+    browser.wait_until_enabled(SAVE, true).await;
+    assert_eq!(browser.editor_text("editor-text").await, "new");
+
+    browser.click("editor-discard").await;
+    browser.clear_console_errors().await;
 }
 
 async fn restart_console(browser: &Browser, console: &mut Console, button: &str) {

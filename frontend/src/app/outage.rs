@@ -2,6 +2,7 @@
 //! after ZooKeeper has lost transactions.
 
 use leptos::prelude::*;
+use zooscope_protocol::cluster::MirrorErrorCode;
 use zooscope_protocol::files::Certainty;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 
@@ -14,6 +15,8 @@ use crate::text;
 
 /// A connection that is made within this time is no outage.
 const GRACE_PERIOD_MS: u64 = 2_000;
+/// Only the top bar shows a shorter delay, because a banner moves the page.
+const SHORT_DELAY_MS: u64 = 10_000;
 
 #[derive(Clone, Debug, PartialEq)]
 struct Outage {
@@ -149,10 +152,21 @@ fn console_outage(stream: Stream, title: &'static str, cause: &str) -> Option<Ou
 
 fn zookeeper_outage(info: &ClusterInfo, now: Timestamp) -> Option<Outage> {
     let is_first_attempt = info.error.is_none() && info.since.millis_until(now) < GRACE_PERIOD_MS;
+    let is_delay = info.error.as_ref().is_some_and(|error| {
+        matches!(
+            error.code(),
+            MirrorErrorCode::FallingBehind
+                | MirrorErrorCode::Throttled
+                | MirrorErrorCode::Unresponsive
+        )
+    });
+    let is_short_delay = is_delay && info.since.millis_until(now) < SHORT_DELAY_MS;
+
     let (title, usual_cause) = match info.status {
         _ if info.files.is_some() => return None,
         ClusterStatus::Live | ClusterStatus::Scanning => return None,
         ClusterStatus::Connecting if is_first_attempt => return None,
+        ClusterStatus::Stale if is_short_delay => return None,
         ClusterStatus::Connecting | ClusterStatus::Failed => {
             ("Cannot connect to ZooKeeper", text::NO_ANSWER_CAUSE)
         }

@@ -24,6 +24,8 @@ pub(crate) struct ClusterState {
     pub(crate) lacks_subtrees: Memo<bool>,
     /// Why actions are disabled; `None` if they are enabled.
     pub(crate) disabled_reason: Memo<Option<String>>,
+    /// Whether the user may start a draft. A delay or a lost connection only keeps it from being saved.
+    pub(crate) allows_drafts: Memo<bool>,
     permissions: Permissions,
 }
 
@@ -44,6 +46,7 @@ impl ClusterState {
             connection_status(stream, rewind, &name.get(), info.get().as_ref(), kept.get())
         });
 
+        let allows_drafts = memo(move |_| allows_drafts(stream, user, status.get()));
         let disabled_reason = memo(move |_| disabled_reason(stream, user, status.get()));
 
         let unavailable = memo(move |_| {
@@ -79,6 +82,7 @@ impl ClusterState {
             has_evidence,
             lacks_subtrees,
             disabled_reason,
+            allows_drafts,
             permissions: expect_context(),
         }
     }
@@ -126,6 +130,17 @@ impl ClusterState {
     pub(crate) fn is_stale(self) -> bool {
         self.is_outdated() && !self.unavailable.get()
     }
+}
+
+fn allows_drafts(stream: Stream, user: CurrentUser, status: ConnectionStatus) -> bool {
+    let once_connected = match status {
+        ConnectionStatus::Offline
+        | ConnectionStatus::Connecting
+        | ConnectionStatus::Disconnected(_)
+        | ConnectionStatus::Stale { .. } => ConnectionStatus::Live(0),
+        other => other,
+    };
+    disabled_reason(stream, user, once_connected).is_none()
 }
 
 /// Why no action is possible now. Reactive.

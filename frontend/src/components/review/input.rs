@@ -69,11 +69,23 @@ impl InputState {
     pub(super) fn plan_while_typing(self, dialog: Dialog) {
         let was_job = StoredValue::new(false);
 
+        // After a connection loss, only a missing plan is requested again. The user may be typing the confirmation of a shown one.
+        let retry = Trigger::new();
+        Effect::new(move |was_enabled: Option<bool>| {
+            let is_enabled = self.cluster.disabled_reason.with(Option::is_none);
+            let has_plan = matches!(*dialog.stage.read_untracked(), Stage::Ready(_))
+                && !self.is_outdated.get_untracked();
+
+            if is_enabled && was_enabled == Some(false) && !has_plan {
+                retry.notify();
+            }
+            is_enabled
+        });
+
         Effect::new(move || {
             let is_complete = self.review.read().is_ok();
             let is_job = matches!(*self.review.read(), Ok(Review::Job(_)));
-            // Plan again after a connection loss.
-            self.cluster.disabled_reason.with(|_| ());
+            retry.track();
             if is_executing(&dialog.stage.read_untracked()) {
                 return;
             }

@@ -43,7 +43,7 @@ impl Pane {
 
         let denial = memo(move |_| {
             let path = editor.node.read().as_ref()?.path.clone();
-            let denial = cluster.action_disabled_reason(path.as_str(), Permission::SetData);
+            let denial = permissions.disabled_reason(path.as_str(), Permission::SetData);
             denial.or_else(|| editor.read_only_reason(permissions))
         });
 
@@ -54,7 +54,8 @@ impl Pane {
                 false if !is_loaded => Some("The data is not loaded yet."),
                 false => editor.draft_problem(),
             };
-            denial.get().or(problem.map(str::to_owned))
+            let reason = cluster.disabled_reason.get().or_else(|| denial.get());
+            reason.or(problem.map(str::to_owned))
         });
 
         let text = memo(move |_| match shows_draft.get() {
@@ -68,7 +69,7 @@ impl Pane {
             editor,
             is_edited: memo(move |_| editor.is_edited()),
             shows_draft,
-            is_writable: memo(move |_| denial.read().is_none()),
+            is_writable: memo(move |_| cluster.allows_drafts.get() && denial.read().is_none()),
             text: text.into(),
             language: memo(move |_| language_of(editor, shows_draft.get())).into(),
             save_disabled_reason,
@@ -162,7 +163,7 @@ fn text_field(pane: Pane) -> AnyView {
         (original.is_text() == edit.draft.is_text()).then_some(original.text)
     });
 
-    // A lost connection or a freeze does not interrupt an edit.
+    // A freeze does not interrupt an edit.
     let is_editable =
         move || pane.is_edited.get() || (pane.shows_draft.get() && pane.is_writable.get());
 

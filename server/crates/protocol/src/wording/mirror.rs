@@ -17,7 +17,7 @@ impl Wording for MirrorError {
             Self::Unresponsive => "ZooKeeper accepts the connection and does not answer. The server is paused, overloaded or cut off from its leader.".into(),
             Self::Throttled => "ZooKeeper is overloaded and throttles the console's requests.".into(),
             Self::Rescanning => "The console is catching up after a lost connection.".into(),
-            Self::FallingBehind => "Updates are delayed by a high write rate. Catching up.".into(),
+            Self::FallingBehind => "Updates are delayed. Catching up.".into(),
             Self::TreeTooLarge { limit_bytes } => tree_too_large(*limit_bytes),
             Self::RecordingGap { cause } => cause.to_string(),
         }
