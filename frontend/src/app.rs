@@ -176,7 +176,7 @@ fn provide_state() {
     provide_context(stream);
     provide_context(theme);
 
-    let toasts = Toasts::default();
+    let toasts = Toasts::follow(router);
     provide_context(toasts);
     let rewind = Rewind::follow(router, clock, toasts);
     provide_context(rewind);
@@ -432,7 +432,7 @@ fn notify_version_change(stream: Stream) {
 
         let previous = known_version.write_value().replace(version.clone());
         if previous.is_some_and(|previous| previous != version) {
-            toasts.show_message(Level::Warn, text::UPDATED.to_owned());
+            toasts.show_message(Level::Info, text::UPDATED.to_owned());
         }
     });
 }

@@ -137,6 +137,11 @@ async fn released_lock_passes_to_next_waiter() {
 
     holder_releases_during_review(&browser, &kazoo).await;
     release_from_list(&browser, &connect).await;
+
+    // The first warning belongs to the page of its lock.
+    browser
+        .wait_until_gone(&format!(".toast [data-id={audit:?}]"))
+        .await;
     browser.close().await;
 }
 

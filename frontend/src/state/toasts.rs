@@ -9,7 +9,8 @@ use wasm_bindgen_futures::spawn_local;
 use crate::api::ApiError;
 use crate::browser::find_element;
 use crate::format::Level;
-use crate::router::{Page, Route};
+use crate::memo::memo;
+use crate::router::{Page, Route, Router};
 
 const MAX_TOASTS: usize = 4;
 const MESSAGE_LIFETIME: Duration = Duration::from_secs(6);
@@ -82,7 +83,7 @@ impl Toast {
         }
     }
 
-    /// `None` if it stays until it is dismissed: only a plain success may be missed.
+    /// `None` if it does not expire on its page: only a plain success may be missed.
     fn lifetime(&self) -> Option<Duration> {
         if self.level != Level::Ok || self.caution.is_some() {
             return None;
@@ -97,6 +98,22 @@ impl Toast {
 }
 
 impl Toasts {
+    /// Warnings expire after the user has left their page. They don't go at once, because an action may itself open another page.
+    pub(crate) fn follow(router: Router) -> Self {
+        let toasts = Self::default();
+        let page = memo(move |_| router.route().map(|route| (route.cluster, route.page)));
+
+        Effect::new(move || {
+            page.with(|_| ());
+            for (id, toast) in toasts.shown.get_untracked() {
+                if toast.level == Level::Warn || toast.caution.is_some() {
+                    toasts.dismiss_after(id, MESSAGE_LIFETIME);
+                }
+            }
+        });
+        toasts
+    }
+
     pub(crate) fn show_message(self, level: Level, message: String) {
         self.show(level, message, None);
     }
