@@ -350,14 +350,6 @@ pub fn split_first_sentence(sentences: &str) -> Option<(&str, &str)> {
     (lead.matches('`').count() % 2 == 0).then(|| (&sentences[..=lead.len()], rest))
 }
 
-pub fn plan_size(steps: usize, checks: usize) -> String {
-    let steps = many(steps as u64, "step", "steps");
-    format!(
-        "{steps}, {}",
-        many(checks as u64, "final check", "final checks")
-    )
-}
-
 /// The verb, and the rest of the line.
 pub fn step(step: &Step) -> (&'static str, String) {
     match step {

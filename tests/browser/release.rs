@@ -65,12 +65,8 @@ async fn released_lock_passes_to_next_waiter() {
         .await;
     let dialog = browser.text(PLAN_DIALOG).await;
     let (summary, _) = dialog.split_once("Details").unwrap();
-    // Only the first write to a cluster has this line.
-    let lines = summary.lines().filter(|line| !line.contains("/zooscope"));
-    assert!(
-        lines.flat_map(str::split_whitespace).count() <= 60,
-        "{summary}"
-    );
+    assert!(summary.split_whitespace().count() <= 60, "{summary}");
+    assert!(summary.matches("/zooscope").count() <= 1, "{summary}");
     assert_eq!(browser.count("[data-testid=plan-ticket]").await, 0);
 
     // kazoo cannot be asked, so two options are left.

@@ -92,14 +92,11 @@ async fn revocable_holder_releases_on_request() {
     curator.wait_for_state("plain", ObjectState::Holding).await;
 
     // The next holder does not support revocation.
+    let only_stop_and_force = ["stop", "release"];
     browser
-        .wait_for_attribute(REVOKE, "data-offered", "false")
+        .wait_for_attributes("[data-testid=remedy]", "data-kind", &only_stop_and_force)
         .await;
 
-    let reason = browser
-        .wait_for_text(REVOKE, "does not support release requests")
-        .await;
-    assert_eq!(browser.count(&revoke_button).await, 0, "{reason}");
     let release_text = browser.text(RELEASE).await;
     check_appearance(&browser, "remedies").await;
     browser

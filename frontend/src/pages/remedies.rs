@@ -101,7 +101,7 @@ fn holder_remedies(
 
     let kinds = move || {
         let can_ask = remedy_of(RemedyKind::Revoke).is_some_and(|remedy| remedy.offered);
-        text::remedy_order(can_ask).to_vec()
+        text::remedy_order(can_ask)
     };
     let rows = keyed_rows(kinds, move |kind, _| {
         remedy_row(&lock, kind, memo(move |_| remedy_of(kind)), member)
@@ -153,7 +153,7 @@ fn remedy_row(
         true => untrack(|| {
             remedy_button(&lock, kind, remedy, member).unwrap_or_else(|| copy_stop_button(remedy))
         }),
-        false => view! { <span class="remedy-unavailable">"Unavailable"</span> }.into_any(),
+        false => ().into_any(),
     };
 
     view! {

@@ -239,10 +239,10 @@ pub fn remedy_title(kind: RemedyKind) -> &'static str {
 }
 
 /// The safest first. A holder that can be asked finishes its work, so that is safer than stopping it.
-pub fn remedy_order(can_ask: bool) -> [RemedyKind; 3] {
+pub fn remedy_order(can_ask: bool) -> Vec<RemedyKind> {
     match can_ask {
-        true => [RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
-        false => [RemedyKind::Stop, RemedyKind::Revoke, RemedyKind::Release],
+        true => vec![RemedyKind::Revoke, RemedyKind::Stop, RemedyKind::Release],
+        false => vec![RemedyKind::Stop, RemedyKind::Release],
     }
 }
 

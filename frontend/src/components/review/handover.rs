@@ -111,6 +111,7 @@ fn successors(target: ViewHandle, plan: Memo<Option<Plan>>) -> AnyView {
 
         let lines = effects
             .filter(|effect| !is_folded(effect.code()))
+            .filter(|effect| effect.code() != EffectCode::CreatesMarkerDirectory)
             .map(|effect| {
                 let name = (effect.code() == EffectCode::NextHolder).then(|| names.next());
                 match name.flatten() {

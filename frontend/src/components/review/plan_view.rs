@@ -44,7 +44,6 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
 pub(super) fn input_summary(plan: &Plan) -> AnyView {
     let is_shown = |code| !is_folded(code) && code != EffectCode::NewAcl;
     let effects = plan.effects.iter().filter(|effect| is_shown(effect.code()));
-    let size = text::plan_size(plan.work.steps.len(), plan.work.guards.len());
 
     view! {
         <ul class="plan-summary" data-testid="plan-course">{effects.map(sentence).collect_view()}</ul>
@@ -53,7 +52,6 @@ pub(super) fn input_summary(plan: &Plan) -> AnyView {
             <summary>
                 <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
                 <span class="strong">"Details"</span>
-                <span class="soft count">{size}</span>
             </summary>
             {folded_parts(plan)}
         </details>
@@ -141,12 +139,6 @@ pub(super) fn details(
         }
     });
 
-    let count = move || {
-        plan.read()
-            .as_ref()
-            .map(|plan| text::plan_size(plan.work.steps.len(), plan.work.guards.len()))
-    };
-
     let lacks_stat = review
         .read_value()
         .seen
@@ -169,7 +161,6 @@ pub(super) fn details(
             <summary>
                 <span class="twist" aria-hidden="true">{icon(Icon::CHEVRON)}</span>
                 <span class="strong">"Details"</span>
-                <span class="soft count">{dynamic(count)}</span>
                 <span class="soft state-words">{dynamic(state)}</span>
             </summary>
             {dynamic(move || target_section(&stage.read(), &review.read_value()))}

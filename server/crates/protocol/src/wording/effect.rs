@@ -84,7 +84,7 @@ impl Wording for Effect {
             Self::AclsReplacedOneByOne => "ZooKeeper has no transactions for ACLs, so they are replaced one by one. Znodes whose ACL changes \
                  before that are skipped.".into(),
             Self::InBatches { transactions, unit } => in_batches(*transactions, *unit),
-            Self::CreatesMarkerDirectory => "Also creates `/zooscope/ops` if allowed, where the console keeps markers of its writes.".into(),
+            Self::CreatesMarkerDirectory => "Also creates `/zooscope/ops` for the console's markers, if allowed.".into(),
         }
     }
 }
