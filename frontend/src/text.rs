@@ -43,8 +43,7 @@ pub const TOO_LARGE: &str = "The tree is too large";
 pub const NO_ANSWER_CAUSE: &str = "No server has answered yet.";
 pub const READ_ONLY_CAUSE: &str = "The server has lost its quorum, and may have missed changes.";
 pub const LAST_KNOWN_STATE: &str = "You see the last known state.";
-pub const NO_EVIDENCE_BODY: &str =
-    "The last known state has nothing to show here, but it may have changed since.";
+pub const NO_EVIDENCE_BODY: &str = "Nothing to show yet.";
 pub const READ_ONLY_ACTIONS: &str = "Read-only mode: actions are disabled.";
 pub const NO_EVIDENCE_NOTE: &str = "Unknown without live data.";
 

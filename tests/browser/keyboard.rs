@@ -98,7 +98,7 @@ async fn main_action_is_that_of_the_open_lock() {
     open_screen(&browser, &fixture.console, &format!("lock?path={OPEN}")).await;
     expect_release_of_open_lock().await;
     browser
-        .find("[data-testid=waiter] [data-testid=watch]")
+        .find("[data-testid=waiter] .lane-link.watched")
         .await;
 
     // The search returns the focus to the row that had it.

@@ -125,7 +125,7 @@ async fn lock_page_shows_each_kind_of_lock() {
             "/kinds/uploads",
             semaphore,
             2,
-            "and 1 other hold this lock, 1 waiting",
+            "2 of 2 slots in use, 1 waiting",
         ),
         (
             "/kinds/election",

@@ -83,13 +83,14 @@ pub(crate) fn trend_shapes(trend: Signal<Trend>) -> AnyView {
     time_shapes(gaps, shapes, Vec::new)
 }
 
-/// A small chart with its scale below it.
+/// A small chart with its scale below it. In a tile, only the tooltip has the scale.
 pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
     let label = memo(move |_| trend.read().description());
+    let title = move || format!("{} ({})", label.get(), trend.read().scale());
     let is_empty = memo(move |_| trend.read().steps.highest().is_none());
 
     view! {
-        <span class="trend-chart" class:no-data=is_empty role="img" aria-label=label title=label data-testid="trend">
+        <span class="trend-chart" class:no-data=is_empty role="img" aria-label=label title=title data-testid="trend">
             <span class="trend-shapes">{trend_shapes(trend)}</span>
             <span class="trend-scale num">{move || trend.read().scale()}</span>
         </span>

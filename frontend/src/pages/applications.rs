@@ -299,7 +299,7 @@ fn problem_count(application: Row<Application>) -> AnyView {
             view! { <span class="quiet" title="None found, but some of its znodes are left out.">{UNKNOWN}</span> }.into_any()
         }
         None if has_evidence.get() => {
-            view! { <span class="quiet"><span class="mark ok">{icon(Icon::CHECK)}</span> " None found"</span> }.into_any()
+            view! { <span class="mark ok" role="img" aria-label="None found" title="None found">{icon(Icon::CHECK)}</span> }.into_any()
         }
         None => UNKNOWN.into_any(),
     })

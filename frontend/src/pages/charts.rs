@@ -106,7 +106,7 @@ fn depth_trend(path: String) -> Signal<Trend> {
 /// The depth of a queue in a row of a table.
 pub(super) fn depth_strip(path: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let label = format!("Depth of {path}");
+    let label = format!("Items in {path}");
     let trend = depth_trend(path);
 
     let value = move |at| {

@@ -136,14 +136,19 @@ fn checks(health: Health) -> AnyView {
                 .with(|ensemble| ensemble.checks.clone())
                 .unwrap_or_default();
             checks.retain(|check| (check.result == CheckResult::Passed) == has_passed);
-            checks.sort_by_key(|check| check.result != CheckResult::Failed);
+            checks.sort_by_key(|check| (check.result != CheckResult::Failed, check.outcome()));
             checks
         })
     };
     let [passed, others] = [true, false].map(select);
 
     let list = |label: &'static str, checks: Memo<Vec<HealthCheck>>| {
-        let items = move || checks.get().into_iter().map(check_item).collect_view();
+        let items = move || {
+            let checks = checks.get();
+            let groups =
+                checks.chunk_by(|a, b| a.gap.is_some() && a.gap == b.gap && a.result == b.result);
+            groups.filter_map(check_item).collect::<Vec<_>>()
+        };
         view! { <ul aria-label=label>{dynamic(items)}</ul> }
     };
     let fold = move || {
@@ -175,7 +180,12 @@ fn checks(health: Health) -> AnyView {
     .into_any()
 }
 
-fn check_item(check: HealthCheck) -> AnyView {
+/// One item for checks that lack the same evidence.
+fn check_item(checks: &[HealthCheck]) -> Option<AnyView> {
+    let check = *checks.first()?;
+    let topics: Vec<_> = checks.iter().map(|check| check.topic.label()).collect();
+    let topics = topics.join(", ");
+
     let (class, symbol) = match check.result {
         CheckResult::Passed => ("mark ok", Icon::CHECK),
         CheckResult::Failed => ("mark warn", Icon::WARN),
@@ -184,8 +194,8 @@ fn check_item(check: HealthCheck) -> AnyView {
     let outcome = (check.result != CheckResult::Passed)
         .then(|| view! { <span class="quiet">{check.outcome()}</span> });
 
-    view! {
-        <li data-testid="health-check"><span class=class>{icon(symbol)}</span> {check.topic.label()} {outcome}</li>
-    }
-    .into_any()
+    let item = view! {
+        <li data-testid="health-check"><span class=class>{icon(symbol)}</span> {topics} {outcome}</li>
+    };
+    Some(item.into_any())
 }

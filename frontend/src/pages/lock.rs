@@ -64,7 +64,7 @@ fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
     let can_load_past =
         move || !state.has_past.get() && state.recording.recorded_since.get().is_some();
     let past_button = move || {
-        button("show-past", "Show its past", move || {
+        button("show-past", "View history", move || {
             state.has_past.set(true);
         })
     };

@@ -559,8 +559,10 @@ fn suspect_links(problem: ProblemMemo) -> AnyView {
 
 fn blocker_panel(problem: ProblemMemo) -> AnyView {
     problem_part(problem, Suspects::of, |suspects| {
+        let labels: Vec<_> = suspects.clients.iter().map(ProblemClient::label).collect();
         let name = suspects
             .name
+            .filter(|name| !labels.contains(name))
             .map(|name| fact("Name", copyable(name, "name")));
         let data = suspects.item.and_then(|item| {
             let preview = format_preview(&item.data?.0);
@@ -587,11 +589,12 @@ fn blocker_panel(problem: ProblemMemo) -> AnyView {
 }
 
 fn client_facts(client: &ProblemClient) -> Vec<AnyView> {
-    let address = client.address.clone();
+    let label = client.label();
+    let address = client.address.clone().filter(|address| *address != label);
     let session = client.session.map(|session| session.to_string());
 
     let mut facts = vec![fact("Client", client_link(client))];
-    let places = location_facts(client.location.as_deref(), &client.label()).into_iter();
+    let places = location_facts(client.location.as_deref(), &label).into_iter();
     facts.extend(places.map(|(label, value)| fact(label, copyable(value, "name"))));
     facts.extend(address.map(|address| fact("Address", copyable(address, "address"))));
     facts.extend(session.map(|session| fact("Session", copyable(session, "session"))));

@@ -167,7 +167,7 @@ impl Review {
 
     pub(crate) fn title(&self) -> &'static str {
         match self {
-            Self::Action(_) if self.is_forced_return() => "Return an item by force to",
+            Self::Action(_) if self.is_forced_return() => "Take the item back from its consumer in",
             Self::Action(review) => text::review_title(review.action.kind()),
             Self::Job(review) => match &review.source {
                 JobSource::New(request) => text::job_action_title(&request.action),

@@ -53,6 +53,10 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         )),
     };
 
+    let slots = lock
+        .capacity
+        .filter(|slots| *slots > 1 && lock.kind == LockKind::Semaphore);
+
     let mut parts = match (lock.kind, name) {
         (LockKind::Group | LockKind::Barrier, _) => {
             vec![words(&holders(lock.kind, lock.held_by, lock.capacity))]
@@ -74,7 +78,12 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
                 words(noun),
             ];
         }
-        (_, Some(name)) => vec![name, subject(" holds this lock", " hold this lock")],
+        (_, Some(name)) => match slots {
+            Some(slots) if blocker.is_none() => {
+                vec![words(&format!("{} of {slots} slots in use", lock.held_by))]
+            }
+            _ => vec![name, subject(" holds this lock", " hold this lock")],
+        },
     };
 
     match (lock.kind, lock.waiter_count) {

@@ -249,11 +249,6 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
         let lock = state.lock.read();
         text::overdue_hold(lock.as_ref().filter(|_| is_blocker)?, state.now())
     });
-    let watch = memo(move |_| row.watch().filter(|_| row.is_linked(above)));
-    let watch_label = move || {
-        let watch = watch.get()?;
-        Some(view! { <span class="lane-note" data-testid="watch">{watch}</span> })
-    };
 
     let link = memo(move |_| {
         let place = place.read();
@@ -281,7 +276,6 @@ fn present_bar(row: LaneRow, above: Memo<Option<LaneKey>>) -> AnyView {
     view! {
         <span class="lane-bar" style:left=move || left.get().unwrap_or_default()>
             <span class="lane-note">{move || overdue.get()}</span>
-            {dynamic(watch_label)}
         </span>
         <span class=move || link.get()></span>
         <span class="lane-knot num"><span class="hidden-label">{role_name}</span> {dynamic(knot)}</span>
@@ -327,7 +321,7 @@ fn client_cells(
     let findings = memo(move |_| row.findings());
     let marks = move || findings.read().first().map(finding_mark);
 
-    // A short bar has no room for this label, and no line shows the watch.
+    // Only a watch that no line shows needs a label.
     let watch = memo(move |_| row.watch().filter(|_| !row.is_linked(above)));
     let watch_label = move || {
         let watch = watch.get()?;

@@ -118,8 +118,8 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
         let before = state
             .blocked_since()
             .and_then(|since| throughput.read().mean_before(since));
-        match before.filter(|before| *before > 0.0) {
-            Some(before) => format!("/min, before {}", format_average(before)),
+        match before.filter(|before| rate.get().is_some_and(|rate| rate < *before)) {
+            Some(before) => format!("/min, down from {}", format_average(before)),
             None => "/min".to_owned(),
         }
     };
@@ -131,7 +131,7 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
                 <dt>{move || state.words().throughput}</dt>
                 <dd>
                     <b class="num" class:stopped=has_stopped data-testid="throughput">{move || format_rate(rate.get())}</b>
-                    <span>{unit}</span>
+                    <span class="rate-unit">{unit}</span>
                 </dd>
             </div>
             {when(has_waiters, move || waiter_figure(state))}

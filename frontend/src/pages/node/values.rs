@@ -198,7 +198,7 @@ fn change_fold(
             prop:open=move || is_open.get()
             on:toggle=remember
         >
-            <summary>{format!("Version {version}")} " " <span class="quiet">{age(modified)}</span></summary>
+            <summary>{format!("Version {version}")} ", " <span class="quiet">{age(modified)} " ago"</span></summary>
             {dynamic(difference)}
             {incomplete.map(footnote)}
             {missed.map(footnote)}

@@ -137,7 +137,7 @@ impl FindingType for HeldLongOrElection {
     const NAMES: Names = Names {
         singular: "stuck lock or election",
         plural: "stuck locks or elections",
-        label: "stuck, or the leader",
+        label: "stuck lock or healthy leader",
     };
     const MEANING: &str = "\
         One client has held this lock for a long time while others wait. It is either a stuck \

@@ -464,7 +464,7 @@ impl FindingType for SlowWrites {
     const NAMES: Names = Names {
         singular: "write slowdown",
         plural: "write slowdowns",
-        label: "slow writes",
+        label: "write slowdown",
     };
     const MEANING: &str = "\
         In three samples, a server took at least a second to complete a write or to sync its log. \

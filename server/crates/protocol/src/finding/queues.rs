@@ -30,7 +30,7 @@ impl FindingType for NoConsumer {
     const NAMES: Names = Names {
         singular: "queue without consumers",
         plural: "queues without consumers",
-        label: "no consumer",
+        label: "queue without consumers",
     };
     const MEANING: &str = "\
         Items are due, but none has left for 30 seconds (by default) and three times the longest \

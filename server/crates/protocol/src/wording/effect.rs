@@ -27,7 +27,7 @@ impl Wording for Effect {
             Self::PendingLeaseAcquired => "Another pending client acquires its lease if the semaphore has a free slot.".into(),
             Self::QueuesAgain { writer } => queues_again(writer.as_ref()),
             Self::ReaderAcquires { reader } => format!("{} gets the lock.", reader.text()),
-            Self::WaitsForFreeItem => "This is a poison item. The action waits up to 15 seconds until no consumer has it.".into(),
+            Self::WaitsForFreeItem => "This is a poison item. Waits up to 15 s for the consumer to let go.".into(),
             Self::ItemMovedToHead => "The item becomes the first one.".into(),
             Self::ItemMovedToTail { position } => item_moved_to_tail(position),
             Self::ItemGivenBack => "The item becomes available at its current position.".into(),
@@ -187,15 +187,12 @@ fn creates_parents(last: &FactPath, count: u32) -> String {
 }
 
 fn data_replaced(old_size: u32, new_size: u32) -> String {
-    let new = bytes(new_size);
     if old_size == new_size {
-        format!("The data is replaced. Its size stays {new}.")
-    } else {
-        format!(
-            "The data is replaced. Its size changes from {} to {new}.",
-            bytes(old_size)
-        )
+        return "The data is replaced.".to_owned();
     }
+
+    let (old, new) = (bytes(old_size), bytes(new_size));
+    format!("The data is replaced. Its size changes from {old} to {new}.")
 }
 
 fn bytes(size: impl Into<u64>) -> String {

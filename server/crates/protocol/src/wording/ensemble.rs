@@ -81,7 +81,7 @@ impl EnsembleMark {
             (MarkKind::Election, Some(leader)) => format!("Election: {leader} became the leader"),
             (MarkKind::Election, None) => "Election".to_owned(),
             (MarkKind::ZxidElection, _) => "Election after zxid rollover".to_owned(),
-            (MarkKind::SlowWrites, _) => "Slow writes".to_owned(),
+            (MarkKind::SlowWrites, _) => "Write slowdown".to_owned(),
             (MarkKind::ServerOutage, Some(server)) => format!("Outage of {server}"),
             (MarkKind::Outage | MarkKind::ServerOutage, _) => "ZooKeeper outage".to_owned(),
         }

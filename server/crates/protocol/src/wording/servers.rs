@@ -108,7 +108,7 @@ impl CheckTopic {
         match self {
             Self::Servers => "Servers in sync",
             Self::OneEnsemble => "One ensemble",
-            Self::WriteSpeed => "Write speed",
+            Self::WriteSpeed => "Write slowdown",
             Self::Load => "Overload",
             Self::ConnectionLimit => "Connection limit",
             Self::OpenFiles => "Open files",
