@@ -67,10 +67,7 @@ async fn reading_works_directly_and_through_console() {
         .await;
 
         let data = expect("get /app/a&b", variables, 0, "").await;
-        assert!(
-            data.starts_with("one\r\ntwoLive."),
-            "the exact bytes, then the standard error: {data:?}"
-        );
+        assert_eq!(data, "one\r\ntwo", "the exact bytes");
 
         let page: Value = serde_json::from_str(
             &expect("tree /many --json", variables, 0, "\"total\":10001").await,

@@ -92,13 +92,15 @@ impl Source {
             Some(moment) => moment.certainty == Certainty::Exact,
             None => self.freshness.is_live() || self.freshness.status == DataStatus::Past,
         };
-        if !(as_json && is_expected) {
+        if !(as_json && is_expected)
+            && let Some(sentence) = self.sentence()
+        {
             let tone = if is_expected {
                 Tone::Muted
             } else {
                 Tone::Warning
             };
-            note!("{}", tone.paint(one_line(&self.sentence())));
+            note!("{}", tone.paint(one_line(&sentence)));
         }
 
         if !as_json {
@@ -177,13 +179,14 @@ impl Source {
         visible_json(&body.to_string()) + "\n"
     }
 
-    fn sentence(&self) -> String {
+    /// `None` for live data.
+    fn sentence(&self) -> Option<String> {
         let age = match self.freshness.age_ms {
             Some(age) => format!("The data is {} old.", format_duration(age)),
             None => "The age of the data is unknown.".to_owned(),
         };
-        match self.freshness.status {
-            DataStatus::Mirror(ClusterStatus::Live) => format!("Live. {age}"),
+        Some(match self.freshness.status {
+            DataStatus::Mirror(ClusterStatus::Live) => return None,
             DataStatus::Past => format!("From the recording. {age}"),
             DataStatus::Thinned => format!(
                 "Warning: from a thinned part of the recording, which lacks short holds. A lock that is missing may have been held. {age}"
@@ -198,7 +201,7 @@ impl Source {
                     self.cause()
                 )
             }
-        }
+        })
     }
 
     fn address(&self) -> String {

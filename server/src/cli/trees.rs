@@ -338,9 +338,17 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
     if comparison.items.is_empty() {
         return Ok(());
     }
+
+    let counts = &comparison.counts;
+    let missing = counts.only_in_source + counts.only_in_target;
+    let message = match missing + counts.different + counts.lower_counter {
+        0 => "some znodes could not be compared".to_owned(),
+        1 => "1 znode differs".to_owned(),
+        count => format!("{count} znodes differ"),
+    };
     Err(Failure {
         exit_code: 3,
-        ..Failure::runtime("the subtrees differ, or could not be compared completely")
+        ..Failure::runtime(message)
     })
 }
 
