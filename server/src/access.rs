@@ -36,6 +36,8 @@ pub use visibility::Visibility;
 
 /// The subject of the callers who need neither a sign-in nor a key.
 pub const LOOPBACK_SUBJECT: &str = "loopback";
+/// The name of such a caller whose account is unknown.
+pub const LOCAL_USER: &str = "local user";
 
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -69,7 +71,7 @@ impl Principal {
         Self::new(
             AuthMode::None,
             LOOPBACK_SUBJECT.to_owned(),
-            "loopback",
+            LOCAL_USER,
             role,
             address,
         )

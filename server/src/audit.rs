@@ -43,7 +43,7 @@ pub use store::recovery::{is_set_aside_pending, request_set_aside, was_damage_re
 pub(crate) use store::{FILE, SCHEMA};
 pub use verify::{ExpectedEntry, VerifiedLog, VerifyError, verify};
 
-use crate::access::{AuditDamage, LOOPBACK_SUBJECT, Principal};
+use crate::access::{AuditDamage, LOCAL_USER, LOOPBACK_SUBJECT, Principal};
 use crate::clock;
 use crate::config;
 use entry::{entry_from_row, new_event};
@@ -90,9 +90,10 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// `None` for a user of the console's machine, while authentication is off.
+/// `None` for a user of the console's machine whose account is unknown. Older entries have the subject as that user's name.
 pub fn user_name(entry: &AuditEntry) -> Option<&str> {
-    (entry.subject != LOOPBACK_SUBJECT).then_some(&entry.who)
+    let has_name = ![LOCAL_USER, LOOPBACK_SUBJECT].contains(&entry.who.as_str());
+    (has_name || entry.subject != LOOPBACK_SUBJECT).then_some(&entry.who)
 }
 
 /// The note for the event of an entry. `outcome` is `None` while the action is running.

@@ -91,12 +91,13 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     let outcomes = browser.attributes(ROW, "data-outcome").await;
     assert_eq!(outcomes, ["refused", "done", "done", "done"]);
 
+    let account = harness::account();
     let texts = [
         "OPS-4711",
         "held by a worker",
         "Release",
         "Recipes",
-        "loopback",
+        account.as_str(),
         "failed",
     ];
     browser.wait_for_texts("main", &texts).await;

@@ -254,9 +254,13 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     confirm_plan(&browser, "the holder hangs", "mylockpath").await;
     kazoo.wait_for_state("waiter", ObjectState::Holding).await;
 
+    let account = harness::account();
+    let release = format!("{account} released it.");
+    let ending = format!("and blocked 1 client. {release}");
+    let step = format!("Force-released by {account}");
     let blocker = [
         "my-identifier on 127.0.0.1 held /mylockpath for ",
-        "and blocked 1 client. The local user released it.",
+        ending.as_str(),
     ];
     open_screen(&browser, &fixture.console, "problems").await;
     let row = format!("{ROW}[data-problem='lock:/mylockpath']");
@@ -268,14 +272,14 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     let answer = [
         "my-identifier blocked 1 client",
         "Held /mylockpath for ",
-        "The local user released it.",
+        release.as_str(),
     ];
     browser.wait_for_texts(ANSWER, &answer).await;
     browser
         .wait_for_texts(BLOCKER, &["my-identifier", "127.0.0.1"])
         .await;
     browser
-        .wait_for_texts(STEPS, &["Force-released by local user", "the holder hangs"])
+        .wait_for_texts(STEPS, &[step.as_str(), "the holder hangs"])
         .await;
     browser
         .wait_for_text("[data-testid=problem-timeline]", "Force-released")

@@ -54,6 +54,13 @@ pub use fixture::{Fixture, SharedFixture};
 pub use peers::{ObjectState, Peer};
 pub use wait::{TIMEOUT, eventually};
 
+/// The account that runs the tests. A console without authentication calls them by this name.
+pub fn account() -> String {
+    let id = std::process::Command::new("id").arg("-un").output();
+    let name = id.expect("`id` runs").stdout;
+    String::from_utf8_lossy(&name).trim().to_owned()
+}
+
 /// Shared, because each new client loads the certificates of the system.
 pub static HTTP: LazyLock<reqwest::Client> =
     LazyLock::new(|| http_builder().build().expect("a client"));

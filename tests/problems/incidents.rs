@@ -157,7 +157,10 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
         .collect();
     assert_eq!(
         notes[0],
-        "Force-released by local user: requested by a test"
+        format!(
+            "Force-released by {}: requested by a test",
+            harness::account()
+        )
     );
 
     let problems: ProblemList = console.get_json("/clusters/test/problems").await;
@@ -170,9 +173,10 @@ async fn assert_ended_by_release(console: &ApiClient, incident: &Incident) {
         problem
             .sentence
             .starts_with("/locks/pay#holder on 127.0.0.1 held /locks/pay for ")
-            && problem
-                .sentence
-                .ends_with("blocked 1 client. The local user released it."),
+            && problem.sentence.ends_with(&format!(
+                "blocked 1 client. {} released it.",
+                harness::account()
+            )),
         "{problem:?}"
     );
 

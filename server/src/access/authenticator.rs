@@ -13,6 +13,7 @@ use tokio_util::sync::CancellationToken;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
 use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
+use zooscope_host::socket_owner::own_account;
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
@@ -370,7 +371,12 @@ impl Authenticator {
         address
     }
 
-    /// Authenticates a request. `None` if it has no credentials. `is_own_user` matters only if the console has an access key.
+    /// Whether [`Self::authenticate`] uses `is_own_user`, to admit the caller or to name them.
+    pub fn needs_peer_user(&self) -> bool {
+        self.access_key.is_some() || self.auth().trust_local_users
+    }
+
+    /// Authenticates a request. `None` if it has no credentials.
     pub fn authenticate(
         &self,
         headers: &HeaderMap,
@@ -390,7 +396,11 @@ impl Authenticator {
         let auth = self.auth();
         Ok(match self.mode {
             AuthMode::None if is_own_user || auth.trust_local_users => {
-                Some(Principal::loopback(address, auth.loopback_role))
+                let mut principal = Principal::loopback(address, auth.loopback_role);
+                if is_own_user && let Some(account) = own_account() {
+                    account.clone_into(&mut principal.name);
+                }
+                Some(principal)
             }
             AuthMode::None => {
                 let principal = match bearer_token(headers) {

@@ -55,7 +55,7 @@ pub(super) async fn identify(State(app): State<App>, mut request: Request, next:
         return HttpError::from(OriginRefusal::Unencrypted).into_response();
     }
 
-    let is_own_user = authenticator.access_key.is_some() && client.is_own_user().await;
+    let is_own_user = authenticator.needs_peer_user() && client.is_own_user().await;
     let headers = request.headers();
     let address = authenticator.client_address(headers, peer);
 

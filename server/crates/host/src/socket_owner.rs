@@ -13,6 +13,10 @@ mod tables {
         false
     }
 
+    pub(super) fn own_account() -> Option<String> {
+        None
+    }
+
     pub(super) fn peer_user(_peer: SocketAddr, _local: SocketAddr) -> PeerUser {
         PeerUser::Unknown
     }
@@ -30,6 +34,7 @@ use std::fs::{File, TryLockError};
 use std::io;
 use std::net::SocketAddr;
 use std::path::Path;
+use std::sync::LazyLock;
 
 use crate::private;
 
@@ -50,6 +55,12 @@ pub enum PeerUser {
 /// Whether this system reports the users of sockets. If not, each peer is [`PeerUser::Unknown`].
 pub fn is_supported() -> bool {
     tables::exist()
+}
+
+/// The name of the account of [`PeerUser::Same`]. `None` unless `/etc/passwd` has it: `$USER` may name another account.
+pub fn own_account() -> Option<&'static str> {
+    static NAME: LazyLock<Option<String>> = LazyLock::new(tables::own_account);
+    NAME.as_deref()
 }
 
 /// `peer` and `local` are the two addresses of a connection that this process has accepted.

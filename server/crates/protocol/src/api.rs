@@ -316,7 +316,7 @@ pub struct LoginMethod {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct UserBody {
-    /// The display name. `loopback` if the console has no authentication.
+    /// The display name. Without authentication, the account of the operating system, or else `local user`.
     pub name: String,
     pub role: Role,
     /// The unique name, which never changes.

@@ -76,6 +76,17 @@ pub(super) fn listener_user(address: SocketAddr) -> Option<PeerUser> {
     }
 }
 
+/// Each line begins with `NAME:PASSWORD:ID` (`passwd(5)`).
+pub(super) fn own_account() -> Option<String> {
+    let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
+    let id = own_user().to_string();
+
+    let line = accounts
+        .lines()
+        .find(|line| line.split(':').nth(2) == Some(id.as_str()))?;
+    line.split(':').next().map(str::to_owned)
+}
+
 fn own_user() -> u32 {
     rustix::process::geteuid().as_raw()
 }
