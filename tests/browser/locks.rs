@@ -22,7 +22,7 @@ const NEW_WAITERS: usize = 3;
 async fn lock_list_is_live_filtered_and_sorted() {
     // Its locks must stay healthy, however long the test takes.
     let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
-    let fixture = &Fixture::start_with(harness::zookeeper::options(), thresholds).await;
+    let fixture = &Fixture::start_with(zookeeper::options(), thresholds).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;
