@@ -211,6 +211,7 @@ fn session_routes() -> Routes {
 
 fn znode_routes() -> Routes {
     Routes::default()
+        .read::<request::DeletedZnodeRequest>("Get the deletion of a znode")
         .read::<request::EarlierValuesRequest>("List earlier values of a znode")
         .read::<request::NodeRequest>("Get a znode")
         .get(

@@ -187,7 +187,7 @@ async fn draft_survives_navigation_in_memory() {
 
     browser.click("editor-discard").await;
     browser
-        .wait_for_text("[data-testid=node-panel]", "Znode not found")
+        .wait_for_text("[data-testid=node-panel]", "Znode deleted")
         .await;
     browser.close().await;
 }

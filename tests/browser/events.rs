@@ -153,7 +153,9 @@ async fn change_event_opens_its_diff() {
     // The diff stays when the znode is deleted.
     client.delete(PATH, None).await.unwrap();
     let panel = "[data-testid=node-panel]";
-    browser.wait_for_text(panel, "Znode not found").await;
+    browser
+        .wait_for_texts(panel, &["Znode deleted", "Last known value", "max=4"])
+        .await;
     browser
         .wait_until_text(CHANGE, "the first change", is_first_change)
         .await;

@@ -98,7 +98,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
     browser
         .wait_until_gone(&row_selector("tree", "/tree/one/two"))
         .await;
-    browser.wait_for_text(PANEL, "Znode not found").await;
+    browser.wait_for_text(PANEL, "Znode deleted").await;
 
     for number in 0..3 {
         let path = format!("/tree/one/n{number}");

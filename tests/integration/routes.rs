@@ -54,6 +54,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/incidents/{id}",
     "/api/v1/clusters/{cluster}/node",
     "/api/v1/clusters/{cluster}/node/data",
+    "/api/v1/clusters/{cluster}/node/deletion",
     "/api/v1/clusters/{cluster}/node/values",
     "/api/v1/clusters/{cluster}/children",
     "/api/v1/clusters/{cluster}/export",

@@ -154,6 +154,7 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/history/items?path=/masked/queue",
         "/clusters/test/history/waits?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",
+        "/clusters/test/node/deletion?path=/masked/data",
         "/clusters/test/children?path=/",
         "/clusters/test/children?path=/masked&values=true",
         "/clusters/test/search?q=canary",

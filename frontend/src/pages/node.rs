@@ -2,6 +2,7 @@
 
 mod acl;
 mod data;
+mod deleted;
 mod editor;
 mod export;
 mod tabs;
@@ -20,10 +21,9 @@ pub(crate) use self::data::data_view;
 pub(crate) use self::export::export_dialog;
 
 use crate::components::{
-    CopyButton, DetailState, Icon, absence_state, age, application_chip, bookmark_button,
-    command_line_copies, dynamic, error_state, footnote, is_too_long, latest, left_out_children,
-    loading_state, local_time, nearest_parent_note, path_links_from_root, path_suffix,
-    too_long_state, unless_left_out, when,
+    CopyButton, DetailState, age, application_chip, bookmark_button, command_line_copies, dynamic,
+    error_state, footnote, is_too_long, latest, left_out_children, loading_state, local_time,
+    path_links_from_root, path_suffix, too_long_state, unless_left_out, when,
 };
 use crate::format::{
     UNKNOWN, escape_invisible, format_number, format_size, or_unknown, recipe_summary,
@@ -36,7 +36,7 @@ use crate::pages::list::back_link;
 use crate::pages::node::editor::{Editor, editor_facts, editor_pane};
 use crate::pages::node::tabs::{Tab, tab_list, tab_panel};
 use crate::router::{Page, Router};
-use crate::state::{Fetch, Stream, capabilities, shows_files, use_fetch, use_view};
+use crate::state::{Fetch, Stream, capabilities, use_fetch, use_view};
 use crate::{api, text};
 
 /// ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
@@ -144,15 +144,9 @@ fn missing_znode(znode: OpenZnode) -> AnyView {
 }
 
 fn absent_znode(znode: OpenZnode) -> AnyView {
-    let absence = match shows_files() {
-        true => text::NO_NODE_IN_FILES_BODY,
-        false => text::NO_NODE_BODY,
-    };
-
     view! {
         <div class="tab-panel">
-            {absence_state(Icon::TREE, "Znode not found", absence)}
-            {znode.path.with_value(nearest_parent_note)}
+            {deleted::absence(znode.path.get_value())}
             {history(znode)}
         </div>
     }

@@ -23,7 +23,7 @@ pub use files::{Files, FilesReader, OpenFilesError};
 pub use memory::MemoryBudget;
 pub use mirror::{
     ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, NoAnswer, Reader,
-    Reread, find_ensemble,
+    Reread, Tombstone, find_ensemble,
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{

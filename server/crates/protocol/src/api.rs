@@ -208,6 +208,30 @@ pub struct RecipesBody {
     pub kept: Vec<String>,
 }
 
+/// Answer to `GET /clusters/C/node/deletion`.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DeletionBody {
+    /// `None` if the znode exists, or the console knows of no deletion.
+    pub deletion: Option<DeletedZnode>,
+}
+
+/// The last znode at a path.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct DeletedZnode {
+    /// When the console noticed the deletion.
+    pub at: Timestamp,
+    /// Set if the console did not see it happen. The znode was then deleted between this time and `at`.
+    pub after: Option<Timestamp>,
+    /// The owner of an ephemeral znode.
+    pub session: Option<SessionId>,
+    /// The owner's name, or else its address.
+    pub client: Option<String>,
+    /// Only if the console saw the data change, and it is not masked.
+    pub value: Option<ZnodeValue>,
+}
+
 /// An earlier value of a znode, in `GET /clusters/C/node/values`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]

@@ -1,12 +1,17 @@
 //! Znodes: one with its data and ACL, its earlier values, and pages of children.
 
+use zooscope_cluster::Tombstone;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::api::{ChildrenBody, NodeBody, Page, ZnodeValue};
+use zooscope_protocol::api::{
+    ChildrenBody, DeletedZnode, DeletionBody, NodeBody, Page, ZnodeValue,
+};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::{ChildrenRequest, EarlierValuesRequest, NodeRequest};
-use zooscope_protocol::view::{ChildPageQuery, WatchersQuery};
+use zooscope_protocol::request::{
+    ChildrenRequest, DeletedZnodeRequest, EarlierValuesRequest, NodeRequest,
+};
+use zooscope_protocol::view::{ChildPageQuery, SessionQuery, WatchersQuery};
 use zooscope_protocol::{Bytes, ChildRange, Refusal};
 
 use super::{Read, Source, check_limit};
@@ -61,6 +66,44 @@ impl Read for EarlierValuesRequest {
             .filter(|value| value.stat.czxid == newest.stat.czxid);
         Ok(own.take(MAX_VALUES).map(to_value).collect())
     }
+}
+
+impl Read for DeletedZnodeRequest {
+    async fn answer(self, source: Source) -> Result<DeletionBody, Refusal> {
+        let visibility = &source.visible.visibility;
+        let mirror = source.unredacted.mirror();
+        let tombstone = mirror.tombstone(&self.path);
+        let Some(tombstone) = tombstone.filter(|_| visibility.can_see(&self.path)) else {
+            return Ok(DeletionBody { deletion: None });
+        };
+
+        let values = mirror.values().get(&self.path);
+        let is_shown =
+            |value: &&Record| value.stat == tombstone.stat && visibility.can_see_data(&self.path);
+        let value = values.first().filter(is_shown).map(to_value);
+
+        let name = owner_name(&source, &tombstone).await;
+        let deletion = Some(DeletedZnode {
+            at: tombstone.at,
+            after: tombstone.after,
+            session: tombstone.stat.owner(),
+            client: name.or(tombstone.address),
+            value,
+        });
+        Ok(DeletionBody { deletion })
+    }
+}
+
+/// Names come from the data of znodes, so they are read from a redacted revision: the present one, or else the recorded one.
+async fn owner_name(source: &Source, tombstone: &Tombstone) -> Option<String> {
+    let query = SessionQuery(tombstone.stat.owner()?);
+    let present = source.visible.revision().get(&query).session;
+    if let Some(name) = present.and_then(|session| session.identity) {
+        return Some(name);
+    }
+
+    let recorded = source.visible.revision_at(Some(tombstone.last_revision_at));
+    recorded.await.ok()?.get(&query).session?.identity
 }
 
 impl Read for ChildrenRequest {

@@ -9,7 +9,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
-    Declarations, Record, ReleasedHolder, Revision, SessionReport, Tree, UsualHolds, Znode,
+    Declarations, Difference, DifferenceKind, Record, ReleasedHolder, Revision, SessionReport,
+    Tree, UsualHolds, Znode, diff,
 };
 use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::connection_test::ConnectCause;
@@ -23,6 +24,7 @@ use zooscope_protocol::{
     Stat, Timestamp, ZnodePath, Zxid,
 };
 
+use super::tombstones::{Tombstone, Tombstones};
 use super::{EarlierValues, Journal, Reader};
 use crate::files::FilesReader;
 use crate::options::Options;
@@ -30,6 +32,8 @@ use crate::zookeeper::{Error, SessionHandle};
 
 /// How long a stale mirror may still be expected to become live, as after a burst of writes, a slow answer or a new session.
 const MAX_LAPSE: Duration = Duration::from_secs(10);
+/// After a longer time without an answer, a change may be much older than its event.
+const MAX_SILENCE_MS: u64 = 5_000;
 
 /// Reads the mirror of one cluster.
 #[derive(Debug, Clone)]
@@ -47,6 +51,7 @@ struct MirrorState {
     publishing: Mutex<()>,
     journal: Journal,
     values: EarlierValues,
+    tombstones: Tombstones,
     reader: Mutex<Option<Arc<Reader>>>,
     session_state: Mutex<SessionState>,
     /// Replaces the reader if the cluster shows a data directory.
@@ -117,6 +122,8 @@ pub(crate) struct Writer {
     pub(super) mirror: Mirror,
     pub(super) tree: Tree,
     pub(super) info: ClusterInfo,
+    /// The last answer of ZooKeeper while the mirror was live.
+    live_until: Timestamp,
     packing: PackingPolicy,
 }
 
@@ -144,6 +151,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         publishing: Mutex::default(),
         journal: Journal::new(options.journal_events, clock.clone()),
         values: EarlierValues::new(options.values_bytes),
+        tombstones: Tombstones::default(),
         reader: Mutex::default(),
         session_state: Mutex::default(),
         files: OnceLock::new(),
@@ -163,6 +171,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         Writer {
             mirror: mirror.clone(),
             tree,
+            live_until: now,
             packing: PackingPolicy::default(),
             info,
         },
@@ -228,6 +237,11 @@ impl Mirror {
     /// The earlier values of changed znodes.
     pub fn values(&self) -> &EarlierValues {
         &self.state.values
+    }
+
+    /// The last deletion at a path. `None` if the znode may exist again.
+    pub fn tombstone(&self, path: &ZnodePath) -> Option<Tombstone> {
+        self.state.tombstones.get(path, &self.current().tree)
     }
 
     /// The mirror's own session, for single reads that bypass its rate limits. `None` while there is no session.
@@ -524,6 +538,7 @@ impl Writer {
         self.info.fallback = None;
         self.info.has_private_znodes = false;
         self.packing = PackingPolicy::default();
+        self.mirror.state.tombstones.clear();
         self.mirror.state.values.clear();
         *self.mirror.state.scan_duration.lock() = None;
 
@@ -578,15 +593,52 @@ impl Writer {
         let info = self.info.clone();
         let before = self.mirror.current();
 
+        if before.info.status == ClusterStatus::Live {
+            self.live_until = self.mirror.last_answer().unwrap_or(self.live_until);
+        }
+
         // The first scan replaces no values, and its difference would list every znode.
         if before.info.status != ClusterStatus::Scanning {
-            self.mirror.state.values.record(&before.tree, &tree);
+            let differences = diff(&before.tree, &tree);
+            self.record_deletions(&before, &differences);
+            self.mirror
+                .state
+                .values
+                .record(&before.tree, &tree, differences);
         }
 
         let published = self
             .mirror
             .publish(|newest| Some(newest.next(tree, info, self.mirror.clock().now())));
         self.info.znodes = published.info.znodes;
+    }
+
+    fn record_deletions(&self, before: &Revision, differences: &[Difference]) {
+        let at = self.mirror.clock().now();
+        let was_following = before.info.status == ClusterStatus::Live
+            && self.live_until.millis_until(at) <= MAX_SILENCE_MS;
+        let after = match before.info.fallback {
+            Some(fallback) => Some(fallback.scanned_at.min(self.live_until)),
+            None => (!was_following).then_some(self.live_until),
+        };
+
+        for Difference { path, kind } in differences {
+            if *kind == DifferenceKind::Deleted
+                && let Some(znode) = before.tree.get(path)
+            {
+                let owner = znode.stat().owner();
+                let address = owner.and_then(|owner| before.session_report.client_address(owner));
+                let tombstone = Tombstone {
+                    path: path.clone(),
+                    stat: *znode.stat(),
+                    address: address.map(str::to_owned),
+                    last_revision_at: before.at,
+                    at,
+                    after,
+                };
+                self.mirror.state.tombstones.add(tombstone, &self.tree);
+            }
+        }
     }
 
     pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
@@ -632,6 +684,37 @@ mod tests {
     use zooscope_model::Coverage;
 
     use super::*;
+
+    #[test]
+    fn deletion_has_a_time_only_with_evidence() {
+        let parent = ZnodePath::parse("/a").unwrap();
+        let child = ZnodePath::parse("/a/b").unwrap();
+        let record = |readable| Record {
+            readable,
+            ..Record::default()
+        };
+
+        for (status, is_readable, has_exact_time) in [
+            (ClusterStatus::Live, true, Some(true)),
+            (ClusterStatus::Stale, true, Some(false)),
+            (ClusterStatus::Live, false, None),
+        ] {
+            let (mut writer, mirror) =
+                create(&Options::for_tests(), Clock::new(Timestamp::default));
+            let empty = writer.tree.clone();
+            writer.tree.put(&parent, record(true));
+            writer.tree.put(&child, record(true));
+            writer.set_status(status, None);
+            assert!(mirror.tombstone(&child).is_none());
+
+            writer.tree = empty;
+            writer.tree.put(&parent, record(is_readable));
+            writer.publish();
+
+            let tombstone = mirror.tombstone(&child);
+            assert_eq!(tombstone.map(|found| found.after.is_none()), has_exact_time);
+        }
+    }
 
     #[test]
     fn first_scan_records_no_earlier_values() {

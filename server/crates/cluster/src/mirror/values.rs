@@ -3,7 +3,7 @@
 use std::collections::{HashMap, VecDeque};
 
 use parking_lot::Mutex;
-use zooscope_model::{Difference, Record, Tree, Znode, diff};
+use zooscope_model::{Difference, Record, Tree, Znode};
 use zooscope_protocol::ZnodePath;
 
 /// Records the value that each change replaces, and the last value of a changed znode that is deleted. Changes that follow each other
@@ -36,13 +36,13 @@ impl EarlierValues {
     }
 
     /// Records the values that differ between two trees.
-    pub(super) fn record(&self, before: &Tree, after: &Tree) {
-        if self.max_bytes == 0 || before.is_same(after) {
+    pub(super) fn record(&self, before: &Tree, after: &Tree, differences: Vec<Difference>) {
+        if self.max_bytes == 0 {
             return;
         }
 
         let mut has_forgotten = false;
-        for Difference { path, .. } in diff(before, after) {
+        for Difference { path, .. } in differences {
             let mut values = self.values.lock();
             if after.get(&path).is_some_and(|new| !new.readable()) {
                 has_forgotten |= values.forget(&path);
@@ -133,7 +133,7 @@ impl Values {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_model::Coverage;
+    use zooscope_model::{Coverage, diff};
 
     use zooscope_protocol::{Stat, Zxid};
 
@@ -164,6 +164,10 @@ mod tests {
         tree
     }
 
+    fn record(earlier: &EarlierValues, before: &Tree, after: &Tree) {
+        earlier.record(before, after, diff(before, after));
+    }
+
     fn versions(earlier: &EarlierValues, znode: &str) -> Vec<i32> {
         earlier
             .get(&path(znode))
@@ -179,9 +183,9 @@ mod tests {
         let second = with_znode(&first, "/a", 1, 1, b"two");
         let third = with_znode(&second, "/a", 1, 4, b"three");
         let recreated = with_znode(&third, "/a", 9, 0, b"new");
-        earlier.record(&Tree::default(), &first);
+        record(&earlier, &Tree::default(), &first);
         for (before, after) in [(&first, &second), (&second, &third), (&third, &recreated)] {
-            earlier.record(before, after);
+            record(&earlier, before, after);
         }
 
         assert_eq!(
@@ -203,8 +207,8 @@ mod tests {
             b"one",
         );
         let second = with_znode(&first, "/a", 1, 1, b"two");
-        earlier.record(&first, &second);
-        earlier.record(&second, &Tree::default());
+        record(&earlier, &first, &second);
+        record(&earlier, &second, &Tree::default());
         assert_eq!(versions(&earlier, "/a"), [1, 0]);
         assert_eq!(versions(&earlier, "/b"), [0; 0], "it never changed");
     }
@@ -219,7 +223,7 @@ mod tests {
             })
         };
 
-        earlier.record(&with_version(0), &with_version(1));
+        record(&earlier, &with_version(0), &with_version(1));
 
         let mut private = with_version(1);
         private.put(
@@ -229,7 +233,7 @@ mod tests {
                 ..Record::default()
             },
         );
-        earlier.record(&with_version(1), &private);
+        record(&earlier, &with_version(1), &private);
 
         assert_eq!(paths.map(|znode| versions(&earlier, znode).len()), [0, 1]);
         assert_eq!(earlier.values.lock().oldest, [path("/c")]);
@@ -255,7 +259,7 @@ mod tests {
                 version,
                 &[0; 1_000],
             );
-            earlier.record(&tree, &next);
+            record(&earlier, &tree, &next);
             tree = next;
         }
 

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::{Download, Request};
-use crate::api::{ChildrenBody, NodeBody, ZnodeValue};
+use crate::api::{ChildrenBody, DeletionBody, NodeBody, ZnodeValue};
 use crate::redact::{Reader, Redact, already_restricted};
 use crate::search::SearchPage;
 use crate::znode::ChildSort;
@@ -60,6 +60,19 @@ pub struct EarlierValuesRequest {
 impl Request for EarlierValuesRequest {
     const PATH: &str = "/clusters/{cluster}/node/values";
     type Answer = Vec<ZnodeValue>;
+}
+
+/// When a znode was deleted, its owner and its last value. The console keeps the newest deletions in memory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeletedZnodeRequest {
+    pub path: ZnodePath,
+}
+
+impl Request for DeletedZnodeRequest {
+    const PATH: &str = "/clusters/{cluster}/node/deletion";
+    type Answer = DeletionBody;
 }
 
 /// A page of the children of a znode.
@@ -144,7 +157,7 @@ impl Request for ExportRequest {
     type Answer = Download;
 }
 
-already_restricted!(ChildrenBody, ZnodeValue);
+already_restricted!(ChildrenBody, DeletionBody, ZnodeValue);
 
 impl Redact for NodeBody {
     fn redact(&mut self, reader: &dyn Reader) {
