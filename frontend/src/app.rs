@@ -296,6 +296,7 @@ fn shows_oversize(router: Router, cluster: ClusterState) -> bool {
             page.list_page(),
             Page::Ensemble
                 | Page::Problems
+                | Page::History
                 | Page::Events
                 | Page::Clusters
                 | Page::Recipes
@@ -339,6 +340,7 @@ fn page_view(page: &Page) -> AnyView {
         Page::Ensemble => pages::ensemble::ensemble_page(),
         Page::Compare => pages::compare::Compare().into_any(),
         Page::Search => pages::search::Search().into_any(),
+        Page::History => untrack(pages::history::history_page),
         Page::Events => pages::events::Events().into_any(),
         Page::Approvals => pages::approvals::Approvals().into_any(),
         Page::Audit(_) => pages::audit::Audit().into_any(),

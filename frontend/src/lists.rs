@@ -3,6 +3,7 @@
 mod contention_rows;
 mod event_filter;
 mod highlight;
+mod history_entries;
 mod lock_lines;
 mod path_history;
 mod queue_lines;
@@ -13,6 +14,7 @@ mod viewport;
 pub use self::contention_rows::*;
 pub use self::event_filter::*;
 pub use self::highlight::*;
+pub use self::history_entries::*;
 pub use self::lock_lines::*;
 pub use self::path_history::*;
 pub use self::queue_lines::*;

@@ -18,6 +18,7 @@ mod files;
 mod first_steps;
 mod graph;
 mod heat;
+pub(crate) mod history;
 mod lanes;
 mod list;
 pub(crate) mod lock;

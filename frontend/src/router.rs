@@ -59,6 +59,7 @@ pub enum Page {
     Ensemble,
     Compare,
     Search,
+    History,
     Events,
     Approvals,
     Audit(Option<String>),
@@ -162,7 +163,7 @@ pub struct ListPage {
 
 /// In the order of the sidebar and of the tabs.
 #[rustfmt::skip]
-pub static PAGES: [ListPage; 16] = [
+pub static PAGES: [ListPage; 17] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
@@ -174,7 +175,8 @@ pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Compare, name: "Compare", key: "c" },
     ListPage { page: Page::Applications, name: "Applications", key: "m" },
     ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
-    ListPage { page: Page::Events, name: "Events", key: "e" },
+    ListPage { page: Page::History, name: "What happened", key: "h" },
+    ListPage { page: Page::Events, name: "Znode events", key: "e" },
     ListPage { page: Page::Audit(None), name: "Audit log", key: "a" },
     ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
     ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
@@ -192,7 +194,7 @@ impl Page {
             Self::Tree(_) | Self::Search | Self::Compare => Place::Tree,
             Self::Applications | Self::Application(_) => Place::Applications,
             Self::Ensemble => Place::Ensemble,
-            Self::Events | Self::Audit(_) => Place::History,
+            Self::History | Self::Events | Self::Audit(_) => Place::History,
             Self::Approvals => Place::Approvals,
             Self::Recipes | Self::Clusters => Place::Settings,
         }
@@ -240,6 +242,7 @@ impl Page {
             Self::Ensemble => "ensemble",
             Self::Compare => "compare",
             Self::Search => "search",
+            Self::History => "history",
             Self::Events => "events",
             Self::Approvals => "approvals",
             Self::Audit(_) => "audit",
@@ -298,6 +301,7 @@ impl Page {
             | Self::Family(_)
             | Self::Queues
             | Self::Queue(_)
+            | Self::History
             | Self::Waits
             | Self::Sessions
             | Self::Session(_)
@@ -603,6 +607,7 @@ mod tests {
             Page::Ensemble,
             Page::Compare,
             Page::Search,
+            Page::History,
             Page::Events,
             Page::Approvals,
         ];
@@ -659,9 +664,15 @@ mod tests {
         audience.is_administrator = false;
         assert!(tab_names(audience, Page::Recipes).is_empty());
 
-        assert_eq!(tab_names(audience, Page::Events), ["Events", "Audit log"]);
+        assert_eq!(
+            tab_names(audience, Page::Events),
+            ["What happened", "Znode events", "Audit log"]
+        );
         audience.capabilities.audit_log = false;
-        assert!(tab_names(audience, Page::Events).is_empty());
+        assert_eq!(
+            tab_names(audience, Page::Events),
+            ["What happened", "Znode events"]
+        );
     }
 
     #[test]

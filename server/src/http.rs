@@ -260,6 +260,7 @@ fn history_routes() -> Routes {
         .read::<request::HistoryStepRequest>("Find the nearest change")
         .read::<request::LockTimelineRequest>("Get the timeline of a lock or queue")
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
+        .read::<request::HistorySummaryRequest>("List incidents, elections and gaps")
         .read::<request::LoadHistoryRequest>("Get the history of the servers")
         .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")

@@ -108,6 +108,7 @@ async fn every_screen_fits_and_is_accessible() {
         ),
         ("session?id=0x1", "session-none", "Session not found"),
         ("problems", "problems", "Deadlock"),
+        ("history", "history", "Open for"),
         ("problems?type=herd", "problems-none", "No results"),
     ] {
         open_screen(&browser, &fixture.console, screen).await;

@@ -185,7 +185,7 @@ async fn hints_commands_and_completion_guide_the_user() {
         .find("[data-testid=tree-row][data-path='/app/config']")
         .await;
 
-    run_command(&browser, "events", "Events\nHistory").await;
+    run_command(&browser, "znode events", "Znode events\nHistory").await;
     browser.find("[data-testid=event-row]").await;
     browser.fill("filter", "type:created path:/jobs/we").await;
     browser

@@ -169,6 +169,20 @@ async fn change_event_opens_its_diff() {
     browser
         .wait_for_text("[data-testid=change-missing]", "no longer has")
         .await;
+
+    // History opens on the action, which leads to its audit entry.
+    let action = "[data-testid=history-row][data-kind=action]";
+    browser.click_selector(".rail a[title=History]").await;
+    browser.find(action).await;
+    browser.fill("filter", "no such entry").await;
+    browser.wait_for_text("main", "No results").await;
+    browser.fill("filter", PATH).await;
+    browser
+        .wait_for_texts(action, &["changed", "the first limit was right"])
+        .await;
+    assert_eq!(browser.accessibility_problems().await, Vec::<String>::new());
+    browser.click_selector(&format!("{action} a")).await;
+    browser.find("[data-testid=audit-page]").await;
     browser.close().await;
 }
 

@@ -137,7 +137,8 @@ async fn open_screens_by_key(browser: &Browser) {
         ('r', "recipes", "Recipes"),
         ('t', "tree", "Tree"),
         ('z', "ensemble", "Ensemble"),
-        ('e', "events", "Events"),
+        ('h', "history", "What happened"),
+        ('e', "events", "Znode events"),
         ('l', "locks", "Locks"),
         ('o', "overview", "Overview"),
     ] {

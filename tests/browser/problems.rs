@@ -174,6 +174,21 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
 
+    // History has the state of the shown moment.
+    let entry = "[data-testid=history-row][data-kind=incident]";
+    browser.click_selector(".rail a[title=History]").await;
+    browser
+        .wait_for_text("[data-testid=history-page]", "are deadlocked")
+        .await;
+
+    open_screen(&browser, &fixture.console, "history?q=deadlock").await;
+    browser
+        .wait_for_texts(entry, &["were deadlocked", "Lasted"])
+        .await;
+    browser.click("incident-link").await;
+    browser.wait_for_text(STEPS, "Resolved").await;
+    assert!(browser.location().await.contains("/incident?id="));
+
     browser.open(&fixture.console.url(&permalink)).await;
     browser.wait_for_text(ANSWER, "were deadlocked").await;
     assert_eq!(browser.count("[data-testid=problem-returned]").await, 0);

@@ -43,6 +43,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/sources",
     "/api/v1/clusters/{cluster}/ensemble",
     "/api/v1/clusters/{cluster}/ensemble/clients",
+    "/api/v1/clusters/{cluster}/history/summary",
     "/api/v1/clusters/{cluster}/history/ensemble",
     "/api/v1/clusters/{cluster}/oversize",
     "/api/v1/clusters/{cluster}/waits",

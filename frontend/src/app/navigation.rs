@@ -172,6 +172,7 @@ fn tab_icon(page: &Page) -> Icon {
         Page::Sessions => Icon::SESSIONS,
         Page::Search => Icon::SEARCH,
         Page::Compare => Icon::COMPARE,
+        Page::Events => Icon::BOLT,
         Page::Audit(_) => Icon::AUDIT,
         Page::Recipes => Icon::RECIPES,
         Page::Clusters => Icon::SERVERS,

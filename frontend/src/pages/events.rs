@@ -113,7 +113,7 @@ pub(crate) fn Events() -> impl IntoView {
             let table = Table {
                 class: "t-events",
                 lines: Lines::ByWidth,
-                label: "Events",
+                label: "Znode events",
                 head: column_titles(COLUMNS),
             };
             grid(handle, table, matching_events, row)
@@ -128,9 +128,9 @@ pub(crate) fn Events() -> impl IntoView {
     };
 
     view! {
-        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Events">
+        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Znode events">
             <header class="page-head">
-                <h1 class="page-title">"Events"</h1>
+                <h1 class="page-title">"Znode events"</h1>
                 {pause_button(paused_list, current, handle)}
                 <span class="num strong" data-testid="new-events" role="status">{dynamic(new_events)}</span>
                 <span class="spacer"></span>

@@ -3,7 +3,7 @@
 mod banner;
 mod cycle;
 mod figures;
-mod headline;
+pub(super) mod headline;
 mod mute;
 pub(super) mod parts;
 pub(super) mod timeline;

@@ -14,7 +14,7 @@ use crate::router::Router;
 use crate::state::OpenProblems;
 
 /// The name of the problem, unless it has a headline of its own.
-pub(super) fn headline(problem: ProblemMemo) -> AnyView {
+pub(crate) fn headline(problem: ProblemMemo) -> AnyView {
     let phrases = |problem: &ProblemRow| match problem.summary.headline.as_slice() {
         [] => vec![problem.finding.code().title().into()],
         headline => headline.to_vec(),
@@ -23,7 +23,7 @@ pub(super) fn headline(problem: ProblemMemo) -> AnyView {
     view! { <p class="headline">{sentence(problem, phrases)}</p> }.into_any()
 }
 
-pub(super) fn headline_detail(problem: ProblemMemo) -> AnyView {
+pub(crate) fn headline_detail(problem: ProblemMemo) -> AnyView {
     let phrases = |problem: &ProblemRow| problem.summary.detail.clone();
     view! { <p class="headline-detail">{sentence(problem, phrases)}</p> }.into_any()
 }
@@ -73,7 +73,7 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
 }
 
 /// Whether the summary already shows the lock or queue.
-pub(super) fn names_path(problem: &ProblemRow) -> bool {
+pub(crate) fn names_path(problem: &ProblemRow) -> bool {
     let mut phrases = problem.summary.phrases();
     phrases.any(|phrase| matches!(phrase, Phrase::Path(_)))
 }

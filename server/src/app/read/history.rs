@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, PathFilter};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::ensemble::{LoadHistory, Metric};
+use zooscope_protocol::ensemble::{LoadHistory, MarkKind, Metric};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
     ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
@@ -12,11 +12,11 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::item_history::{ItemWaits, LeftItems};
 use zooscope_protocol::request::{
-    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, ItemWaitsRequest,
-    LeftItemsRequest, LoadHistoryRequest, LockTimelineRequest, NearbyChangesRequest,
-    QueueHistoryRequest, RecordedPeriodRequest,
+    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, HistorySummary,
+    HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest, LoadHistoryRequest,
+    LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
-use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, QueueQuery};
+use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery};
 use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};
@@ -27,6 +27,57 @@ const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
 impl Read for RecordedPeriodRequest {
     async fn answer(self, source: Source) -> Result<RecordedPeriod, Refusal> {
         Ok(source.unredacted.recorder().period())
+    }
+}
+
+impl Read for HistorySummaryRequest {
+    async fn answer(self, source: Source) -> Result<HistorySummary, Refusal> {
+        const MAX_ENTRIES: usize = 200;
+
+        let (from, to) = time_range(&source, self.from, self.to.or(self.at))?;
+        let problems = source.visible.problems_at(self.at).await;
+        let filter = ProblemFilter {
+            query: self.q.unwrap_or_default(),
+            ..ProblemFilter::first(MAX_ENTRIES as u32)
+        };
+
+        in_background(move || {
+            let mut incidents = problems.occurrences();
+            incidents.retain(|row| {
+                row.began.is_some_and(|began| began <= to)
+                    && row.until.is_none_or(|until| from <= until)
+                    && filter.matches(row)
+            });
+            incidents.sort_by_key(|row| row.until.is_some());
+            for row in &mut incidents {
+                row.clients.clear();
+                row.symptoms.clear();
+                row.item = None;
+            }
+
+            let mut elections = source.unredacted.summary().marks(from, to);
+            elections
+                .retain(|mark| matches!(mark.kind, MarkKind::Election | MarkKind::ZxidElection));
+            elections.reverse();
+
+            let recorder = source.unredacted.recorder();
+            let mut gaps = recorder.gaps(from, to);
+            gaps.reverse();
+
+            let truncated = incidents.len().max(elections.len()).max(gaps.len()) > MAX_ENTRIES;
+            incidents.truncate(MAX_ENTRIES);
+            elections.truncate(MAX_ENTRIES);
+            gaps.truncate(MAX_ENTRIES);
+
+            Ok(HistorySummary {
+                incidents,
+                elections,
+                gaps,
+                truncated,
+                recorded_since: recorder.period().since,
+            })
+        })
+        .await
     }
 }
 

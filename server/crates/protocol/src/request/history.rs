@@ -3,12 +3,13 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
-use crate::ensemble::LoadHistory;
+use crate::ensemble::{EnsembleMark, LoadHistory};
 use crate::history::{
     ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
-    NearbyChanges, QueueHistory, RecordedPeriod,
+    NearbyChanges, QueueHistory, RecordedPeriod, RecordingGap,
 };
 use crate::item_history::{ItemWaits, LeftItems};
+use crate::problem::ProblemRow;
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{Timestamp, ZnodePath};
 
@@ -20,6 +21,40 @@ pub struct RecordedPeriodRequest {}
 impl Request for RecordedPeriodRequest {
     const PATH: &str = "/clusters/{cluster}/history";
     type Answer = RecordedPeriod;
+}
+
+/// The incidents, the elections of ZooKeeper and the gaps in a time range.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct HistorySummaryRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default `at`.
+    pub to: Option<Timestamp>,
+    /// Incidents have the state of this time. By default now.
+    pub at: Option<Timestamp>,
+    /// Only incidents with this text in their title, or in a client's name, address or session.
+    pub q: Option<String>,
+}
+
+impl Request for HistorySummaryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/summary";
+    type Answer = HistorySummary;
+}
+
+/// Each list has at most 200 entries, the newest first.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct HistorySummary {
+    /// One row for each incident, without its clients, symptoms and item. Those that have not ended come first.
+    pub incidents: Vec<ProblemRow>,
+    pub elections: Vec<EnsembleMark>,
+    pub gaps: Vec<RecordingGap>,
+    /// Whether a list lacks older entries.
+    pub truncated: bool,
+    /// The start of the recording. `None` if nothing was recorded.
+    pub recorded_since: Option<Timestamp>,
 }
 
 /// The time of the nearest change of a lock.
@@ -194,6 +229,13 @@ nothing_to_redact!(HistoryStep);
 nothing_to_redact!(FamilyStatistics);
 
 impl Redact for RecordedPeriod {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Incidents are redacted before they become rows.
+impl Redact for HistorySummary {
     fn redact(&mut self, reader: &dyn Reader) {
         self.gaps.redact(reader);
     }
