@@ -56,6 +56,28 @@ async fn hidden_and_masked_znodes_are_never_revealed() {
     assert_hidden_views_look_empty(&mut viewer).await;
     assert_later_znodes_are_filtered(&mut viewer, &vic, &client).await;
 
+    for (path, is_visible) in [("/hidden/gone", false), ("/masked/gone", true)] {
+        let values = format!("/clusters/test/node/values?path={path}");
+        let deletion = format!("/clusters/test/node/deletion?path={path}");
+
+        zookeeper::put(&client, path, b"").await;
+        eventually("the znode is mirrored", TIMEOUT, async || {
+            let status = bob.get(&values).await.status;
+            if status == 200 { Ok(()) } else { Err(status) }
+        })
+        .await;
+        client.set_data(path, b"canary", None).await.unwrap();
+        bob.wait_for_json(&values, |body: &Value| body[0].is_object())
+            .await;
+        client.delete(path, None).await.unwrap();
+        let has_value = |body: &Value| body["deletion"]["value"].is_object();
+        bob.wait_for_json(&deletion, has_value).await;
+
+        let body: Value = vic.get_json(&deletion).await;
+        assert_eq!(body["deletion"].is_object(), is_visible, "{body}");
+        assert!(!has_value(&body), "{body}");
+    }
+
     let target = json!({"type": "release", "path": "/hidden/lock/x", "czxid": "1", "version": 0});
     let ann = console.sign_in("ann").await;
     assert_ne!(
@@ -155,7 +177,6 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/history/items?path=/masked/queue",
         "/clusters/test/history/waits?path=/masked/queue",
         "/clusters/test/node?path=/masked/data",
-        "/clusters/test/node/deletion?path=/masked/data",
         "/clusters/test/children?path=/",
         "/clusters/test/children?path=/masked&values=true",
         "/clusters/test/search?q=canary",
