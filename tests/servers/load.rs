@@ -15,11 +15,11 @@ use harness::{Console, eventually};
 use serde_json::json;
 use tokio::task::JoinSet;
 use zookeeper_client::Client;
-use zooscope_protocol::FindingCode;
 use zooscope_protocol::ensemble::{
     ClientHosts, Ensemble as Report, LoadHistory, Metric, WatchCount,
 };
 use zooscope_protocol::history::IncidentPage;
+use zooscope_protocol::{FindingCode, Severity};
 
 use crate::health::{ONLY_SRVR, REPORT, start_console};
 use crate::sessions::{admin_url, wait_for_admin_server};
@@ -251,13 +251,14 @@ async fn work(connect: String, directory: String, in_flight: usize, requests: Ar
     paths.for_each_concurrent(in_flight, cycle).await;
 }
 
-async fn incidents(console: &Console) -> Vec<(FindingCode, String)> {
+async fn incidents(console: &Console) -> Vec<(FindingCode, Severity, String)> {
     let page: IncidentPage = console.get_json("/clusters/test/incidents").await;
     page.items
         .iter()
         .map(|incident| {
             (
                 incident.finding.code(),
+                incident.finding.severity,
                 incident.finding.statement.to_string(),
             )
         })
@@ -326,6 +327,8 @@ async fn load_and_a_rolling_restart_raise_no_false_alarm() {
 
     let mut found = incidents(&console).await;
     println!("{found:#?}");
-    found.retain(|(code, _)| *code != FindingCode::ServerUnavailable);
+    found.retain(|(code, severity, _)| {
+        *code != FindingCode::ServerUnavailable || *severity == Severity::Critical
+    });
     assert_eq!(found, []);
 }

@@ -83,6 +83,7 @@ impl Census {
         let risk = (tolerated_losses == Some(0) && has_reserve_if_whole).then(|| QuorumAtRisk {
             available: scenarios.known(|up| narrow(voters_in(up, rule))),
             voters: narrow(rule.voters().len()),
+            is_prolonged: false,
         });
 
         let members = rule.members().len();

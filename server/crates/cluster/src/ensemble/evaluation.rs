@@ -32,6 +32,8 @@ use crate::servers::{Failure, LatencyTotals, Sample, Statistics};
 
 const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
+/// A risk to the quorum that lasts longer is critical. The texts of [`QuorumAtRisk`] name this time.
+const MAX_RESTART_TIME: Duration = Duration::from_secs(5 * 60);
 /// By then the leader has dropped a lost follower (`syncLimit` ticks, usually 10 s). If it has not, only the console has lost it.
 const LEADER_NOTICES_WITHIN: Duration = Duration::from_secs(30);
 
@@ -93,8 +95,12 @@ impl Evaluation {
         self.zxid.observe(&round);
 
         let census = self.take_census(&mut servers, &round);
-        self.remember(&servers, &round);
+        // In a rolling restart, the next server may be down before a round has seen them all up.
+        if self.has_voter_returned(&servers, &round) {
+            self.at_risk = Streak::default();
+        }
         self.at_risk.advance(census.risk.is_some(), round.now);
+        self.remember(&servers, &round);
 
         let is_down = is_down(&servers, &census, &round);
         let outage_health = self.outage.observe(&round, &servers, is_down);
@@ -219,6 +225,14 @@ impl Evaluation {
         u64::try_from(self.progress.lag(zxid, statistics.at).as_millis()).ok()
     }
 
+    fn has_voter_returned(&self, servers: &[EnsembleServer], round: &Round) -> bool {
+        servers.iter().any(|server| {
+            let history = self.servers.get(&server.name);
+            let was_out = history.is_some_and(|history| history.out.since().is_some());
+            was_out && server.role.is_serving() && round.is_voter(server.id)
+        })
+    }
+
     /// Forgets servers that are no members any more.
     fn remember(&mut self, servers: &[EnsembleServer], round: &Round) {
         let now = round.now;
@@ -308,8 +322,14 @@ impl Evaluation {
             |fact, severity| Finding::new(fact, severity, FindingScope::Ensemble, Vec::new());
 
         let mut findings = Vec::new();
-        if let Some(fact) = risk.filter(|_| self.at_risk.since().is_some()) {
-            findings.push(finding(fact.into(), Severity::Critical));
+        if let Some(mut fact) = risk.filter(|_| self.at_risk.since().is_some()) {
+            fact.is_prolonged = self.at_risk.duration(round.now) >= MAX_RESTART_TIME;
+            let severity = if fact.is_prolonged {
+                Severity::Critical
+            } else {
+                Severity::Warn
+            };
+            findings.push(finding(fact.into(), severity));
         }
 
         for server in servers {

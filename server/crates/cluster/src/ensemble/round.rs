@@ -1,5 +1,7 @@
 //! The input of the evaluation, and a counter of successive rounds.
 
+use std::time::Duration;
+
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{CheckGap, QuorumRule, ServerRole};
 use zooscope_protocol::{Finding, SessionId, Timestamp};
@@ -58,6 +60,11 @@ impl Streak {
         }
     }
 
+    pub(super) fn duration(&self, now: ClockReading) -> Duration {
+        now.instant
+            .duration_since(self.start.unwrap_or(now).instant)
+    }
+
     /// `None` unless it is long enough for a finding.
     pub(super) fn since(&self) -> Option<Timestamp> {
         if self.rounds < MIN_ROUNDS {
@@ -101,6 +108,11 @@ impl Round {
     /// `None` also for a standalone server.
     pub(super) fn ensemble_rule(&self) -> Option<&QuorumRule> {
         self.rule.as_ref().filter(|rule| !rule.voters().is_empty())
+    }
+
+    pub(super) fn is_voter(&self, id: Option<u64>) -> bool {
+        let member = self.rule.as_ref().zip(id);
+        member.is_some_and(|(rule, id)| rule.voters().contains(&id))
     }
 
     /// Whether the console's session is on this server. Its address may lead to several, so the id in the session decides if it can.

@@ -9,7 +9,7 @@ use zooscope_protocol::ensemble::{
     BlindSpot, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer, MarkKind, QuorumRule,
     ServerRole,
 };
-use zooscope_protocol::{Finding, FindingCode, SessionId, Timestamp};
+use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp};
 
 use super::disk::DiskWatch;
 use super::evaluation::Evaluation;
@@ -226,6 +226,24 @@ fn risk_to_the_quorum_ends_with_the_loss() {
 
     let ensemble = servers.answer([&leader, FOLLOWER, FOLLOWER]);
     assert_eq!(codes(&ensemble), []);
+}
+
+#[test]
+fn lost_voter_is_critical_only_after_five_minutes() {
+    let mut servers = Servers::healthy();
+    for answers in [[LEADER, SILENT, FOLLOWER], [LEADER, FOLLOWER, SILENT]] {
+        for _ in 0..150 {
+            let findings = servers.answer(answers).findings;
+            assert!(findings.iter().all(|it| it.severity == Severity::Warn));
+        }
+    }
+
+    let risk = servers
+        .answer([LEADER, FOLLOWER, SILENT])
+        .findings
+        .remove(0);
+    assert_eq!(risk.severity, Severity::Critical);
+    assert!(risk.statement.to_string().contains("over five minutes"));
 }
 
 #[test]

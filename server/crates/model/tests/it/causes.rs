@@ -278,6 +278,7 @@ fn lost_server_explains_the_risk_to_the_quorum() {
     let risk = QuorumAtRisk {
         available: Some(2),
         voters: 3,
+        is_prolonged: true,
     };
     let lost = ServerUnavailable {
         server: Verbatim::new("zk3:2181"),

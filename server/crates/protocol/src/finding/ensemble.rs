@@ -185,6 +185,9 @@ fact!(
         /// `None` if some voters were not seen, whose weight makes no difference.
         pub available: Option<u32>,
         pub voters: u32,
+        /// Whether no missing voter has returned for five minutes.
+        #[serde(default)]
+        pub is_prolonged: bool,
     }
 );
 
@@ -212,13 +215,19 @@ impl FindingType for QuorumAtRisk {
     const MEANING: &str = "\
         A voting server is unavailable, and the remaining servers are just enough for a quorum. If \
         one more fails, ZooKeeper stops serving. With groups or weights, that may be true of only \
-        some of them.";
+        some of them. It becomes critical when no missing server has returned for five minutes.";
     const FIX: &str = "\
         Bring the missing servers back. Until then, do not restart any other server.";
 
     fn sentence(&self) -> String {
+        let state = if self.is_prolonged {
+            "have been available for over five minutes, which is longer than a restart should take"
+        } else {
+            "are available"
+        };
+
         format!(
-            "{} are available. If one more fails, ZooKeeper can lose its quorum. Bring the missing \
+            "{} {state}. If one more fails, ZooKeeper can lose its quorum. Bring the missing \
              servers back before you restart any other.",
             self.subject()
         )
@@ -242,12 +251,17 @@ impl FindingType for QuorumAtRisk {
 
     #[cfg(test)]
     fn examples() -> Vec<Self> {
-        let example = |available| Self {
+        let example = |available, is_prolonged| Self {
             available,
             voters: 3,
+            is_prolonged,
         };
 
-        vec![example(Some(2)), example(None)]
+        vec![
+            example(Some(2), false),
+            example(None, false),
+            example(Some(2), true),
+        ]
     }
 }
 
