@@ -16,6 +16,8 @@ const MAX_TIME_WITHOUT_SESSION: Duration = Duration::from_secs(30);
 /// Running servers that have no leader for longer are not just electing one. An election usually takes less than a second, and five
 /// more if it has to wait for a dead host (`cnxTimeout`).
 const MAX_ELECTION_TIME: Duration = Duration::from_secs(12);
+/// Until then, an election that takes too long is only a warning.
+const MAX_LEADERLESS_MS: u64 = 30_000;
 /// How long new evidence must last to change the explanation. Otherwise each outage would be recorded as the last step of its recovery.
 const SETTLING_TIME: Duration = Duration::from_secs(6);
 
@@ -30,6 +32,8 @@ pub(crate) struct Outage {
     /// Those of them in which too few were running for an election.
     too_few_running: Streak,
     fact: Option<EnsembleDown>,
+    /// Whether `fact` may still be just a slow election.
+    is_warning: bool,
     /// An explanation that differs from that of `fact`, and since when.
     pending: Option<(EnsembleDown, Instant)>,
     /// The code and the scope of the other findings that were last reported.
@@ -100,6 +104,11 @@ impl Outage {
         let since = self.since().or_else(|| self.start(round));
         let Some(since) = since else { return };
 
+        let is_critical = self.too_few_running.since().is_some()
+            || long_without_session_since(round).is_some()
+            || since.millis_until(round.now.time) >= MAX_LEADERLESS_MS;
+        self.is_warning = !is_critical && (self.fact.is_none() || self.is_warning);
+
         // A load balancer may never lead to the servers that have a quorum.
         let is_balanced = round.samples.iter().any(|sample| sample.is_balanced);
         let found = explain(since, round.session, roles, lacks_quorum && !is_balanced);
@@ -120,14 +129,11 @@ impl Outage {
             return None;
         }
 
-        let has_lasted = |since: Instant, limit| round.now.instant.duration_since(since) >= limit;
-        if let SessionState::Failing { since, .. } = round.session
-            && has_lasted(since.instant, MAX_TIME_WITHOUT_SESSION)
-        {
-            return Some(since.time);
+        if let Some(since) = long_without_session_since(round) {
+            return Some(since);
         }
 
-        let is_overdue = has_lasted(self.not_serving.start?.instant, MAX_ELECTION_TIME);
+        let is_overdue = self.not_serving.duration(round.now) >= MAX_ELECTION_TIME;
         self.not_serving
             .since()
             .filter(|_| is_overdue || self.too_few_running.since().is_some())
@@ -141,7 +147,12 @@ impl Outage {
     fn finding(&self) -> Option<Finding> {
         let fact = FindingFact::from(self.fact.clone()?);
         let scope = FindingScope::Ensemble;
-        Some(Finding::new(fact, Severity::Critical, scope, Vec::new()))
+        let severity = if self.is_warning {
+            Severity::Warn
+        } else {
+            Severity::Critical
+        };
+        Some(Finding::new(fact, severity, scope, Vec::new()))
     }
 
     /// Makes one outage one problem. It replaces the other findings unless servers still serve. While it may be beginning, no new ones
@@ -186,6 +197,15 @@ impl Roles {
     fn answering(self) -> u32 {
         self.serving.saturating_add(self.outside_quorum)
     }
+}
+
+fn long_without_session_since(round: &Round) -> Option<Timestamp> {
+    let SessionState::Failing { since, .. } = round.session else {
+        return None;
+    };
+
+    let duration = round.now.instant.duration_since(since.instant);
+    (duration >= MAX_TIME_WITHOUT_SESSION).then_some(since.time)
 }
 
 /// Whether the console has tried and failed to reach a quorum. A session that is slow or read-only is no failure while servers serve.

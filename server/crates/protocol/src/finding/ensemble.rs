@@ -107,7 +107,8 @@ impl FindingType for EnsembleDown {
     const MEANING: &str = "\
         Either the servers have no leader, or none of them answers, or the console has been unable \
         to open a session for 30 seconds. Without a leader, no client can acquire or release a \
-        lock. The console is showing the last known state, and may miss other problems.";
+        lock. The console is showing the last known state, and may miss other problems. While \
+        enough servers are running to elect a leader, it is a warning for the first 30 seconds.";
     const FIX: &str = "\
         Start the stopped servers, and check the network between them. If applications are still \
         working, check the console's way to ZooKeeper: DNS, network, proxy and certificates.";

@@ -48,7 +48,7 @@ impl HarmLevel {
     /// The same if the symptoms of the finding raise its severity.
     pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
         match (finding.profile().role, severity) {
-            (FindingRole::Outage, _) => Self::EnsembleDown,
+            (FindingRole::Outage, Severity::Critical) => Self::EnsembleDown,
             (FindingRole::Deadlock, _) => Self::Deadlock,
             (_, Severity::Critical) => Self::Critical,
             (_, Severity::Warn) => Self::Warn,

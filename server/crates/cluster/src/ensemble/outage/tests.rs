@@ -147,6 +147,11 @@ fn election_is_no_outage_unless_it_lasts() {
 
         assert_eq!(timeline.run(2, roles).unwrap().doubt, doubt);
         assert_eq!(timeline.codes(), [FindingCode::EnsembleDown]);
+
+        timeline.run(14, roles);
+        assert_eq!(timeline.findings[0].severity, Severity::Warn);
+        timeline.run(2, roles);
+        assert_eq!(timeline.findings[0].severity, Severity::Critical);
     }
 }
 
@@ -257,6 +262,7 @@ fn recovery_does_not_change_the_explanation() {
 
     assert_eq!(timeline.run(4, [NotServing; 3]), fact);
     assert_eq!(timeline.run(4, HEALTHY), fact);
+    assert_eq!(timeline.findings[0].severity, Severity::Critical);
 
     let doubt = timeline.run(4, HEALTHY).unwrap().doubt;
     assert_eq!(doubt, Some(OutageDoubt::ServersServe));
