@@ -62,8 +62,8 @@ impl OutageDoubt {
                  logs and disks."
             }
             Self::Dns => {
-                "The fault may be on the console's side: check its DNS, and whether applications \
-                 still work."
+                "Check that the servers are running: in Kubernetes, the name of a pod disappears \
+                 with it. If applications still work, check the console's DNS."
             }
             Self::Proxy => {
                 "The fault is probably on the console's side: check the proxy or the SSH tunnel."
@@ -138,6 +138,7 @@ impl FindingType for EnsembleDown {
     fn summary(&self) -> impl Into<Summary> {
         let sentence = match (self.doubt, self.answering) {
             (Some(OutageDoubt::UnseenServers), _) => "No reachable server is in a quorum.",
+            (Some(OutageDoubt::Dns), _) => "Cannot resolve the servers' host names.",
             (Some(_), _) => "Cannot open a session. The fault may be on the console's side.",
             (None, 0) => "Cannot reach any ZooKeeper server.",
             (None, _) => "ZooKeeper has no leader.",
@@ -148,6 +149,7 @@ impl FindingType for EnsembleDown {
     fn past(&self) -> Past {
         let sentence = match (self.doubt, self.answering) {
             (Some(OutageDoubt::UnseenServers), _) => "No reachable server was in a quorum.",
+            (Some(OutageDoubt::Dns), _) => "The console could not resolve the servers' host names.",
             (Some(_), _) => {
                 "The console could not open a session. The fault may have been on its side."
             }
