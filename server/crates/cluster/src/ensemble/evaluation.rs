@@ -59,6 +59,7 @@ struct ServerHistory {
     /// Kept while the server is out, so that each restart of a rolling upgrade does not end the finding.
     version: Option<String>,
     out: Streak,
+    serving: Streak,
     piling_up: Streak,
     lagging_since: Option<Timestamp>,
     counters: ServerCounters,
@@ -246,6 +247,7 @@ impl Evaluation {
             history.version = server.version.clone().or(history.version);
 
             history.out.advance(server.role.is_out(), now);
+            history.serving.advance(!server.role.is_out(), now);
             history.counters.observe(sample, server.has_console, now);
 
             // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but only for milliseconds each.
@@ -254,7 +256,11 @@ impl Evaluation {
                 && server.outstanding >= server.requests_per_second.max(Some(MAX_OUTSTANDING));
             history.piling_up.advance(is_piling_up, now);
 
-            let lag_ms = server.lag_ms.filter(|lag_ms| *lag_ms >= MAX_LAG_MS);
+            // A server that has just returned still lacks the writes of its outage.
+            let has_settled = history.serving.duration(now) >= Duration::from_millis(MAX_LAG_MS);
+            let lag_ms = server
+                .lag_ms
+                .filter(|lag_ms| has_settled && *lag_ms >= MAX_LAG_MS);
             let began = lag_ms.map(|lag_ms| Timestamp(now.time.0.saturating_sub_unsigned(lag_ms)));
             history.lagging_since = began.map(|began| history.lagging_since.unwrap_or(began));
 

@@ -319,6 +319,18 @@ fn lag_is_the_age_of_the_oldest_missing_zxid() {
 }
 
 #[test]
+fn returning_server_has_time_to_catch_up() {
+    let behind = "Mode: follower\nZxid: 0x100000001";
+    let mut servers = Servers::healthy();
+    servers.answer_twice([LEADER, FOLLOWER, SILENT]);
+
+    let mut step = || codes(&servers.answer([LEADER, FOLLOWER, behind]));
+    assert_eq!(step(), []);
+    assert_eq!(step(), []);
+    assert_eq!(step(), [FindingCode::FollowerLags]);
+}
+
+#[test]
 fn piled_up_requests_and_mixed_versions_are_found() {
     let leader = format!("{LEADER}\nZookeeper version: 3.9.5-a\nOutstanding: 100");
     let follower = format!("{FOLLOWER}\nZookeeper version: 3.8.0-b\nOutstanding: 99");
