@@ -63,6 +63,34 @@ struct ServerHistory {
     piling_up: Streak,
     lagging_since: Option<Timestamp>,
     counters: ServerCounters,
+    leadership: Option<Leadership>,
+}
+
+/// Kept while a former leader is out.
+#[derive(Debug)]
+struct Leadership {
+    last_seen: Instant,
+    /// Set once another server leads.
+    leaderless_ms: Option<u64>,
+}
+
+impl ServerHistory {
+    fn observe_leadership(&mut self, role: ServerRole, round: &Round) {
+        let leader = round.leader();
+
+        if role == ServerRole::Leader {
+            self.leadership = Some(Leadership {
+                last_seen: round.now.instant,
+                leaderless_ms: None,
+            });
+        } else if role == ServerRole::Follower || leader.is_some() && !role.is_out() {
+            self.leadership = None;
+        } else if let Some((leadership, (_, successor))) = self.leadership.as_mut().zip(leader) {
+            let gap = successor.at.duration_since(leadership.last_seen);
+            let seconds = gap.as_secs_f64().ceil() as u64;
+            leadership.leaderless_ms.get_or_insert(seconds * 1_000);
+        }
+    }
 }
 
 impl Evaluation {
@@ -248,6 +276,7 @@ impl Evaluation {
 
             history.out.advance(server.role.is_out(), now);
             history.serving.advance(!server.role.is_out(), now);
+            history.observe_leadership(server.role, round);
             history.counters.observe(sample, server.has_console, now);
 
             // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but only for milliseconds each.
@@ -480,6 +509,8 @@ fn server_facts(
                 server: name(),
                 since,
                 is_running: has_answered(server),
+                was_leader: history.leadership.is_some(),
+                leaderless_ms: history.leadership.as_ref().and_then(|it| it.leaderless_ms),
             })
         }),
         history.lagging_since.map(|since| {

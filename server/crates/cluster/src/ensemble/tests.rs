@@ -247,6 +247,21 @@ fn lost_voter_is_critical_only_after_five_minutes() {
 }
 
 #[test]
+fn lost_leader_has_the_time_without_one() {
+    let sentence = |ensemble: Ensemble| ensemble.findings.last().unwrap().statement.to_string();
+    let mut servers = Servers::healthy();
+
+    let frozen = sentence(servers.answer_twice([SILENT, FOLLOWER, FOLLOWER]));
+    assert!(frozen.contains("It was the leader."), "{frozen}");
+    let replaced = sentence(servers.answer_twice([SILENT, LEADER, FOLLOWER]));
+    assert!(replaced.contains("none for up to 6 s."), "{replaced}");
+
+    servers.answer([FOLLOWER, LEADER, FOLLOWER]);
+    let follower = sentence(servers.answer_twice([SILENT, LEADER, FOLLOWER]));
+    assert!(!follower.contains("leader"), "{follower}");
+}
+
+#[test]
 fn lost_quorum_is_one_finding() {
     let mut servers = Servers::healthy();
     servers.lose_session();

@@ -284,6 +284,8 @@ fn lost_server_explains_the_risk_to_the_quorum() {
         server: Verbatim::new("zk3:2181"),
         since: Timestamp(0),
         is_running: false,
+        was_leader: false,
+        leaderless_ms: None,
     };
     let server = FindingScope::Server("zk3:2181".to_owned());
 

@@ -4,8 +4,9 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{SINCE, path, server, servers, session};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
+use crate::duration::format_duration_seconds;
 use crate::fact::{FactPath, Verbatim, counted, fact};
-use crate::summary::Summary;
+use crate::summary::{Phrase, Summary};
 use crate::{SessionId, Timestamp, Zxid};
 
 fact!(
@@ -337,8 +338,34 @@ fact!(
         pub since: Timestamp,
         /// Whether it answers.
         pub is_running: bool,
+        #[serde(default)]
+        pub was_leader: bool,
+        /// From the last sample in which it led to the first with another leader, rounded up to seconds.
+        pub leaderless_ms: Option<u64>,
     }
 );
+
+impl ServerUnavailable {
+    /// A sentence with a space before it, or nothing.
+    fn leadership(&self) -> String {
+        match self.leaderless_ms {
+            Some(millis) => format!(
+                " It was the leader, and ZooKeeper had none for up to {}.",
+                format_duration_seconds(millis)
+            ),
+            None if self.was_leader => " It was the leader.".to_owned(),
+            None => String::new(),
+        }
+    }
+
+    fn summarize(&self, sentence: String) -> Summary {
+        let mut summary = Summary::from(sentence);
+        if self.was_leader {
+            summary.add_sentence([Phrase::from(self.leadership().trim_start())]);
+        }
+        summary
+    }
+}
 
 impl FindingType for ServerUnavailable {
     const PROFILE: Profile = Profile {
@@ -363,27 +390,29 @@ impl FindingType for ServerUnavailable {
     fn sentence(&self) -> String {
         let server = self.server.text();
         let since = self.since;
+        let leadership = self.leadership();
 
         if self.is_running {
             format!(
-                "{server} is running but has been outside the quorum since {since:#}. Check its \
-                 log and its network connection to the other servers."
+                "{server} is running but has been outside the quorum since {since:#}.{leadership} \
+                 Check its log and its network connection to the other servers."
             )
         } else {
             format!(
-                "{server} has not responded since {since:#}. Check that it is running and \
-                 reachable."
+                "{server} has not responded since {since:#}.{leadership} Check that it is running \
+                 and reachable."
             )
         }
     }
 
     fn summary(&self) -> impl Into<Summary> {
         let server = self.server.text();
-        if self.is_running {
+        let sentence = if self.is_running {
             format!("{server} is outside the quorum.")
         } else {
             format!("{server} is not responding.")
-        }
+        };
+        self.summarize(sentence)
     }
 
     fn past(&self) -> Past {
@@ -393,7 +422,10 @@ impl FindingType for ServerUnavailable {
         } else {
             format!("{server} was not responding.")
         };
-        Past::brief(sentence)
+        Past {
+            sentence: format!("{sentence}{}", self.leadership()),
+            summary: self.summarize(sentence),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -406,13 +438,20 @@ impl FindingType for ServerUnavailable {
 
     #[cfg(test)]
     fn examples() -> Vec<Self> {
-        let example = |is_running| Self {
+        let example = |is_running, was_leader, leaderless_ms| Self {
             server: server(),
             since: SINCE,
             is_running,
+            was_leader,
+            leaderless_ms,
         };
 
-        vec![example(false), example(true)]
+        vec![
+            example(false, false, None),
+            example(true, false, None),
+            example(false, true, None),
+            example(false, true, Some(22_000)),
+        ]
     }
 }
 

@@ -83,6 +83,8 @@ fn unavailable(server: &EnsembleServer) -> Finding {
         server: Verbatim::new(server.name.as_str()),
         since: Timestamp(0),
         is_running: false,
+        was_leader: false,
+        leaderless_ms: None,
     };
     let scope = FindingScope::Server(server.name.clone());
     Finding::new(fact, Severity::Warn, scope, Vec::new())
