@@ -374,6 +374,11 @@ async fn restart_from_fuzzy_snapshot(server: &mut PrivateZooKeeper, zxid: i64) {
     server.restart().await.unwrap();
     server.kill9();
 
+    rename_newest_snapshot(server, zxid);
+    server.restart().await.unwrap();
+}
+
+fn rename_newest_snapshot(server: &PrivateZooKeeper, zxid: i64) {
     let folder = server.directory().join("data/version-2");
     let names = std::fs::read_dir(&folder)
         .unwrap()
@@ -384,7 +389,38 @@ async fn restart_from_fuzzy_snapshot(server: &mut PrivateZooKeeper, zxid: i64) {
 
     let snapshot = |zxid: i64| folder.join(format!("snapshot.{zxid:x}"));
     std::fs::rename(snapshot(newest.unwrap()), snapshot(zxid)).unwrap();
-    server.restart().await.unwrap();
+}
+
+#[tokio::test]
+async fn member_with_another_tree_is_found_and_repaired() {
+    let mut ensemble = Ensemble::start(options(&["forceSync=no"])).await;
+    let [outlier, _] = ensemble.followers().await;
+    let leader = ensemble.servers[ensemble.leader().await].connect();
+    let client = patient_client(&leader).await;
+
+    // Its snapshot claims a write that it has missed.
+    ensemble.kill(outlier);
+    zookeeper::put(&client, "/missed", b"").await;
+    let missed = client.check_stat("/missed").await.unwrap().unwrap();
+    rename_newest_snapshot(&ensemble.servers[outlier], missed.czxid);
+    ensemble.restart(outlier).await;
+
+    let console = start_console(&ensemble.connect(), NO_ADMIN).await;
+    let sentence = wait_for_problem(&console, FindingCode::ServersDisagree).await;
+    let verdict = format!("disagrees with {}.", ensemble.servers[outlier].connect());
+    assert!(sentence.contains(&verdict), "{sentence}");
+
+    zookeeper::put(&client, "/later", b"").await;
+    wait_for_problem(&console, FindingCode::DigestMismatch).await;
+
+    ensemble.servers[outlier].stop().await;
+    let data = ensemble.servers[outlier].directory().join("data");
+    std::fs::rename(data.join("version-2"), data.join("set-aside")).unwrap();
+    ensemble.restart(outlier).await;
+    wait_for_health(&console).await;
+
+    let repaired = zookeeper::client(&ensemble.servers[outlier].connect()).await;
+    assert!(repaired.check_stat("/missed").await.unwrap().is_some());
 }
 
 #[tokio::test]

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleHealth, EnsembleServer, ServerRole};
 use zooscope_protocol::finding::CheckTopic;
-use zooscope_protocol::{Timestamp, View};
+use zooscope_protocol::{FindingCode, Timestamp, View};
 
 use crate::components::{Icon, icon};
 use crate::format::server_labels;
@@ -108,10 +108,18 @@ pub(super) fn server_keys(ensemble: &Ensemble) -> Vec<ServerKey> {
 }
 
 pub(super) fn server_status(ensemble: &Ensemble, server: &EnsembleServer) -> Status {
+    let do_trees_differ = ensemble.findings.iter().any(|finding| {
+        matches!(
+            finding.code(),
+            FindingCode::ServersDisagree | FindingCode::DigestMismatch
+        )
+    });
+
     let (class, symbol, label) = match (server.role, server.lag_ms) {
         (ServerRole::Unknown, _) => ("unknown", Icon::UNKNOWN, "Not monitored"),
         (ServerRole::Removed, _) => ("unknown", Icon::UNKNOWN, "Not counted"),
         (role, _) if role.is_out() => ("warn", Icon::WARN, "Out of service"),
+        (_, Some(0)) if do_trees_differ => ("ok", Icon::CHECK, "Serving"),
         (_, Some(0)) => ("ok", Icon::CHECK, "In sync"),
         (_, Some(_)) if ensemble.has_failed(CheckTopic::Servers) => ("warn", Icon::WARN, "Behind"),
         _ => ("ok", Icon::CHECK, "Serving"),

@@ -4,6 +4,7 @@ mod census;
 mod checks;
 mod counters;
 mod disk;
+mod divergence;
 mod evaluation;
 mod expiry;
 mod hosts;

@@ -90,6 +90,10 @@ pub(crate) fn has_no_evidence(ensemble: &Ensemble, finding: &Finding) -> bool {
         return ensemble.count.tolerated_losses.is_none() && ensemble.count.unknown > 0;
     }
 
+    if finding.code() == FindingCode::ServersDisagree {
+        return has_loss(&ensemble.servers, ensemble.count);
+    }
+
     let is_silent = |server: &EnsembleServer| {
         let has_evidence = match server.role {
             ServerRole::Removed => true,

@@ -10,7 +10,8 @@ use zooscope_protocol::ensemble::{
 };
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{
-    FollowerLags, MixedVersions, OutdatedConnectString, QuorumAtRisk, ServerUnavailable,
+    DigestMismatch, FollowerLags, MixedVersions, OutdatedConnectString, QuorumAtRisk,
+    ServerUnavailable,
 };
 use zooscope_protocol::finding::load::RequestsPileUp;
 use zooscope_protocol::notice::WHITELIST;
@@ -20,6 +21,7 @@ use super::census::{Census, narrow};
 use super::checks::{checks, has_loss};
 use super::counters::ServerCounters;
 use super::disk::DiskWatch;
+use super::divergence::{DigestCounter, Divergence};
 use super::expiry::SessionExpiry;
 use super::lag::{LeaderProgress, epoch};
 use super::outage::Outage;
@@ -48,6 +50,7 @@ pub(super) struct Evaluation {
     at_risk: Streak,
     outdated: Streak,
     split: Split,
+    divergence: Divergence,
     slow_writes: SlowWrites,
     expiry: SessionExpiry,
     zxid: ZxidCounter,
@@ -63,6 +66,7 @@ struct ServerHistory {
     piling_up: Streak,
     lagging_since: Option<Timestamp>,
     counters: ServerCounters,
+    digests: DigestCounter,
     leadership: Option<Leadership>,
 }
 
@@ -130,6 +134,10 @@ impl Evaluation {
         }
         self.at_risk.advance(census.risk.is_some(), round.now);
         self.remember(&servers, &round);
+
+        if round.are_distinct && !self.split.is_suspected() {
+            self.divergence.observe(&round, &servers);
+        }
 
         let is_down = is_down(&servers, &census, &round);
         let outage_health = self.outage.observe(&round, &servers, is_down);
@@ -277,6 +285,7 @@ impl Evaluation {
             history.out.advance(server.role.is_out(), now);
             history.serving.advance(!server.role.is_out(), now);
             history.observe_leadership(server.role, round);
+            history.digests.observe(server, sample, now);
             history.counters.observe(sample, server.has_console, now);
 
             // Asynchronous clients keep hundreds of requests outstanding at a healthy server, but only for milliseconds each.
@@ -380,6 +389,10 @@ impl Evaluation {
 
         if let Some(fact) = self.split.fact() {
             findings.retain(|found| found.code() != FindingCode::FollowerLags);
+            findings.push(finding(fact, Severity::Critical));
+        }
+
+        if let Some(fact) = self.divergence.fact() {
             findings.push(finding(fact, Severity::Critical));
         }
 
@@ -515,6 +528,12 @@ fn server_facts(
         }),
         history.lagging_since.map(|since| {
             FindingFact::from(FollowerLags {
+                server: name(),
+                since,
+            })
+        }),
+        history.digests.since().map(|since| {
+            FindingFact::from(DigestMismatch {
                 server: name(),
                 since,
             })

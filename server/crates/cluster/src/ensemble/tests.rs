@@ -1,4 +1,5 @@
 mod census;
+mod divergence;
 
 use std::collections::BTreeSet;
 use std::time::{Duration, Instant};

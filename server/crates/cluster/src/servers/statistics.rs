@@ -56,6 +56,8 @@ pub(crate) struct Statistics {
     pub(crate) connections: Option<u64>,
     pub(crate) watches: Option<u64>,
     pub(crate) znodes: Option<u64>,
+    /// One for each write to a tree that differs from the leader's, including those replayed at the start (observed with 3.9.6).
+    pub(crate) digest_mismatches: Option<u64>,
     pub(crate) open_files: Option<u64>,
     pub(crate) max_files: Option<u64>,
     /// An election resets it, unlike most counters.
@@ -227,6 +229,7 @@ impl Fields {
             connections: self.count("num_alive_connections"),
             watches: self.count("watch_count"),
             znodes: self.count("znode_count"),
+            digest_mismatches: self.count("digest_mismatches_count"),
             open_files: self.count("open_file_descriptor_count"),
             max_files: self.count("max_file_descriptor_count"),
             uptime_ms: self.count("uptime"),

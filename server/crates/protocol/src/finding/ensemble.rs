@@ -666,6 +666,151 @@ fact!(
 );
 
 fact!(
+    /// Members with the same version count different numbers of znodes at the same zxid.
+    pub struct ServersDisagree {
+        /// The servers that differ from a majority of the voters. Empty if no majority is seen to agree.
+        pub outliers: Vec<Verbatim>,
+        pub since: Timestamp,
+    }
+);
+
+impl FindingType for ServersDisagree {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "data inconsistency",
+        plural: "data inconsistencies",
+        label: "trees differ",
+    };
+    const MEANING: &str = "\
+        Servers with the same version count different numbers of znodes at the same zxid. A \
+        client's view depends on its server, so a lock can have several holders. The console only \
+        shows the tree of the server that it is connected to.";
+    const FIX: &str = "\
+        Compare the trees first: a damaged leader can pass its tree on, so the majority may be \
+        wrong. If the majority is right and running, stop the server that differs, move its \
+        version-2 folders aside, and start it. It then copies the leader's tree, which a restart \
+        alone may not do. Otherwise, back up each server's data before you change anything.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        let advice = match self.blocker() {
+            Some(outliers) => format!(
+                "The majority disagrees with {outliers}. Either side may be the damaged one, so \
+                 compare their trees before you restart any server."
+            ),
+            None => "No majority is seen to agree. Compare the trees before you restart any \
+                     server."
+                .to_owned(),
+        };
+
+        format!(
+            "The servers have had different numbers of znodes at the same zxid since at least \
+             {since:#}, so a lock can have several holders. {advice}"
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        match self.blocker() {
+            Some(outliers) => format!("The tree on {outliers} differs from the majority's."),
+            None => "The servers have different trees.".to_owned(),
+        }
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(match self.blocker() {
+            Some(outliers) => format!("The tree on {outliers} differed from the majority's."),
+            None => "The servers had different trees.".to_owned(),
+        })
+    }
+
+    fn blocker(&self) -> Option<String> {
+        (!self.outliers.is_empty()).then(|| Verbatim::join(&self.outliers))
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |outliers| Self {
+            outliers,
+            since: SINCE,
+        };
+
+        vec![example(vec![server()]), example(Vec::new())]
+    }
+}
+
+fact!(
+    /// A member's count of digest mismatches rises.
+    pub struct DigestMismatch {
+        pub server: Verbatim,
+        pub since: Timestamp,
+    }
+);
+
+impl FindingType for DigestMismatch {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "digest mismatch",
+        plural: "digest mismatches",
+        label: "digest mismatch",
+    };
+    const MEANING: &str = "\
+        After a write, the checksum of a server's tree differs from the one that the leader \
+        expects. Either of the two may be the damaged one.";
+    const FIX: &str = "\
+        Compare the servers' trees before you restart any. If only this server is damaged and the \
+        others are running, stop it, move its version-2 folders aside, and start it. It then \
+        copies the leader's tree.";
+
+    fn sentence(&self) -> String {
+        let since = self.since;
+        format!(
+            "{} has been counting digest mismatches since at least {since:#}, so the servers may \
+             have different trees. Compare their numbers of znodes.",
+            self.server.text()
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        format!("{} is counting digest mismatches.", self.server.text())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!("{} counted digest mismatches.", self.server.text()))
+    }
+
+    /// The fault may be the leader's.
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            server: server(),
+            since: SINCE,
+        }]
+    }
+}
+
+fact!(
     /// ZooKeeper has an earlier state than before.
     pub struct ZxidWentBack {
         pub at: Timestamp,

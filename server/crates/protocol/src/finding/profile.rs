@@ -57,7 +57,7 @@ pub enum Evidence {
 #[derive(strum::VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckTopic {
-    /// Every member serves, keeps up with the leader, and has the same version.
+    /// Every member serves, keeps up with the leader, and has the same version. None is seen to have a different tree.
     Servers,
     OneEnsemble,
     WriteSpeed,

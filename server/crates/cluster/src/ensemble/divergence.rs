@@ -1,0 +1,218 @@
+//! Detects members with different trees, from their counts of znodes and of digest mismatches.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::time::{Duration, Instant};
+
+use zooscope_host::clock::ClockReading;
+use zooscope_protocol::ensemble::{EnsembleServer, ServerRole};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::ensemble::ServersDisagree;
+use zooscope_protocol::{FindingFact, Timestamp, Zxid};
+
+use super::round::{Round, Streak};
+use crate::servers::{Sample, Statistics};
+
+const MIN_SAMPLES: u32 = 3;
+/// A server does not read its zxid and its count atomically. While the zxid moves, a write between the two can fake a difference.
+const MIN_BUSY_SAMPLES: u32 = 10;
+/// A server that was out may have been repaired or removed. Its difference is dropped unless it is seen again within this time.
+const MAX_UNVERIFIED_TIME: Duration = Duration::from_secs(5 * 60);
+/// `mntr` is read after the zxid, so a mismatch can show one round before its write.
+const MIN_CLEAN_ROUNDS: u32 = 2;
+
+/// Compares the counts of znodes for each pair of members.
+#[derive(Debug, Default)]
+pub(super) struct Divergence {
+    differences: BTreeMap<[String; 2], Difference>,
+    /// The last servers that agreed and included most voters, since the first difference.
+    majority: BTreeSet<String>,
+}
+
+#[derive(Debug, Default)]
+struct Difference {
+    znodes: i128,
+    zxid: Zxid,
+    /// The successive comparisons with this result.
+    samples: Streak,
+    /// How many of them were at `zxid`.
+    idle_samples: u32,
+    confirmed_since: Option<Timestamp>,
+    /// When one of the two servers was first missing after the last comparison.
+    interrupted_at: Option<Instant>,
+}
+
+struct ZnodeCount<'a> {
+    server: &'a EnsembleServer,
+    zxid: Zxid,
+    znodes: u64,
+}
+
+impl Divergence {
+    /// `servers` are the rows of the round's samples.
+    pub(super) fn observe(&mut self, round: &Round, servers: &[EnsembleServer]) {
+        let rows = servers.iter().zip(&round.samples);
+        let mut counts: Vec<_> = rows
+            .filter_map(|(server, sample)| ZnodeCount::of(server, sample))
+            .collect();
+        counts.sort_by(|first, second| first.server.name.cmp(&second.server.name));
+
+        for (index, first) in counts.iter().enumerate() {
+            for second in counts.iter().skip(index + 1) {
+                self.compare(first, second, round.now);
+            }
+        }
+
+        let has_count = |name: &String| counts.iter().any(|count| count.server.name == *name);
+        let now = round.now.instant;
+        self.differences.retain(|pair, difference| {
+            if !pair.iter().all(has_count) {
+                difference.interrupted_at.get_or_insert(now);
+            }
+            difference.interrupted_at.is_none_or(|at| {
+                difference.confirmed_since.is_some() && now.duration_since(at) < MAX_UNVERIFIED_TIME
+            })
+        });
+
+        if self.differences.is_empty() {
+            self.majority.clear();
+        } else if let Some(names) = find_majority(&counts, round) {
+            self.majority = names;
+        }
+    }
+
+    fn compare(&mut self, first: &ZnodeCount<'_>, second: &ZnodeCount<'_>, now: ClockReading) {
+        let Some(znodes) = first.difference(second) else {
+            return;
+        };
+
+        let pair = [first.server.name.clone(), second.server.name.clone()];
+        if znodes == 0 {
+            self.differences.remove(&pair);
+        } else {
+            let difference = self.differences.entry(pair).or_default();
+            difference.observe(znodes, first.zxid, now);
+        }
+    }
+
+    pub(super) fn fact(&self) -> Option<FindingFact> {
+        let differences = self.differences.values();
+        let since = differences.filter_map(|it| it.confirmed_since).min()?;
+        let outliers = self.outliers().into_iter().map(Verbatim::new).collect();
+        Some(FindingFact::from(ServersDisagree { outliers, since }))
+    }
+
+    fn outliers(&self) -> BTreeSet<&String> {
+        let differences = self.differences.iter();
+        let confirmed = differences.filter(|(_, it)| it.confirmed_since.is_some());
+
+        let mut outliers = BTreeSet::new();
+        for ([first, second], _) in confirmed {
+            let outlier = match (
+                self.majority.contains(first),
+                self.majority.contains(second),
+            ) {
+                (true, false) => second,
+                (false, true) => first,
+                (false, false) => continue,
+                // The majority no longer agrees.
+                (true, true) => return BTreeSet::new(),
+            };
+            outliers.insert(outlier);
+        }
+        outliers
+    }
+}
+
+impl Difference {
+    fn observe(&mut self, znodes: i128, zxid: Zxid, now: ClockReading) {
+        if znodes != self.znodes {
+            self.samples = Streak::default();
+        }
+        if (znodes, zxid) != (self.znodes, self.zxid) {
+            self.idle_samples = 0;
+        }
+
+        self.znodes = znodes;
+        self.zxid = zxid;
+        self.interrupted_at = None;
+        self.samples.advance(true, now);
+        self.idle_samples = self.idle_samples.saturating_add(1);
+
+        if self.idle_samples >= MIN_SAMPLES || self.samples.rounds >= MIN_BUSY_SAMPLES {
+            self.confirmed_since = self.confirmed_since.or(self.samples.since());
+        }
+    }
+}
+
+impl<'a> ZnodeCount<'a> {
+    fn of(server: &'a EnsembleServer, sample: &Sample) -> Option<Self> {
+        let statistics = member_statistics(server, sample)?;
+        Some(Self {
+            server,
+            zxid: statistics.zxid?,
+            znodes: statistics.znodes?,
+        })
+    }
+
+    /// `None` if they cannot be compared. Versions differ in their built-in znodes.
+    fn difference(&self, other: &ZnodeCount<'_>) -> Option<i128> {
+        let is_comparable = self.zxid == other.zxid && self.server.version == other.server.version;
+        is_comparable.then(|| i128::from(self.znodes) - i128::from(other.znodes))
+    }
+}
+
+fn member_statistics<'a>(server: &EnsembleServer, sample: &'a Sample) -> Option<&'a Statistics> {
+    let is_member = server.role.is_serving() && server.role != ServerRole::Standalone;
+    sample.answer.as_ref().ok().filter(|_| is_member)
+}
+
+fn find_majority(counts: &[ZnodeCount<'_>], round: &Round) -> Option<BTreeSet<String>> {
+    let voters = round.ensemble_rule()?.voters().len();
+
+    counts.iter().find_map(|count| {
+        let agreeing = counts.iter().filter(|it| it.difference(count) == Some(0));
+        let servers: Vec<&EnsembleServer> = agreeing.map(|it| it.server).collect();
+        let votes = servers.iter().filter(|it| round.is_voter(it.id)).count();
+        (votes * 2 > voters).then(|| servers.iter().map(|it| it.name.clone()).collect())
+    })
+}
+
+/// Follows one member's count of digest mismatches. Only writes raise it, so a quiet time does not end the finding.
+#[derive(Debug, Default)]
+pub(super) struct DigestCounter {
+    previous: Option<Statistics>,
+    suspected: Streak,
+    /// The rounds with writes since the last mismatch.
+    clean_rounds: u32,
+}
+
+impl DigestCounter {
+    pub(super) fn observe(&mut self, server: &EnsembleServer, sample: &Sample, now: ClockReading) {
+        let statistics = member_statistics(server, sample);
+        let Some(later) = statistics.filter(|it| it.digest_mismatches.is_some()) else {
+            return;
+        };
+        let Some(earlier) = self.previous.replace(later.clone()) else {
+            return;
+        };
+
+        let has_restarted = later.uptime_ms < earlier.uptime_ms;
+        let has_risen = !has_restarted && later.digest_mismatches > earlier.digest_mismatches;
+        if has_risen {
+            self.clean_rounds = 0;
+        } else if later.zxid != earlier.zxid {
+            self.clean_rounds = self.clean_rounds.saturating_add(1);
+        }
+
+        let is_cleared =
+            self.clean_rounds >= MIN_CLEAN_ROUNDS || later.digest_mismatches == Some(0);
+        let continues = self.suspected.start.is_some() && !is_cleared;
+        self.suspected.advance(has_risen || continues, now);
+    }
+
+    /// `None` unless there is a finding.
+    pub(super) fn since(&self) -> Option<Timestamp> {
+        let has_lasted = self.suspected.rounds > MIN_CLEAN_ROUNDS;
+        self.suspected.since().filter(|_| has_lasted)
+    }
+}
