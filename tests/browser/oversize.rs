@@ -137,6 +137,12 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
         "ready\ntoo large for the memory limit: test\n"
     );
 
+    let is_reported = |list: &Value| list.to_string().contains("no_live_data");
+    scene
+        .console
+        .wait_for_json("/clusters/test/problems?open=true", is_reported)
+        .await;
+
     let url = scene.console.url("");
     let (_, history) = run_command(&["history", LOCK, "--url", &url, "--cluster", CLUSTER]).await;
     assert!(history.contains("last seen holding"), "{history}");

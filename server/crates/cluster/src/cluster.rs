@@ -13,7 +13,7 @@ use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;
-use crate::ensemble::{EnsembleWatcher, Outage};
+use crate::ensemble::{EarlierRun, EnsembleWatcher, Liveness, Outage};
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
@@ -108,12 +108,18 @@ impl Cluster {
         ));
         tasks.spawn(monitor.clone().run(stop.clone()));
 
+        let incidents = monitor.incidents();
+        let open = incidents.iter().filter(|record| record.until.is_none());
+        let earlier = EarlierRun {
+            ensemble: summary.last_ensemble(),
+            outage: Outage::resume(recording.has_seen_tree(), monitor.open_outage()),
+            liveness: Liveness::resume(open.map(|record| &record.finding)),
+        };
         let watching = ensemble.clone().run(
             options.clone(),
             mirror.clone(),
             demand.clone(),
-            summary.last_ensemble(),
-            Outage::resume(recording.has_seen_tree(), monitor.open_outage()),
+            earlier,
             services.memory.clone(),
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));

@@ -9,6 +9,7 @@ mod evaluation;
 mod expiry;
 mod hosts;
 mod lag;
+mod liveness;
 mod outage;
 mod quotas;
 mod roles;
@@ -49,6 +50,7 @@ use crate::zookeeper::{Error, SessionHandle};
 
 pub use self::hosts::HostReport;
 pub(crate) use checks::has_no_evidence;
+pub(crate) use liveness::Liveness;
 pub(crate) use outage::Outage;
 pub use quotas::hard_quotas;
 
@@ -78,6 +80,15 @@ struct State {
     watches: WatchCounter,
     /// `None` while they are not requested.
     hosts: watch::Sender<Option<Arc<HostReport>>>,
+}
+
+/// The state that continues after a restart of the console.
+#[derive(Debug)]
+pub(crate) struct EarlierRun {
+    /// The last one that was saved.
+    pub(crate) ensemble: Ensemble,
+    pub(crate) outage: Outage,
+    pub(crate) liveness: Liveness,
 }
 
 impl EnsembleWatcher {
@@ -127,21 +138,20 @@ impl EnsembleWatcher {
         report
     }
 
-    /// `recorded` is the last state that an earlier run has saved.
     pub(crate) async fn run(
         self,
         options: Arc<Options>,
         mirror: Mirror,
         demand: Demand,
-        recorded: Ensemble,
-        outage: Outage,
+        earlier: EarlierRun,
         memory: Arc<MemoryBudget>,
     ) {
-        let disks = DiskWatch::new(options.thresholds.unpurged, &recorded);
+        let disks = DiskWatch::new(options.thresholds.unpurged, &earlier.ensemble);
+        let evaluation = Evaluation::new(disks, earlier.outage, earlier.liveness);
         let watches = self.0.lock().watches.clone();
 
         tokio::join!(
-            self.watch_servers(&options, &mirror, &memory, Evaluation::new(disks, outage)),
+            self.watch_servers(&options, &mirror, &memory, evaluation),
             watches.run(options.access.connect.chroot(), &mirror),
             self.watch_quotas(options.access.connect.chroot(), &mirror),
             self.watch_listings(&mirror, &demand)
@@ -188,6 +198,8 @@ impl EnsembleWatcher {
                 own: own_session(mirror),
                 unresponsive: unresponsive_server(mirror),
                 session: mirror.session_state(),
+                mirror: mirror.current().info.clone(),
+                scanned_batches: mirror.scanned_batches(),
                 query_count: sampler.query_count(),
                 quotas,
                 unlisted: unlisted.unwrap_or(Err(CheckGap::Pending)),

@@ -13,6 +13,7 @@ use crate::{SessionId, TeamNote, Timestamp, ZnodePath};
 
 pub mod application_members;
 pub mod application_work;
+pub mod console;
 pub mod deadlocks;
 pub mod directories;
 pub mod ensemble;

@@ -24,6 +24,7 @@ use super::disk::DiskWatch;
 use super::divergence::{DigestCounter, Divergence};
 use super::expiry::SessionExpiry;
 use super::lag::{LeaderProgress, epoch};
+use super::liveness::Liveness;
 use super::outage::Outage;
 use super::roles::{HiddenLeader, mark_removed};
 use super::round::{Round, Streak};
@@ -46,6 +47,7 @@ pub(super) struct Evaluation {
     progress: LeaderProgress,
     epoch: Option<i64>,
     outage: Outage,
+    liveness: Liveness,
     hidden_leader: HiddenLeader,
     at_risk: Streak,
     outdated: Streak,
@@ -98,9 +100,10 @@ impl ServerHistory {
 }
 
 impl Evaluation {
-    pub(super) fn new(disks: DiskWatch, outage: Outage) -> Self {
+    pub(super) fn new(disks: DiskWatch, outage: Outage, liveness: Liveness) -> Self {
         Self {
             outage,
+            liveness,
             disks,
             ..Self::default()
         }
@@ -160,6 +163,7 @@ impl Evaluation {
 
         let mut findings = self.outage.select(findings, &round, &servers);
         findings.extend(self.outdated_connect_string(&servers, &round));
+        findings.extend(self.liveness.observe(&round, self.outage.since().is_some()));
         findings.extend(round.quotas.iter().cloned());
         findings.sort_by_key(|finding| Reverse(finding.severity));
 

@@ -4,7 +4,7 @@ use std::time::Duration;
 
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{CheckGap, QuorumRule, ServerRole};
-use zooscope_protocol::{Finding, SessionId, Timestamp};
+use zooscope_protocol::{ClusterInfo, Finding, SessionId, Timestamp};
 
 use crate::mirror::SessionState;
 use crate::servers::{Sample, Sightings, Statistics};
@@ -29,6 +29,9 @@ pub(super) struct Round {
     /// The address of the mirror's server, while that leaves its `sync` unanswered.
     pub(super) unresponsive: Option<String>,
     pub(super) session: SessionState,
+    pub(super) mirror: ClusterInfo,
+    /// Grows while a scan of the mirror makes progress.
+    pub(super) scanned_batches: u64,
     /// The number of queries in all rounds.
     pub(super) query_count: u64,
     pub(super) quotas: Vec<Finding>,
@@ -89,6 +92,11 @@ impl Round {
             own: None,
             unresponsive: None,
             session: SessionState::Open,
+            mirror: ClusterInfo {
+                status: zooscope_protocol::ClusterStatus::Live,
+                ..ClusterInfo::default()
+            },
+            scanned_batches: 0,
             query_count: 0,
             quotas: Vec::new(),
             unlisted: Ok(Vec::new()),

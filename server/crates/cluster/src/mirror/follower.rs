@@ -44,6 +44,8 @@ const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::
 /// Each refused login leaves a session behind that expires. Many of them would look like a mass expiry, to every console.
 const LOGIN_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(24);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
+/// After this many failures in a row, reading the tree once more no longer counts as progress.
+const MAX_FAILED_SCANS: u32 = 3;
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
@@ -412,6 +414,9 @@ impl Follower {
             &before,
             memory,
             |znodes, expected| {
+                if failed_scans < MAX_FAILED_SCANS {
+                    writer.mirror.record_scanned_batch();
+                }
                 if !has_tree && reported_at.elapsed() >= PROGRESS_INTERVAL {
                     reported_at = Instant::now();
                     writer.info.znodes = znodes;

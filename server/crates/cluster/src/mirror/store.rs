@@ -59,6 +59,7 @@ struct MirrorState {
     last_answer: Mutex<Option<Timestamp>>,
     confirmed_at: Mutex<Option<Instant>>,
     scan_duration: Mutex<Option<Duration>>,
+    scanned_batches: Mutex<u64>,
     oversize: Mutex<Option<Oversize>>,
 }
 
@@ -158,6 +159,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         last_answer: Mutex::default(),
         confirmed_at: Mutex::default(),
         scan_duration: Mutex::default(),
+        scanned_batches: Mutex::default(),
         oversize: Mutex::default(),
         clock,
     };
@@ -313,6 +315,15 @@ impl Mirror {
 
     pub(super) fn record_answer(&self, lag: Duration) {
         *self.state.last_answer.lock() = Some(self.clock().ago(lag));
+    }
+
+    /// Grows while a scan makes progress.
+    pub(crate) fn scanned_batches(&self) -> u64 {
+        *self.state.scanned_batches.lock()
+    }
+
+    pub(super) fn record_scanned_batch(&self) {
+        *self.state.scanned_batches.lock() += 1;
     }
 
     pub(super) fn record_scan(&self, duration: Duration) {

@@ -145,6 +145,7 @@ findings! {
     watches::NeverWakes,
     queues::NoConsumer,
     application_members::NoLeader,
+    console::NoLiveData,
     application_members::NoProvider,
     items::OrphanedClaim,
     ensemble::OutdatedConnectString,
