@@ -571,7 +571,8 @@ mod tests {
     #[test]
     fn runbooks_of_alert_rules_are_pages() {
         let rules = include_str!("../../server/packaging/prometheus/zooscope.rules.yml")
-            .replace("{{ $labels.cluster }}", "prod");
+            .replace("{{ $labels.cluster }}", "prod")
+            .replace(r#"{{ printf "%.0f" $value }}"#, "7");
         let links: Vec<&str> = rules.split(r#"label "url" }}"#).skip(1).collect();
         assert_eq!(links.len(), rules.matches("- alert:").count());
 

@@ -30,6 +30,7 @@ mod message;
 pub(crate) mod outbox;
 
 pub use alertmanager::ALERTS_PATH;
+pub(crate) use alertmanager::problem_labels;
 use alertmanager::{IncidentsByCluster, PostableAlert, RepeatTask};
 pub use message::{Addresses, Format, incident_link, problem_link};
 use message::{Alert, Message};

@@ -96,7 +96,7 @@ pub struct Config {
     pub alerts: Vec<Receiver>,
     pub links: Vec<LinkTemplate>,
     pub public_url: Option<String>,
-    /// The locks and queues with metrics of their own.
+    /// Locks and queues with metrics of their own, besides the default ones.
     pub metric_paths: Vec<PathPattern>,
     /// Needed to reload the configuration.
     pub flags: Flags,

@@ -10,7 +10,7 @@ use zooscope_protocol::problem::{ProblemDetail, ProblemState};
 
 pub(crate) const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Sends the alerts with one name to a webhook.
+/// Sends the alerts with one label to a webhook.
 pub(crate) struct Alertmanager {
     pub(crate) port: u16,
     pub(crate) webhook: AlertReceiver,
@@ -19,13 +19,13 @@ pub(crate) struct Alertmanager {
 }
 
 impl Alertmanager {
-    pub(crate) async fn start(alert_name: &str) -> Self {
+    pub(crate) async fn start(matcher: &str) -> Self {
         let webhook_port = unused_port();
         let config = json!({
             "global": {"resolve_timeout": "2s"},
             "route": {
                 "receiver": "ignore", "group_by": ["alertname"], "group_wait": "1s", "group_interval": "1s",
-                "routes": [{"matchers": [format!("alertname={alert_name}")], "receiver": "test"}],
+                "routes": [{"matchers": [matcher], "receiver": "test"}],
             },
             "receivers": [
                 {"name": "ignore"},
@@ -62,7 +62,7 @@ impl Alertmanager {
     }
 
     /// Waits for a number of notifications, and returns the only alert of the last one.
-    pub(crate) async fn notified_alert(&self, count: usize) -> Value {
+    async fn notified_alert(&self, count: usize) -> Value {
         let messages = self.webhook.wait_for_messages(count, ALERT_TIMEOUT).await;
         assert_eq!(messages.len(), count, "{messages:#?}");
 
@@ -100,7 +100,7 @@ pub(crate) struct Pager {
 
 impl Pager {
     pub(crate) async fn start(connect: &str) -> Self {
-        let manager = Alertmanager::start("ZooKeeperProblem").await;
+        let manager = Alertmanager::start("alertname=ZooKeeperProblem").await;
         let config = format!(
             "[[alert]]\nurl = '{}'\nformat = 'alertmanager'\ntypes = ['deadlock']\n\
              [[link]]\nname = 'Logs'\nurl = 'https://logs.example/{{session}}'",

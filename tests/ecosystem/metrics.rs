@@ -1,6 +1,6 @@
 //! The metrics, and the alert rules and the dashboard that use them.
 
-use std::collections::BTreeSet;
+use std::collections::{BTreeMap, BTreeSet};
 use std::io::Write as _;
 use std::process::{Command, Stdio};
 use std::time::Instant;
@@ -12,10 +12,15 @@ use harness::queue_fixture::create_items;
 use harness::requirements::{package_file, require_program};
 use harness::service::{Service, unused_port};
 use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
-use harness::{Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
+use harness::{Console, Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
 use serde_json::{Value, json};
+use strum::IntoEnumIterator as _;
+use zooscope::metrics::Metric;
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::Workload;
+use zooscope_protocol::Severity;
+use zooscope_protocol::history::Incident;
+use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::view::Deadlock;
 
 use crate::alertmanager::{ALERT_TIMEOUT, Alertmanager, Pager};
@@ -31,7 +36,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
 
 /// The metrics while a client waits for a lock and a queue has items.
 async fn busy_metrics() -> String {
-    let config = "[thresholds]\nwaiting_s = [1, 3600, 3600]\n[[metric]]\npath = '/busy/**'\n";
+    let config = "[thresholds]\nwaiting_s = [1, 3600, 3600]\n[[metric]]\npath = '/busy/lock'\n";
     let fixture = Fixture::start_with(options(), config).await;
     let client = fixture.client().await;
     create_items(&client, "/busy/queue", "item", 3).await;
@@ -68,7 +73,23 @@ async fn rules_and_dashboard_use_existing_metrics() {
         assert!(text.contains(sample), "{sample} is missing in {text}");
     }
 
-    let known = metric_names(&text);
+    // There is no incident and no action yet.
+    for metric in
+        Metric::iter().filter(|metric| !matches!(metric, Metric::Incident | Metric::Actions))
+    {
+        let suffix = if metric.is_counter() { "_total" } else { "" };
+        let name = format!("zooscope_{}{suffix}", metric.name());
+        let mut lines = text.lines();
+        let line = lines
+            .find(|line| line.split(['{', ' ']).next() == Some(name.as_str()))
+            .expect(&name);
+        for label in metric.labels() {
+            assert!(line.contains(&format!("{label}=")), "{line}");
+        }
+    }
+
+    let mut known = metric_names(&text);
+    known.insert("zooscope_incident");
     for (name, used) in [
         ("rules", metric_names(RULES)),
         ("dashboard", metric_names(DASHBOARD)),
@@ -115,7 +136,7 @@ async fn promtool_accepts_metrics_and_rules() {
 /// Starts a Prometheus with the alert rules.
 async fn start_prometheus(target: &str, port: u16, manager_port: u16) -> Service {
     let config = json!({
-        "global": {"scrape_interval": "3s", "evaluation_interval": "3s"},
+        "global": {"scrape_interval": "3s", "evaluation_interval": "1s"},
         "rule_files": ["rules"],
         "alerting": {"alertmanagers": [{"static_configs": [{"targets": [format!("127.0.0.1:{manager_port}")]}]}]},
         "scrape_configs": [{"job_name": "zooscope", "static_configs": [{"targets": [target]}]}],
@@ -131,14 +152,84 @@ async fn start_prometheus(target: &str, port: u16, manager_port: u16) -> Service
     prometheus
 }
 
+/// The alerts of all notifications. A notification repeats the alerts that are still open.
+fn notified_alerts(manager: &Alertmanager) -> Vec<Value> {
+    let messages = manager.webhook.messages().into_iter();
+    messages
+        .flat_map(|message| message["alerts"].as_array().unwrap().clone())
+        .collect()
+}
+
+async fn wait_for_deadlock_alert(manager: &Alertmanager, status: &str) -> Value {
+    let key = "deadlock:/app/locks/account-a,/app/locks/account-b";
+    eventually(
+        &format!("the alert is {status}"),
+        ALERT_TIMEOUT,
+        async || {
+            let alerts = notified_alerts(manager);
+            let is_match =
+                |alert: &&Value| alert["labels"]["problem"] == key && alert["status"] == status;
+            let found = alerts.iter().find(is_match).cloned();
+            found.ok_or(alerts)
+        },
+    )
+    .await
+}
+
+async fn wait_for_all_pages(console: &Console, manager: &Alertmanager) {
+    eventually("each critical problem pages", ALERT_TIMEOUT, async || {
+        let problems: ProblemList = console.get_json("/clusters/test/problems").await;
+        let alerts = notified_alerts(manager);
+
+        let missing = problems.items.into_iter().find(|row| {
+            let has_paged = alerts
+                .iter()
+                .any(|alert| alert["labels"]["problem"] == row.key.as_str());
+            let is_incident = row.state == ProblemState::Open && row.since.is_some();
+            is_incident && row.finding.severity == Severity::Critical && !has_paged
+        });
+        missing.map_or(Ok(()), |row| Err(row.key))
+    })
+    .await;
+}
+
+/// Each of them once, with its path and its permanent link.
+async fn assert_only_critical_incidents_paged(console: &Console, manager: &Alertmanager) {
+    let page = format!("http://{}/c/test/incident?id=", console.address());
+    let alerts = notified_alerts(manager);
+    let mut first_alerts = BTreeMap::new();
+
+    for alert in &alerts {
+        let labels = &alert["labels"];
+        assert_eq!(labels["alertname"], "ZooKeeperProblem");
+
+        let problem = labels["problem"].as_str().unwrap();
+        if let Some((_, subject)) = problem.split_once(':') {
+            let names = ["lock", "queue", "path", "server"];
+            assert!(names.iter().any(|name| labels[*name] == subject), "{alert}");
+        }
+
+        let link = alert["annotations"]["runbook_url"].as_str().unwrap();
+        let id = link.strip_prefix(&page).expect(link);
+        let first = *first_alerts.entry((id, problem)).or_insert(alert);
+        assert_eq!(first["labels"], *labels);
+        assert_eq!(first["startsAt"], alert["startsAt"], "{alert}");
+    }
+
+    for (id, problem) in first_alerts.into_keys() {
+        let incident: Incident = console
+            .get_json(&format!("/clusters/test/incidents/{id}"))
+            .await;
+        assert_eq!(incident.finding.severity, Severity::Critical, "{problem}");
+    }
+}
+
 #[tokio::test(flavor = "multi_thread")]
 async fn demo_deadlock_alerts_once_and_resolves() {
     let direct_port = unused_port();
     let direct = AlertReceiver::start(direct_port).await;
-    let manager = Alertmanager::start("ZooKeeperDeadlock").await;
-    let config = format!(
-        "[[metric]]\npath = '/**'\n[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ntypes = ['deadlock']"
-    );
+    let manager = Alertmanager::start("severity=critical").await;
+    let config = format!("[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ntypes = ['deadlock']");
     let Fixture { console, zookeeper } = Fixture::start_with(options(), &config).await;
     let port = unused_port();
     let _prometheus = start_prometheus(console.address(), port, manager.port).await;
@@ -158,14 +249,19 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let start = Instant::now();
     direct.wait_for_messages(1, ALERT_TIMEOUT / 3).await;
     let by_webhook = start.elapsed();
-    let by_rule = async { (manager.notified_alert(1).await, start.elapsed()) };
+    let by_rule = async {
+        (
+            wait_for_deadlock_alert(&manager, "firing").await,
+            start.elapsed(),
+        )
+    };
     let ((alert, by_rule), paged) = tokio::join!(by_rule, pager.assert_alert_stays_open());
     harness::print_line(&format!(
         "deadlock alert: webhook {by_webhook:?}, Prometheus {by_rule:?}"
     ));
 
-    let page = format!("http://{}/c/test/problems?type=deadlock", console.address());
-    assert_eq!(alert["annotations"]["runbook_url"], page);
+    assert_eq!(alert["labels"]["lock"], paged["labels"]["lock"]);
+    wait_for_all_pages(&console, &manager).await;
 
     let dashboard: Value = serde_json::from_str(DASHBOARD).unwrap();
     let targets = dashboard["panels"]
@@ -179,8 +275,13 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         .collect();
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
 
-    for query in queries
-        .into_iter()
+    // Each panel must have data also without its placeholder, and the placeholder must work.
+    let parts = queries
+        .iter()
+        .filter_map(|query| query.split_once(" or on () "));
+    for query in parts
+        .flat_map(|(data, placeholder)| [data, placeholder])
+        .chain(queries.iter().copied())
         .chain(["zooscope_alerts_delivered_total == 1"])
     {
         let encoded = encode_query(&query.replace("$cluster", "test"));
@@ -199,20 +300,12 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let holder = console.wait_for_holder("/app/locks/account-a").await;
     console.execute_action(&release_action(&holder)).await;
 
-    for (receiver, key, first) in [
-        (direct, "event", "opened"),
-        (manager.webhook.clone(), "status", "firing"),
-    ] {
-        let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
-        assert_eq!(
-            messages
-                .iter()
-                .map(|message| &message[key])
-                .collect::<Vec<_>>(),
-            [first, "resolved"]
-        );
-    }
+    let messages = direct.wait_for_messages(2, ALERT_TIMEOUT).await;
+    let events: Vec<&Value> = messages.iter().map(|message| &message["event"]).collect();
+    assert_eq!(events, ["opened", "resolved"]);
 
+    wait_for_deadlock_alert(&manager, "resolved").await;
     pager.assert_alert_resolves(&paged).await;
+    assert_only_critical_incidents_paged(&console, &manager).await;
     workload.stop().await;
 }

@@ -8,6 +8,7 @@ use std::{env, fs};
 
 use harness::requirements::package_file;
 use strum::IntoEnumIterator as _;
+use zooscope::metrics::Metric;
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::finding::Explanation;
 
@@ -39,6 +40,23 @@ fn commands_are_current() {
 #[test]
 fn configuration_keys_are_current() {
     assert_current("configuration-keys.md", &configuration_keys::generate());
+}
+
+#[test]
+fn metrics_are_current() {
+    let row = |metric: Metric| {
+        let name = metric.name();
+        let suffix = if metric.is_counter() { "_total" } else { "" };
+        let labels = metric.labels().join(", ");
+        format!(
+            "| `zooscope_{name}{suffix}` | {labels} | {} |\n",
+            metric.help()
+        )
+    };
+
+    let rows: String = Metric::iter().map(row).collect();
+    let table = format!("| metric | labels | value |\n|---|---|---|\n{rows}");
+    assert_current("metrics.md", &table);
 }
 
 #[test]

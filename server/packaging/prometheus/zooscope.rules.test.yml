@@ -3,73 +3,98 @@ rule_files:
   - zooscope.rules.yml
 evaluation_interval: 15s
 tests:
-  - name: a deadlock alerts within a minute and ends
+  - name: an incident pages once, also across a new type and a restart
     interval: 15s
     input_series:
       - series: zooscope_build_info{version="1"}
         values: 1x40
       - series: zooscope_console_info{instance="a", url="https://other.example"}
         values: 1x40
-      - series: zooscope_live{instance="a", cluster="staging"}
-        values: 1x40
       - series: zooscope_console_info{instance="b", url="https://zk.example/ops"}
-        values: 1x40
+        values: 1x3 stale _ 1x34
       - series: zooscope_live{instance="b", cluster="prod"}
-        values: 1x40
-      - series: zooscope_deadlocks{cluster="prod"}
-        values: 0 1x3 0x36
+        values: 1x3 stale _ 1x34
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="warning", state="open", type="held_long"}
+        values: 7 7 stale
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="open", type="held_long"}
+        values: _x2 7 stale
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="open", type="waiting_long"}
+        values: _x3 7 stale
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="unconfirmed", type="held_long"}
+        values: _x6 7 7 stale
     alert_rule_test:
-      - eval_time: 45s
-        alertname: ZooKeeperDeadlock
+      - eval_time: 15s
+        alertname: ZooKeeperProblem
         exp_alerts:
           - exp_labels:
               cluster: prod
+              problem: lock:/a
+              lock: /a
+              severity: warning
+            exp_annotations:
+              summary: "Warning in prod: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://zk.example/ops/c/prod/incident?id=7
+      - eval_time: 30s
+        alertname: ZooKeeperProblem
+        exp_alerts: &page
+          - exp_labels:
+              cluster: prod
+              problem: lock:/a
+              lock: /a
               severity: critical
             exp_annotations:
-              summary: Clients of prod are deadlocked
-              description: They wait for each other's locks and cannot continue. The page of the problem shows them, and which lock to release.
-              runbook_url: https://zk.example/ops/c/prod/problems?type=deadlock
-      - eval_time: 90s
-        alertname: ZooKeeperDeadlock
+              summary: "Critical problem in prod: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://zk.example/ops/c/prod/incident?id=7
+      - eval_time: 45s
+        alertname: ZooKeeperProblem
+        exp_alerts: *page
+      - eval_time: 75s
+        alertname: ZooKeeperProblem
+        exp_alerts: *page
+      - eval_time: 105s
+        alertname: ZooKeeperProblem
+        exp_alerts: *page
+      - eval_time: 2m
+        alertname: ZooKeeperProblem
         exp_alerts: []
       - eval_time: 10m
         alertname: ZooscopeDown
         exp_alerts: []
-  - name: long waits, stuck queues and other problems are separate alerts
+  - name: a scan and a reported problem are not unreachable
+    interval: 15s
+    input_series:
+      - series: zooscope_live{instance="b", cluster="scan"}
+        values: 0x40
+      - series: zooscope_scanning{instance="b", cluster="scan"}
+        values: 1x40
+      - series: zooscope_live{instance="b", cluster="down"}
+        values: 0x40
+      - series: zooscope_problems{instance="b", cluster="down", type="ensemble_down"}
+        values: 1x40
+      - series: zooscope_live{instance="b", cluster="large"}
+        values: 0x40
+      - series: zooscope_problems{instance="b", cluster="large", type="no_live_data"}
+        values: 1x40
+    alert_rule_test:
+      - eval_time: 10m
+        alertname: ZooKeeperUnreachable
+        exp_alerts: []
+  - name: a problem that has ended does not page, and a missing console warns
     interval: 15s
     input_series:
       - series: zooscope_console_info{instance="b", url="https://zk.example/ops"}
         values: 1x10
       - series: zooscope_live{instance="b", cluster="prod"}
         values: 1x10
-      - series: zooscope_lock_longest_wait_seconds{cluster="prod"}
-        values: 0+15x40
-      - series: zooscope_problems{cluster="prod", type="waiting_long", severity="critical"}
-        values: 1x40
-      - series: zooscope_problems{cluster="prod", type="no_consumer", severity="warn"}
-        values: 2x40
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="unconfirmed", type="held_long"}
+        values: 7x10
     alert_rule_test:
-      - eval_time: 2m
-        alertname: ZooKeeperLockWait
-        exp_alerts:
-          - exp_labels:
-              cluster: prod
-              severity: warning
-            exp_annotations:
-              summary: A client of prod has waited 2m 0s for a lock
-              description: The page Locks shows who holds it.
-              runbook_url: https://zk.example/ops/c/prod/locks
-      - eval_time: 2m
-        alertname: ZooKeeperQueueStuck
-        exp_alerts:
-          - exp_labels:
-              cluster: prod
-              severity: warning
-            exp_annotations:
-              summary: 2 queues of prod do not move
-              description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
-              runbook_url: https://zk.example/ops/c/prod/queues
-      - eval_time: 5m
+      - eval_time: 1m
+        alertname: ZooKeeperProblem
+        exp_alerts: []
+      - eval_time: 9m
         alertname: ZooKeeperProblem
         exp_alerts: []
       - eval_time: 10m
@@ -88,23 +113,12 @@ tests:
         values: 1x40
       - series: zooscope_live{instance="b", cluster="prod"}
         values: 0x40
-      - series: zooscope_problems{instance="b", cluster="prod", type="two_holders", severity="critical"}
-        values: 1x40
+      - series: zooscope_scanning{instance="b", cluster="prod"}
+        values: 0x40
       - series: zooscope_audit_log_damaged{instance="b"}
         values: 1x40
     alert_rule_test:
-      - eval_time: 3m
-        alertname: ZooKeeperProblem
-        exp_alerts:
-          - exp_labels:
-              cluster: prod
-              type: two_holders
-              severity: critical
-            exp_annotations:
-              summary: "Critical problem in prod: two_holders"
-              description: Open it on the page Problems, or run `zooscope problems --explain`.
-              runbook_url: https://zk.example/ops/c/prod/problems?type=two_holders
-      - eval_time: 3m
+      - eval_time: 6m
         alertname: ZooKeeperUnreachable
         exp_alerts:
           - exp_labels:
@@ -113,7 +127,7 @@ tests:
               severity: critical
             exp_annotations:
               summary: Zooscope cannot follow prod
-              description: ZooKeeper does not answer or has no quorum, or its tree is too large for the console.
+              description: The console has no live data, so it cannot detect problems. Its banner says why.
               runbook_url: https://zk.example/ops/c/prod/ensemble
       - eval_time: 3m
         alertname: ZooscopeAuditLogDamaged

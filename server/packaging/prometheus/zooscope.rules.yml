@@ -3,58 +3,52 @@
 groups:
   - name: zooscope
     rules:
-      - alert: ZooKeeperDeadlock
-        expr: zooscope_deadlocks > 0
-        for: 15s
-        labels:
-          severity: critical
-        annotations:
-          summary: Clients of {{ $labels.cluster }} are deadlocked
-          description: They wait for each other's locks and cannot continue. The page of the problem shows them, and which lock to release.
-          runbook_url: >-
-            {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/problems?type=deadlock{{ end }}
-      - alert: ZooKeeperLockWait
-        expr: zooscope_lock_longest_wait_seconds > 60
-        for: 30s
-        labels:
-          severity: warning
-        annotations:
-          summary: A client of {{ $labels.cluster }} has waited {{ $value | humanizeDuration }} for a lock
-          description: The page Locks shows who holds it.
-          runbook_url: >-
-            {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/locks{{ end }}
-      - alert: ZooKeeperQueueStuck
-        expr: sum by (cluster) (zooscope_problems{type=~"no_consumer|stuck_head|blocked_queue"}) > 0
-        for: 1m
-        labels:
-          severity: warning
-        annotations:
-          summary: "{{ $value }} queues of {{ $labels.cluster }} do not move"
-          description: They have no consumer, or an item that their consumer cannot process. The page Queues shows them.
-          runbook_url: >-
-            {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/queues{{ end }}
+      # An alert starts only while the console sees the problem. It then lasts as long as the incident, and for ten minutes without
+      # metrics, so that a restart of the console does not page again. There is no `for`, because the console has waited already.
       - alert: ZooKeeperProblem
-        expr: sum by (cluster, type) (zooscope_problems{severity="critical", type!~"deadlock|ensemble_down|held_long|waiting_long"}) > 0
-        for: 1m
+        expr: |
+          max without (instance, pod, state, type) (
+            zooscope_incident{severity="critical", state="open"}
+            or
+            (zooscope_incident or (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live))
+              and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="critical"}
+          )
         labels:
           severity: critical
         annotations:
-          summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.type }}"
-          description: Open it on the page Problems, or run `zooscope problems --explain`.
+          summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.problem }}"
+          description: The page of the incident shows its cause and its fix.
           runbook_url: >-
-            {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/problems?type={{ $labels.type }}{{ end }}
+            {{ with printf "last_over_time(zooscope_console_info[10m]) and on (instance) last_over_time(zooscope_incident{cluster=%q, problem=%q}[10m])" $labels.cluster $labels.problem | query -}}
+            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ printf "%.0f" $value }}{{ end }}
+      - alert: ZooKeeperProblem
+        expr: |
+          max without (instance, pod, state, type) (
+            zooscope_incident{severity="warning", state="open"}
+            or
+            (zooscope_incident or (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live))
+              and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="warning"}
+          )
+        labels:
+          severity: warning
+        annotations:
+          summary: "Warning in {{ $labels.cluster }}: {{ $labels.problem }}"
+          description: The page of the incident shows its cause and its fix.
+          runbook_url: >-
+            {{ with printf "last_over_time(zooscope_console_info[10m]) and on (instance) last_over_time(zooscope_incident{cluster=%q, problem=%q}[10m])" $labels.cluster $labels.problem | query -}}
+            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ printf "%.0f" $value }}{{ end }}
+      # A safety net. The console itself reports an outage, a stalled scan and a tree that is too large as problems.
       - alert: ZooKeeperUnreachable
-        expr: zooscope_live == 0
-        for: 2m
+        expr: |
+          zooscope_live == 0
+            unless zooscope_scanning == 1
+            unless on (instance, cluster) zooscope_problems{type=~"ensemble_down|no_live_data"}
+        for: 5m
         labels:
           severity: critical
         annotations:
           summary: Zooscope cannot follow {{ $labels.cluster }}
-          description: ZooKeeper does not answer or has no quorum, or its tree is too large for the console.
+          description: The console has no live data, so it cannot detect problems. Its banner says why.
           runbook_url: >-
             {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
             {{ . | first | label "url" }}/c/{{ $labels.cluster }}/ensemble{{ end }}

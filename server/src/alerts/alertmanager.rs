@@ -346,6 +346,14 @@ fn labels(cluster: &str, first: &Finding, severity: Severity) -> Labels {
     labels
 }
 
+/// The labels of an incident's metric. The rule in Prometheus adds the name of the alert.
+pub(crate) fn problem_labels(cluster: &str, finding: &Finding, severity: Severity) -> Labels {
+    let all = labels(cluster, finding, severity).into_iter();
+    all.filter(|(name, _)| *name != "alertname")
+        .map(|(name, value)| (name, escape_invisible(&value)))
+        .collect()
+}
+
 /// Everything that may change while an alert is open.
 fn annotations(message: &Message<'_>, blocker: Option<&str>) -> Annotations {
     let summary = format!("{} ({})", message.title, message.cluster);

@@ -1,7 +1,8 @@
-//! The metrics, as the caller may see them. Only the locks and queues that `[[metric]]` selects have series of their own, because there
-//! may be millions.
+//! The metrics, as the caller may see them. Only some locks and queues have series of their own, because there may be millions.
 
+use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
 
 use axum::extract::{ConnectInfo, State};
 use axum::http::{HeaderMap, header};
@@ -12,29 +13,35 @@ use prometheus_client::encoding::{DescriptorEncoder, EncodeMetric};
 use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
-use prometheus_client::registry::Registry;
-use zooscope_cluster::MirrorStats;
+use prometheus_client::registry::{self, Registry};
+use zooscope_cluster::{IncidentRecord, MirrorStats, Problems};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::cluster::MirrorError;
+use zooscope_protocol::lock::{Lock, LockSort};
+use zooscope_protocol::problem::ProblemState;
+use zooscope_protocol::queue::{Queue, QueueSort};
 use zooscope_protocol::view::{
-    DeadlocksQuery, ListQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
+    DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, ProblemFilter, SeveritiesQuery,
+    StatusQuery,
 };
-use zooscope_protocol::{PathPattern, Role, Timestamp};
+use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Severity, Timestamp};
 
 use super::HttpError;
 use super::extractors::accepts;
 use super::server::Peer;
 use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
+use crate::alerts::problem_labels;
 use crate::app::{App, VisibleCluster};
-use crate::metrics::Labels;
+use crate::metrics::{Labels, Metric};
 use crate::{COMMIT, VERSION};
 
-/// The maximum number of locks with series of their own, and of queues, in each cluster.
+/// The maximum number of locks with series of their own, and of queues, in each cluster. `[[metric]]` can add as many again.
 const MAX_PATHS: usize = 50;
+/// In each cluster.
+const MAX_INCIDENTS: usize = 100;
 
 /// The metrics on `ops_listen`, where nobody signs in.
 pub(super) async fn viewer_metrics(
@@ -77,56 +84,34 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     register_process(&mut all);
     let registry = all.sub_registry_with_prefix("zooscope");
     let metrics = &app.metrics;
-    registry.register(
-        "stream_clients",
-        "Browsers connected to the stream",
+    register(
+        registry,
+        Metric::StreamClients,
         metrics.stream_clients.clone(),
     );
-    registry.register(
-        "audit_log_damaged",
-        "Whether the audit log is damaged, which disables all actions",
+    register(
+        registry,
+        Metric::AuditLogDamaged,
         ConstGauge::new(i64::from(app.audit.damage().refusal().is_some())),
     );
-    registry.register("actions", "Executed actions", metrics.actions.clone());
+    register(registry, Metric::Actions, metrics.actions.clone());
 
-    for (name, help, counter) in [
+    for (metric, counter) in [
+        (Metric::StreamFrames, &metrics.stream_frames),
+        (Metric::StreamStalled, &metrics.stream_stalled),
+        (Metric::AlertsDelivered, &metrics.alerts_delivered),
+        (Metric::AlertsFailed, &metrics.alerts_failed),
+        (Metric::AuditWriteFailures, app.audit.write_failures()),
         (
-            "stream_frames",
-            "Frames sent to browsers",
-            &metrics.stream_frames,
-        ),
-        (
-            "stream_stalled",
-            "Browsers disconnected because they did not read",
-            &metrics.stream_stalled,
-        ),
-        (
-            "alerts_delivered",
-            "Delivered alerts",
-            &metrics.alerts_delivered,
-        ),
-        (
-            "alerts_failed",
-            "Failed attempts to deliver an alert",
-            &metrics.alerts_failed,
-        ),
-        (
-            "audit_write_failures",
-            "Failed writes to the audit log",
-            app.audit.write_failures(),
-        ),
-        (
-            "session_list_requests",
-            "Queries for session details",
+            Metric::SessionListRequests,
             &counter_at(metrics.session_queries.total()),
         ),
         (
-            "session_list_failures",
-            "Failed queries for session details",
+            Metric::SessionListFailures,
             &counter_at(metrics.session_queries.failed()),
         ),
     ] {
-        registry.register(name, help, counter.clone());
+        register(registry, metric, counter.clone());
     }
 
     let mut gauges = Gauges::default();
@@ -134,14 +119,9 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
         ("version", VERSION.to_owned()),
         ("commit", COMMIT.to_owned()),
     ];
-    gauges.add("build_info", "The version of the console", build, 1.0);
+    gauges.add(Metric::BuildInfo, build, 1.0);
     let url = vec![("url", app.public_url.clone())];
-    gauges.add(
-        "console_info",
-        "The address of the console, for links in alerts",
-        url,
-        1.0,
-    );
+    gauges.add(Metric::ConsoleInfo, url, 1.0);
 
     for cluster in app.visible_clusters(principal) {
         add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
@@ -151,6 +131,10 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     let mut text = String::new();
     encode(&mut text, &all)?;
     Ok(text)
+}
+
+fn register(registry: &mut Registry, metric: Metric, value: impl registry::Metric) {
+    registry.register(metric.name(), metric.help(), value);
 }
 
 fn counter_at(value: u64) -> Counter {
@@ -211,30 +195,21 @@ fn to_prometheus_format(text: &str) -> String {
     text.lines().map(convert).collect()
 }
 
-/// Gauge families by name.
+/// The samples of each gauge.
 #[derive(Debug, Default)]
-struct Gauges(BTreeMap<&'static str, GaugeFamily>);
-
-#[derive(Debug)]
-struct GaugeFamily {
-    help: &'static str,
-    samples: Vec<(Labels, f64)>,
-}
+struct Gauges(BTreeMap<Metric, Vec<(Labels, f64)>>);
 
 impl Gauges {
-    fn add(&mut self, name: &'static str, help: &'static str, labels: Labels, value: f64) {
-        let family = self.0.entry(name).or_insert(GaugeFamily {
-            help,
-            samples: Vec::new(),
-        });
-        family.samples.push((labels, value));
+    fn add(&mut self, metric: Metric, labels: Labels, value: f64) {
+        self.0.entry(metric).or_default().push((labels, value));
     }
 }
 
 impl Collector for Gauges {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        for (name, GaugeFamily { help, samples }) in &self.0 {
-            let mut metric = encoder.encode_descriptor(name, help, None, MetricType::Gauge)?;
+        for (gauge, samples) in &self.0 {
+            let mut metric =
+                encoder.encode_descriptor(gauge.name(), gauge.help(), None, MetricType::Gauge)?;
             for (labels, value) in samples {
                 ConstGauge::new(*value).encode(metric.encode_family(labels)?)?;
             }
@@ -245,18 +220,93 @@ impl Collector for Gauges {
 
 fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
     let revision = cluster.revision();
+    let info = revision.get(&StatusQuery);
+    let error = info.error.as_ref().and_then(|error| error.fact());
+    let is_scanning =
+        info.status == ClusterStatus::Scanning || matches!(error, Some(MirrorError::Rescanning));
+
+    let mut incidents = cluster.incidents();
+    incidents.retain(|incident| incident.until.is_none());
+    // The oldest first, so that a new incident does not displace one that has paged.
+    incidents.sort_by_key(|incident| (Reverse(incident.finding.severity), incident.id));
+
     let mut gauges = ClusterGauges {
         gauges,
-        cluster: revision.get(&StatusQuery).name,
+        cluster: info.name,
         now: cluster.now(),
     };
-
     gauges.add_mirror(cluster.stats());
+    gauges.add(Metric::Scanning, f64::from(u8::from(is_scanning)));
     gauges.add_statistics(&revision.get(&StatisticsQuery));
     gauges.add_problems(cluster, &revision);
+    gauges.add_incidents(&incidents, cluster.problems());
+
+    let (locks, locks_left_out) = select_locks(&revision, &incidents, paths);
+    let (queues, queues_left_out) = select_queues(&revision, paths);
+    gauges.add_paths(&locks, &queues);
+    gauges.add(
+        Metric::SeriesLeftOut,
+        (locks_left_out + queues_left_out) as f64,
+    );
+}
+
+/// The locks of the first incidents and the worst that match a pattern, and how many are beyond these two limits.
+fn select_locks(
+    revision: &VisibleRevision,
+    incidents: &[Arc<IncidentRecord>],
+    paths: &[PathPattern],
+) -> (Vec<Lock>, usize) {
+    let mut locks: Vec<Lock> = Vec::new();
+    let mut left_out = 0;
     if !paths.is_empty() {
-        gauges.add_paths(&revision, paths);
+        let matching = revision.get(&LocksQuery {
+            without_groups: false,
+            scope: LockScope::All,
+            list: ListQuery {
+                paths: Some(paths),
+                ..ListQuery::first("", LockSort::Worst, MAX_PATHS)
+            },
+            max_holders: 0,
+            max_waiters: 0,
+        });
+        left_out = (matching.total as usize).saturating_sub(MAX_PATHS);
+        locks = matching.rows;
     }
+
+    let mut known: BTreeSet<_> = locks.iter().map(|lock| lock.path.clone()).collect();
+    let findings = incidents.iter().flat_map(|incident| incident.findings());
+    let mut affected = findings
+        .flat_map(Finding::locks)
+        .filter(|&path| known.insert(path.clone()));
+    for path in affected.by_ref().take(MAX_PATHS) {
+        let detail = revision.get(&LockQuery {
+            path,
+            max_members: 0,
+        });
+        locks.extend(detail.lock.map(|lock| *lock));
+    }
+
+    left_out += affected.count();
+    (locks, left_out)
+}
+
+/// The worst queues and the worst that match a pattern, and the number of all others.
+fn select_queues(revision: &VisibleRevision, paths: &[PathPattern]) -> (Vec<Queue>, usize) {
+    let worst = revision.get(&ListQuery::first("", QueueSort::Worst, MAX_PATHS));
+    let mut queues = worst.rows;
+
+    if !paths.is_empty() {
+        let matching = revision.get(&ListQuery {
+            paths: Some(paths),
+            ..ListQuery::first("", QueueSort::Worst, MAX_PATHS)
+        });
+        queues.extend(matching.rows);
+        queues.sort_by(|a, b| a.path.cmp(&b.path));
+        queues.dedup_by(|a, b| a.path == b.path);
+    }
+
+    let left_out = (worst.total as usize).saturating_sub(queues.len());
+    (queues, left_out)
 }
 
 /// Adds gauges with the label of one cluster.
@@ -267,24 +317,18 @@ struct ClusterGauges<'a> {
 }
 
 impl ClusterGauges<'_> {
-    fn add(&mut self, name: &'static str, help: &'static str, value: f64) {
-        self.add_with(&[], name, help, value);
+    fn add(&mut self, metric: Metric, value: f64) {
+        self.add_with(&[], metric, value);
     }
 
-    fn add_with(
-        &mut self,
-        labels: &[(&'static str, &str)],
-        name: &'static str,
-        help: &'static str,
-        value: f64,
-    ) {
+    fn add_with(&mut self, labels: &[(&'static str, &str)], metric: Metric, value: f64) {
         let mut all = vec![("cluster", self.cluster.clone())];
         all.extend(
             labels
                 .iter()
                 .map(|(key, value)| (*key, (*value).to_owned())),
         );
-        self.gauges.add(name, help, all, value);
+        self.gauges.add(metric, all, value);
     }
 
     /// In seconds. 0 for `None`.
@@ -293,72 +337,42 @@ impl ClusterGauges<'_> {
     }
 
     fn add_mirror(&mut self, stats: MirrorStats) {
-        self.add(
-            "live",
-            "Whether the mirror follows every change",
-            f64::from(u8::from(stats.is_live)),
-        );
-        self.add(
-            "revision",
-            "The newest revision of the mirror",
-            stats.revision.0 as f64,
-        );
+        self.add(Metric::Live, f64::from(u8::from(stats.is_live)));
+        self.add(Metric::Revision, stats.revision.0 as f64);
 
         if let Some(millis) = stats.stale_ms {
-            self.add(
-                "stale_seconds",
-                "How long ago ZooKeeper last answered",
-                seconds(millis),
-            );
+            self.add(Metric::StaleSeconds, seconds(millis));
         }
         if let Some(millis) = stats.scan_ms {
-            self.add(
-                "scan_seconds",
-                "How long the last read of the whole tree took",
-                seconds(millis),
-            );
+            self.add(Metric::ScanSeconds, seconds(millis));
         }
     }
 
     fn add_statistics(&mut self, statistics: &Statistics) {
-        self.add("znodes", "Znodes in the mirror", statistics.znodes as f64);
+        self.add(Metric::Znodes, statistics.znodes as f64);
 
         for ((kind, state), count) in &statistics.locks {
             self.add_with(
                 &[("kind", &kind.to_string()), ("state", state)],
-                "locks",
-                "Locks that are contended, held or free",
+                Metric::Locks,
                 f64::from(*count),
             );
         }
 
+        self.add(Metric::Waiters, f64::from(statistics.waiters));
         self.add(
-            "waiters",
-            "Clients that wait for a lock",
-            f64::from(statistics.waiters),
-        );
-        self.add(
-            "lock_longest_wait_seconds",
-            "The longest current wait for a lock",
+            Metric::LockLongestWaitSeconds,
             self.age(statistics.waiting_since),
         );
 
-        self.add("queues", "Queues", f64::from(statistics.queues));
-        self.add(
-            "queue_items",
-            "Items in all queues",
-            statistics.items as f64,
-        );
+        self.add(Metric::Queues, f64::from(statistics.queues));
+        self.add(Metric::QueueItems, statistics.items as f64);
     }
 
     fn add_problems(&mut self, cluster: &VisibleCluster, revision: &VisibleRevision) {
         let deadlocks = revision.get(&DeadlocksQuery);
         let confirmed = deadlocks.iter().filter(|deadlock| deadlock.confirmed);
-        self.add(
-            "deadlocks",
-            "Groups of sessions that wait for each other",
-            confirmed.count() as f64,
-        );
+        self.add(Metric::Deadlocks, confirmed.count() as f64);
 
         let of_tree = revision.get(&SeveritiesQuery).into_iter();
         let mut counts: BTreeMap<_, _> = of_tree
@@ -373,78 +387,58 @@ impl ClusterGauges<'_> {
         for ((code, severity), count) in counts {
             self.add_with(
                 &[("type", code.into()), ("severity", &severity.to_string())],
-                "problems",
-                "Open problems and their symptoms, by type",
+                Metric::Problems,
                 f64::from(count),
             );
         }
-
-        let incidents = cluster.incidents();
-        let open = incidents.iter().filter(|incident| incident.until.is_none());
-        self.add(
-            "open_incidents",
-            "Problems that have lasted for some time",
-            open.count() as f64,
-        );
     }
 
-    /// Adds series for the worst locks and queues that match a pattern.
-    fn add_paths(&mut self, revision: &VisibleRevision, paths: &[PathPattern]) {
-        let paths = Some(paths);
-        let locks = revision.get(&LocksQuery {
-            without_groups: false,
-            scope: LockScope::All,
-            list: ListQuery {
-                paths,
-                ..ListQuery::first("", LockSort::Worst, MAX_PATHS)
-            },
-            max_holders: 0,
-            max_waiters: 0,
-        });
-        let queues = revision.get(&ListQuery {
-            paths,
-            ..ListQuery::first("", QueueSort::Oldest, MAX_PATHS)
-        });
+    /// `incidents` are the open ones, in the order in which they get a series.
+    fn add_incidents(&mut self, incidents: &[Arc<IncidentRecord>], problems: Problems) {
+        let list = problems.list(&ProblemFilter::first(u32::MAX));
+        let unmuted = list.items.iter().filter(|row| row.muted_until.is_none());
+        let rows: BTreeMap<_, _> = unmuted
+            .filter_map(|row| Some((row.incident?, row)))
+            .collect();
 
-        let left_out = |total: u32| (total as usize).saturating_sub(MAX_PATHS);
-        self.add(
-            "series_left_out",
-            "Locks and queues beyond the limit of series",
-            (left_out(locks.total) + left_out(queues.total)) as f64,
-        );
+        // An incident that has become a symptom of another problem has no row.
+        let mut listed = incidents
+            .iter()
+            .filter_map(|incident| Some((incident, *rows.get(&incident.id)?)));
+        for (incident, row) in listed.by_ref().take(MAX_INCIDENTS) {
+            let finding = &incident.finding;
+            let is_confirmed = row.state == ProblemState::Open
+                && row.finding.severity >= Severity::Warn
+                && (!list.incomplete || finding.is_about_ensemble());
+            let state = if is_confirmed { "open" } else { "unconfirmed" };
 
-        for lock in locks.rows {
-            let labels = [("path", lock.path.as_str())];
-            if lock.waiters_are_known() {
-                self.add_with(
-                    &labels,
-                    "lock_waiters",
-                    "Clients that wait for this lock",
-                    f64::from(lock.waiter_count),
-                );
-            }
-            self.add_with(
-                &labels,
-                "lock_held_seconds",
-                "How long the first holder has held this lock",
-                self.age(lock.held_since),
+            let mut labels = problem_labels(&self.cluster, finding, finding.severity);
+            labels.insert("type", finding.code().to_string());
+            labels.insert("state", state.to_owned());
+            self.gauges.add(
+                Metric::Incident,
+                labels.into_iter().collect(),
+                incident.id as f64,
             );
         }
 
-        for queue in queues.rows {
+        self.add(Metric::IncidentsLeftOut, listed.count() as f64);
+        self.add(Metric::OpenIncidents, incidents.len() as f64);
+    }
+
+    fn add_paths(&mut self, locks: &[Lock], queues: &[Queue]) {
+        for lock in locks {
+            let labels = [("path", lock.path.as_str())];
+            if lock.waiters_are_known() {
+                self.add_with(&labels, Metric::LockWaiters, f64::from(lock.waiter_count));
+            }
+            self.add_with(&labels, Metric::LockHeldSeconds, self.age(lock.held_since));
+        }
+
+        for queue in queues {
             let labels = [("path", queue.path.as_str())];
-            self.add_with(
-                &labels,
-                "queue_depth",
-                "Items in this queue",
-                f64::from(queue.depth),
-            );
-            self.add_with(
-                &labels,
-                "queue_oldest_seconds",
-                "The age of the oldest item in this queue",
-                self.age(queue.oldest),
-            );
+            self.add_with(&labels, Metric::QueueDepth, f64::from(queue.depth));
+            self.add_with(&labels, Metric::QueueOldestSeconds, self.age(queue.oldest));
         }
     }
 }
@@ -455,6 +449,11 @@ fn seconds(millis: u64) -> f64 {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::fact::Client;
+    use zooscope_protocol::finding::holds::WaitingLong;
+    use zooscope_protocol::problem::{Cause, Caveats};
+    use zooscope_protocol::{FindingScope, ZnodePath};
+
     use super::*;
 
     #[test]
@@ -462,7 +461,7 @@ mod tests {
         let mut registry = Registry::with_prefix("z");
         registry.register("frames", "Frames sent", ConstCounter::new(0_u64));
         let mut gauges = Gauges::default();
-        gauges.add("depth", "Items", vec![("path", "/a\"b".to_owned())], 2.5);
+        gauges.add(Metric::Queues, vec![("path", "/a\"b".to_owned())], 2.5);
         registry.register_collector(Box::new(gauges));
 
         let mut text = String::new();
@@ -470,7 +469,86 @@ mod tests {
         assert_eq!(
             to_prometheus_format(&text),
             "# HELP z_frames_total Frames sent.\n# TYPE z_frames_total counter\nz_frames_total 0\n\
-             # HELP z_depth Items\n# TYPE z_depth gauge\nz_depth{path=\"/a\\\"b\"} 2.5\n"
+             # HELP z_queues Queues\n# TYPE z_queues gauge\nz_queues{path=\"/a\\\"b\"} 2.5\n"
         );
+    }
+
+    fn long_wait(lock: &str) -> Cause {
+        let lock = ZnodePath::parse(lock).unwrap();
+        let fact = WaitingLong {
+            waiter: Client::new(&lock.child("a").unwrap(), None, None),
+            since: Timestamp(0),
+            is_private: false,
+        };
+        Cause::alone(Finding::new(
+            fact,
+            Severity::Critical,
+            FindingScope::Lock(lock),
+            Vec::new(),
+        ))
+    }
+
+    /// The values of the labels of each series.
+    fn incident_series(causes: &[Cause], records: &[IncidentRecord], is_live: bool) -> Vec<String> {
+        let now = Timestamp(20_000);
+        let records: Vec<_> = records.iter().cloned().map(Arc::new).collect();
+        let problems = Problems::present(
+            causes.to_vec(),
+            is_live,
+            Caveats::default(),
+            records.clone(),
+            now,
+        );
+
+        let mut gauges = Gauges::default();
+        let mut cluster = ClusterGauges {
+            gauges: &mut gauges,
+            cluster: "prod".to_owned(),
+            now,
+        };
+        cluster.add_incidents(&records, problems);
+
+        let values = |(labels, _): (Labels, f64)| {
+            let values: Vec<String> = labels.into_iter().map(|(_, value)| value).collect();
+            values.join(" ")
+        };
+        let samples = gauges.0.remove(&Metric::Incident).unwrap_or_default();
+        samples.into_iter().map(values).collect()
+    }
+
+    #[test]
+    fn incident_is_open_only_with_live_evidence() {
+        let causes = [long_wait("/a")];
+        let records = [IncidentRecord::new(1, &causes[0], Timestamp(0))];
+        let series = |state: &str| [format!("prod /a lock:/a critical {state} waiting_long")];
+
+        assert_eq!(incident_series(&causes, &records, true), series("open"));
+        assert_eq!(
+            incident_series(&causes, &records, false),
+            series("unconfirmed")
+        );
+        assert_eq!(incident_series(&[], &records, true), series("unconfirmed"));
+    }
+
+    #[test]
+    fn symptoms_and_muted_incidents_have_no_series() {
+        let symptom = long_wait("/b");
+        let mut causes = [long_wait("/a")];
+        let mut records = [
+            IncidentRecord::new(2, &causes[0], Timestamp(0)),
+            IncidentRecord::new(1, &symptom, Timestamp(0)),
+        ];
+        causes[0].symptoms.push(symptom.finding);
+        assert_eq!(incident_series(&causes, &records, true).len(), 1);
+
+        records[0].muted_until = Some(Timestamp(i64::MAX));
+        assert!(incident_series(&causes, &records, true).is_empty());
+    }
+
+    #[test]
+    fn incident_series_are_bounded() {
+        let record = |id: u64| IncidentRecord::new(id, &long_wait(&format!("/{id}")), Timestamp(0));
+        let records: Vec<_> = (0..=MAX_INCIDENTS as u64).map(record).collect();
+        assert_eq!(incident_series(&[], &records, true).len(), MAX_INCIDENTS);
     }
 }
