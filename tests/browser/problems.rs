@@ -299,6 +299,9 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .wait_for_text("[data-testid=problem-timeline]", "Force-released")
         .await;
+    browser
+        .wait_for_text("[data-testid=blocker-bar]", "my-identifier")
+        .await;
     assert_is_copied(&browser, "report", &blocker).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.

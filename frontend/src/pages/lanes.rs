@@ -4,12 +4,14 @@ mod axis;
 mod recording;
 mod row;
 mod state;
+mod story;
 mod throughput;
 
 use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::problem::Blocker;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{LockKind, Severity, Timestamp, ZnodePath};
 
@@ -18,22 +20,22 @@ use self::throughput::{line_figures, throughput_chart, use_throughput};
 use crate::browser::closest_target;
 use crate::components::{
     ChartMark, Lines, ListHandle, ListKind, Plot, absence_note, dynamic, gap_legend, legend_entry,
-    local_time, mark_labels, prose, rows_box, slice_rows, virtual_rows, when,
+    local_time, prose, rows_box, slice_rows, virtual_rows, when,
 };
 use crate::format::format_number;
 use crate::memo::memo;
-use crate::pages::charts::ensemble_mark;
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
     Lane, LaneKey, LaneSources, TimeRange, forced_releases, in_previous_order, is_line_fleeting,
-    lanes, lock_at,
+    lane_of_client, lanes, lock_at,
 };
 
 pub(super) use self::axis::Axis;
 pub(super) use self::recording::{Recording, load_range, range_control, sample};
 pub(super) use self::row::session_link;
 pub(super) use self::state::LockState;
+pub(super) use self::story::{Story, blocker_bars, marks_row};
 
 const KEY_STEPS: usize = 100;
 
@@ -41,23 +43,19 @@ const KEY_STEPS: usize = 100;
 pub(super) struct LanesOptions {
     /// Whether the user chooses the span.
     pub(super) has_span_control: bool,
-    /// Without them, forced releases are marked.
-    pub(super) marks: Option<Signal<Vec<ChartMark>>>,
+    /// Without it, forced releases are marked.
+    pub(super) story: Option<Story>,
 }
 
 /// The panel for another page. It subscribes and loads by itself. If the range ends in the past, the lanes end without the present line.
-pub(crate) fn lock_lanes_in(
-    path: String,
-    range: Signal<TimeRange>,
-    marks: Signal<Vec<ChartMark>>,
-) -> AnyView {
+pub(crate) fn lock_lanes_in(path: String, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(&path) else {
         return ().into_any();
     };
 
     let options = LanesOptions {
         has_span_control: false,
-        marks: Some(marks),
+        story: Some(story),
     };
     lanes_panel(LockState::follow(&path, Some(range)), &path, options)
 }
@@ -66,6 +64,13 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
     let lanes = use_lanes(state);
     let axis = Axis::new(state.recording, memo(move |_| state.blocked_since()));
     let selected = RwSignal::new(None::<LaneKey>);
+
+    let story = options.story;
+    let blockers = use_blockers(story, lanes, path.clone());
+    let marks = marks_row(state.recording, move || match story {
+        Some(story) => Some(story.marks.get()),
+        None => state.recording.timeline.last_value(release_marks),
+    });
 
     let is_by_name = memo(move |before: Option<&bool>| match &*state.lock.read() {
         _ if state.clock.moment.get().is_some() || !state.ends_at_line() => false,
@@ -82,6 +87,9 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
             keys.sort_unstable();
         }
 
+        let blockers = blockers.get();
+        keys.sort_by_key(|key| !blockers.iter().any(|(lane, _)| lane == key));
+
         match before.filter(|_| is_pointed.get() || has_focus.get()) {
             Some(before) => in_previous_order(before, keys),
             None => keys,
@@ -91,11 +99,21 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
 
     let row = move |key: LaneKey, index: Signal<usize>| {
         let above = memo(move |_| keys.read().get(index.get().checked_sub(1)?).cloned());
+        let own_key = key.clone();
+        let own_blockers = memo(move |_| {
+            let own = blockers
+                .get()
+                .into_iter()
+                .filter(|(lane, _)| *lane == own_key);
+            own.map(|(_, blocker)| blocker).collect::<Vec<Blocker>>()
+        });
+
         lane_row(
             LaneRow::new(state, lanes, key.clone()),
             key,
             above,
             selected,
+            blocker_bars(state.recording, own_blockers),
         )
     };
     let kind = ListKind {
@@ -104,7 +122,7 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         label: "Clients",
         lines: Lines::Lane,
     };
-    let head = chart_head(state, axis, is_by_name, path, options.marks);
+    let head = chart_head(state, axis, is_by_name, path);
     let slice = move |range| slice_rows(&keys.read(), range);
     let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
 
@@ -135,6 +153,7 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
                 on:focusout=move |_| _ = has_focus.try_set(false)
             >
                 {axis.backdrop()}
+                {marks}
                 {rows_box("lanes-box", count, rows)}
                 {axis.labels()}
             </div>
@@ -143,6 +162,28 @@ pub(super) fn lanes_panel(state: LockState, path: &ZnodePath, options: LanesOpti
         </section>
     }
     .into_any()
+}
+
+/// The problem's blockers at this lock, each with its lane.
+fn use_blockers(
+    story: Option<Story>,
+    lanes: Memo<Vec<Lane>>,
+    lock: ZnodePath,
+) -> Memo<Vec<(LaneKey, Blocker)>> {
+    memo(move |_| {
+        let mut blockers = story.map(|story| story.blockers.get()).unwrap_or_default();
+        blockers.retain(|blocker| blocker.lock == lock);
+
+        let with_lane = |blocker: Blocker| {
+            let key = lane_of_client(
+                &lanes.read(),
+                &blocker.client.label(),
+                blocker.client.session,
+            )?;
+            Some((key, blocker))
+        };
+        blockers.into_iter().filter_map(with_lane).collect()
+    })
 }
 
 pub(super) fn use_lanes(state: LockState) -> Memo<Vec<Lane>> {
@@ -229,32 +270,9 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
 }
 
 /// Stays above the lanes while they scroll. Its plot lies over all of them.
-fn chart_head(
-    state: LockState,
-    axis: Axis,
-    is_by_name: Memo<bool>,
-    path: &ZnodePath,
-    given: Option<Signal<Vec<ChartMark>>>,
-) -> AnyView {
+fn chart_head(state: LockState, axis: Axis, is_by_name: Memo<bool>, path: &ZnodePath) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let throughput = use_throughput(state);
-
-    let marks = memo(move |_| {
-        let mut marks = match given {
-            Some(given) => given.get(),
-            None => state
-                .recording
-                .timeline
-                .last_value(release_marks)
-                .unwrap_or_default(),
-        };
-
-        state
-            .recording
-            .timeline
-            .last_value(|timeline| marks.extend(timeline.marks.iter().rev().map(ensemble_mark)));
-        marks
-    });
 
     let describe = move |at| {
         let moment = state
@@ -276,9 +294,6 @@ fn chart_head(
         describe: Arc::new(describe),
         open: Callback::new(move |at| rewind.open(at)),
     };
-
-    let labels =
-        view! { <div class="lanes-marks">{mark_labels(state.recording.range, marks.into())}</div> };
 
     let caption = move || match rewind
         .pointed
@@ -307,7 +322,7 @@ fn chart_head(
                 <span class="lane-host">"Host"</span>
                 <span class="lane-time">{move || ends_at_line.get().then_some("Duration")}</span>
             </p>
-            {plot.view(labels.into_any())}
+            {plot.view(().into_any())}
         </div>
     }
     .into_any()

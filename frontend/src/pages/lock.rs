@@ -128,7 +128,7 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
 fn panels(state: LockState, path: &ZnodePath) -> AnyView {
     let options = LanesOptions {
         has_span_control: true,
-        marks: None,
+        story: None,
     };
     let has_holds = move || state.has_holds();
     let is_free = move || state.lock.read().as_ref().is_none_or(Lock::is_free);

@@ -13,13 +13,11 @@ use zooscope_protocol::item_history::ItemWaits;
 use self::consumers::{consumer_rows, use_consumers};
 use self::depth::{Figures, depth_chart, depth_figures};
 use crate::components::{
-    ChartMark, Plot, dynamic, gap_legend, legend_entry, local_time, mark_labels, prose,
-    time_shapes, when,
+    Plot, dynamic, gap_legend, legend_entry, local_time, prose, time_shapes, when,
 };
 use crate::format::{Level, format_number};
 use crate::memo::memo;
-use crate::pages::charts::ensemble_mark;
-use crate::pages::lanes::{Axis, range_control};
+use crate::pages::lanes::{Axis, Story, marks_row, range_control};
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{ConsumerLane, TimeRange, WaitScale};
@@ -29,26 +27,22 @@ pub(super) use self::state::{QueuePicture, SampledQueue};
 const KEY_STEPS: usize = 100;
 
 /// The panel for the page of a problem. It subscribes and loads by itself.
-pub(super) fn queue_timeline_in(
-    path: &str,
-    range: Signal<TimeRange>,
-    marks: Signal<Vec<ChartMark>>,
-) -> AnyView {
+pub(super) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Story) -> AnyView {
     let Ok(path) = ZnodePath::parse(path) else {
         return ().into_any();
     };
 
     let picture = QueuePicture::follow(SampledQueue::follow(path, 1), Some(range));
-    timeline_panel(picture, Some(marks))
+    timeline_panel(picture, Some(story))
 }
 
-/// With the `steps` of a problem, the user cannot choose the span.
-pub(super) fn timeline_panel(
-    picture: QueuePicture,
-    steps: Option<Signal<Vec<ChartMark>>>,
-) -> AnyView {
+/// With the `story` of a problem, the user cannot choose the span.
+pub(super) fn timeline_panel(picture: QueuePicture, story: Option<Story>) -> AnyView {
     let axis = Axis::new(picture.recording, memo(move |_| picture.blocked_since()));
     let lanes = use_consumers(picture);
+    let marks = marks_row(picture.recording, move || {
+        story.map(|story| story.marks.get())
+    });
 
     let body = move || {
         let has_claims = picture.has_claims.get();
@@ -56,9 +50,10 @@ pub(super) fn timeline_panel(
             true => consumer_rows(
                 picture,
                 lanes,
-                chart_head(picture, axis, steps, lane_titles(lanes)),
+                story,
+                chart_head(picture, axis, lane_titles(lanes)),
             ),
-            false => item_dots(picture, chart_head(picture, axis, steps, dot_title())),
+            false => item_dots(picture, chart_head(picture, axis, dot_title())),
         })
     };
     let class = move || match picture.level.get() {
@@ -74,10 +69,11 @@ pub(super) fn timeline_panel(
                 {legend(picture, lanes)}
                 <span class="spacer"></span>
                 <span class="lanes-hint quiet">{text::CHART_HINT}</span>
-                {range_control(steps.is_none())}
+                {range_control(story.is_none())}
             </header>
             <div class="lanes-body" class:with-dots=move || !picture.has_claims.get()>
                 {axis.backdrop()}
+                {marks}
                 {dynamic(body)}
                 {axis.labels()}
             </div>
@@ -111,24 +107,10 @@ fn legend(picture: QueuePicture, lanes: Memo<Vec<ConsumerLane>>) -> AnyView {
 }
 
 /// Its plot also lies over the lanes or dots below it.
-fn chart_head(
-    picture: QueuePicture,
-    axis: Axis,
-    steps: Option<Signal<Vec<ChartMark>>>,
-    titles: AnyView,
-) -> AnyView {
+fn chart_head(picture: QueuePicture, axis: Axis, titles: AnyView) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let recording = picture.recording;
 
-    let marks = memo(move |_| {
-        let mut marks = steps.map(|steps| steps.get()).unwrap_or_default();
-        recording
-            .timeline
-            .last_value(|timeline| marks.extend(timeline.marks.iter().rev().map(ensemble_mark)));
-        marks
-    });
-    let labels =
-        view! { <div class="lanes-marks">{mark_labels(recording.range, marks.into())}</div> };
     let plot = Plot {
         testid: "chart",
         label: format!("History of {}", picture.sampled.path.get_value()),
@@ -144,7 +126,7 @@ fn chart_head(
             {depth_chart(picture)}
             {depth_figures(picture)}
             {titles}
-            {plot.view(labels.into_any())}
+            {plot.view(().into_any())}
         </div>
     }
     .into_any()

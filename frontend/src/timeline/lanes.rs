@@ -417,6 +417,18 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
         && lane_count <= VISIBLE_LANES
 }
 
+/// The best match, because clients can share a session or a name.
+pub fn lane_of_client(lanes: &[Lane], name: &str, session: Option<SessionId>) -> Option<LaneKey> {
+    let likeness = |lane: &&Lane| {
+        (
+            lane.key.0 == name,
+            session.is_some() && lane.session == session,
+        )
+    };
+    let best = lanes.iter().rev().max_by_key(likeness)?;
+    (likeness(&best) != (false, false)).then(|| best.key.clone())
+}
+
 /// Keeps the order of `before` for the lanes that it has. New lanes follow them.
 pub fn in_previous_order(before: &[LaneKey], mut keys: Vec<LaneKey>) -> Vec<LaneKey> {
     let rows: HashMap<&LaneKey, usize> = before.iter().zip(0..).collect();
@@ -524,6 +536,17 @@ mod tests {
         assert_eq!(lanes[1].key, ("ann".to_owned(), 1));
         assert_eq!(place.waits_for.as_ref(), Some(&lanes[0].key));
         assert_eq!(place.since, Timestamp(200));
+    }
+
+    #[test]
+    fn client_is_found_by_its_name_or_its_session() {
+        let session = Some(SessionId(7));
+        let mut lanes = merge(None, Some(&timeline()));
+        lanes[2].session = session;
+
+        assert_eq!(lane_of_client(&lanes, "bob", session).unwrap().0, "bob");
+        assert_eq!(lane_of_client(&lanes, "dan", session).unwrap().0, "cid");
+        assert_eq!(lane_of_client(&lanes, "dan", None), None);
     }
 
     #[test]

@@ -199,6 +199,7 @@ pub(super) fn lane_row(
     key: LaneKey,
     above: Memo<Option<LaneKey>>,
     selected: RwSignal<Option<LaneKey>>,
+    blocker_bars: AnyView,
 ) -> AnyView {
     let LaneRow {
         state, lane, role, ..
@@ -228,6 +229,7 @@ pub(super) fn lane_row(
         <div class=move || role.get().class() data-testid=move || role.get().testid() data-path=move || path.get()>
             <div class="lane-chart">
                 {time_shapes(Vec::new, shapes, Vec::new)}
+                {blocker_bars}
                 {when(move || role.get() != Role::Absent, move || present_bar(row, above))}
             </div>
             {client_cells(row, key, above, selected)}

@@ -7,7 +7,7 @@ use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 use crate::components::ChartMark;
 use crate::memo::memo;
 use crate::pages::charts::{depth_sparkline, waiter_sparkline};
-use crate::pages::lanes::lock_lanes_in;
+use crate::pages::lanes::{Story, lock_lanes_in};
 use crate::pages::problem::parts::{ProblemMemo, problem_part};
 use crate::pages::queue_timeline::queue_timeline_in;
 use crate::state::{Fetch, Rewind, Stream};
@@ -63,6 +63,14 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
         let marks = detail.last_value(|detail| marks(&detail.steps));
         marks.unwrap_or_default()
     });
+    let blockers = memo(move |_| {
+        let blockers = problem
+            .read()
+            .as_ref()
+            .map(|problem| problem.blockers.clone());
+        blockers.unwrap_or_default()
+    });
+    let story = Story { marks, blockers };
 
     // A deadlock shows its cycle instead.
     let subject = |problem: &ProblemRow| subject(problem).filter(|_| problem.cycle.is_empty());
@@ -70,8 +78,8 @@ pub(super) fn timeline(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> An
     problem_part(problem, subject, move |subject| {
         let panel = match subject {
             None => return ().into_any(),
-            Some(Subject::Lock(path)) => lock_lanes_in(path, range.into(), marks.into()),
-            Some(Subject::Queue(path)) => queue_timeline_in(&path, range.into(), marks.into()),
+            Some(Subject::Lock(path)) => lock_lanes_in(path, range.into(), story),
+            Some(Subject::Queue(path)) => queue_timeline_in(&path, range.into(), story),
         };
         view! { <div data-testid="problem-timeline">{panel}</div> }.into_any()
     })

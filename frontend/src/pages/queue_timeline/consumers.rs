@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::Incident;
+use zooscope_protocol::problem::Blocker;
 use zooscope_protocol::{FindingCode, Timestamp, ZnodePath};
 
 use crate::components::{
@@ -11,6 +12,7 @@ use crate::components::{
 };
 use crate::format::{Level, format_number, format_rate};
 use crate::memo::memo;
+use crate::pages::lanes::{Story, blocker_bars};
 use crate::pages::queue_timeline::state::QueuePicture;
 use crate::router::{Page, Router};
 use crate::state::Rewind;
@@ -83,11 +85,14 @@ pub(super) fn use_consumers(picture: QueuePicture) -> Memo<Vec<ConsumerLane>> {
 pub(super) fn consumer_rows(
     picture: QueuePicture,
     lanes: Memo<Vec<ConsumerLane>>,
+    story: Option<Story>,
     head: AnyView,
 ) -> AnyView {
     let keys = memo(move |_| {
-        lanes
-            .read()
+        let lanes = lanes.read();
+        let mut sorted: Vec<&ConsumerLane> = lanes.iter().collect();
+        sorted.sort_by_cached_key(|lane| blockers_of(story, lane).is_empty());
+        sorted
             .iter()
             .map(|lane| lane.key.clone())
             .collect::<Vec<_>>()
@@ -103,7 +108,7 @@ pub(super) fn consumer_rows(
     let slice = move |range| slice_rows(&keys.read(), range);
     let row = move |key: String, _: Signal<usize>| {
         let lane = memo(move |_| lanes.read().iter().find(|lane| lane.key == key).cloned());
-        consumer_row(picture, lane)
+        consumer_row(picture, lane, story)
     };
     let rows = virtual_rows(ListHandle::new(), kind, head, count, slice, row);
 
@@ -115,7 +120,17 @@ pub(super) fn consumer_rows(
     .into_any()
 }
 
-fn consumer_row(picture: QueuePicture, lane: LaneMemo) -> AnyView {
+fn blockers_of(story: Option<Story>, lane: &ConsumerLane) -> Vec<Blocker> {
+    let mut blockers = story.map(|story| story.blockers.get()).unwrap_or_default();
+    blockers.retain(|blocker| lane.session.is_some() && blocker.client.session == lane.session);
+    blockers
+}
+
+fn consumer_row(picture: QueuePicture, lane: LaneMemo, story: Option<Story>) -> AnyView {
+    let blockers = memo(move |_| match &*lane.read() {
+        Some(lane) => blockers_of(story, lane),
+        None => Vec::new(),
+    });
     let range = picture.recording.range;
     let since = memo(move |_| Some(lane.read().as_ref()?.item.as_ref()?.1));
     let is_stuck = memo(move |_| lane.read().as_ref().is_some_and(|lane| lane.is_stuck));
@@ -164,6 +179,7 @@ fn consumer_row(picture: QueuePicture, lane: LaneMemo) -> AnyView {
         <div class="lane" class:holds=move || since.get().is_some() class:blocks=is_stuck data-testid="consumer">
             <div class="lane-chart">
                 {time_shapes(Vec::new, shapes, Vec::new)}
+                {blocker_bars(picture.recording, blockers)}
                 {when(move || since.get().is_some(), bar)}
                 {dynamic(end)}
             </div>
