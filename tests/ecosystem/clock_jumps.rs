@@ -86,7 +86,7 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
 
     // More than the 14 days that are kept.
     fake_clock.set("+30d");
-    wait_for_gap(console, "set forward").await;
+    wait_for_gap(console, "its clock jumped").await;
     client.delete(&holder, None).await.unwrap();
     wait_for_recording(console).await;
     assert_eq!(

@@ -60,7 +60,9 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePat
 
 use self::blocked_time::BlockedTime;
 use self::budget::Growth;
-use self::periods::{Periods, RecordedFile, folder_bytes, is_damage, remove_files};
+use self::periods::{
+    Periods, RecordedFile, folder_bytes, is_damage, remove_files, without_overlaps,
+};
 use self::removals::Removals;
 use crate::demand::Demand;
 use crate::files::FilesReader;
@@ -418,8 +420,7 @@ impl Recorder {
         });
 
         gaps.extend(left_out);
-        gaps.sort_by_key(|gap| gap.since);
-        gaps
+        without_overlaps(gaps)
     }
 
     /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.

@@ -128,6 +128,10 @@ fact!(
         /// The server keeps the connection and does not answer.
         Unresponsive,
         Throttled,
+        /// The console did not run from `since` on, and has not caught up yet.
+        Paused {
+            since: Timestamp,
+        },
         /// The tree is scanned again after a lost connection.
         Rescanning,
         /// The tree changes faster than the read rate allows.

@@ -14,6 +14,8 @@ fact!(
         /// The mirror has started again with new settings.
         Reconfigured,
         Disconnected,
+        /// The process was stopped, or got no processor time.
+        Paused,
         /// The mirror has dropped its tree.
         MemoryShort,
         /// A data directory lacks transactions, or its tree may never have existed.
@@ -35,7 +37,7 @@ fact!(
         LeftOut,
         /// ZooKeeper went back to an earlier state.
         Rollback,
-        /// `drift_ms` is negative if the console's clock was set back.
+        /// `drift_ms` is negative if the console's clock was set back. A suspended machine looks like a clock that was set forward.
         ClockSet {
             drift_ms: i64,
         },

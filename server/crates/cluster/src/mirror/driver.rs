@@ -14,7 +14,8 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_model::Tree;
-use zooscope_protocol::{ZnodePath, Zxid};
+use zooscope_protocol::cluster::MirrorError;
+use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;
 use super::callers::Call;
@@ -134,6 +135,7 @@ impl Driver {
         mut memory: LiveMemory<'_>,
     ) -> Interruption {
         let mut input = Input::Scanned(gaps);
+        let mut last_step = self.mirror.clock().now();
         loop {
             let outputs = match self.tracker.handle(input, self.moment()) {
                 Ok(outputs) => outputs,
@@ -148,11 +150,26 @@ impl Driver {
 
             // The client's channels never make this task yield.
             tokio::task::coop::consume_budget().await;
-            input = match self.next_input(&mut publisher).await {
+            let next = self.next_input(&mut publisher).await;
+            last_step = self.check_pause(last_step, &mut publisher);
+            input = match next {
                 Ok(input) => input,
                 Err(error) => return Interruption::Failed(error),
             };
         }
+    }
+
+    /// Makes the mirror stale if its last step was long ago, and returns the present. The session may have survived the pause, but its
+    /// events arrive late. This uses the wall clock, because the monotonic one stands still while the machine is suspended.
+    fn check_pause(&mut self, since: Timestamp, publisher: &mut Publisher<'_>) -> Timestamp {
+        let now = self.mirror.clock().now();
+        if since.millis_until(now) >= Mirror::MIN_PAUSE_MS {
+            publisher
+                .writer
+                .set_status(ClusterStatus::Stale, Some(MirrorError::Paused { since }));
+            self.tracker.resume(Instant::now());
+        }
+        now
     }
 
     fn moment(&self) -> Moment {

@@ -182,6 +182,9 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
 }
 
 impl Mirror {
+    /// A mirror takes a step every second. After this long without one, the console was paused.
+    pub(crate) const MIN_PAUSE_MS: u64 = 5_000;
+
     /// The newest revision. Before the first scan has completed, its tree is empty.
     pub fn current(&self) -> Arc<Revision> {
         self.revisions.borrow().clone()

@@ -119,6 +119,11 @@ impl Tracker {
         Ok(step.outputs)
     }
 
+    /// Call it after a pause of the console. The mirror is live again only when it has caught up.
+    pub(super) fn resume(&mut self, now: Instant) {
+        self.parts.age.resume(now);
+    }
+
     /// When it needs [`Input::Tick`], unless another input comes first.
     pub(super) fn next_deadline(&self) -> Instant {
         self.deadline

@@ -81,6 +81,11 @@ impl BlockedTime {
         self.list_waiters();
     }
 
+    /// Stops without counting the time since the last call.
+    pub(super) fn pause(&mut self) {
+        self.restart(None, self.now);
+    }
+
     /// Continues with the next revision.
     pub(super) fn update(
         &mut self,

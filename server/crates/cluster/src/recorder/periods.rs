@@ -194,10 +194,7 @@ impl Periods {
             }]
         });
 
-        let mut gaps: Vec<RecordingGap> =
-            between.chain(within).chain(self.open_gap.clone()).collect();
-        gaps.sort_by_key(|gap| gap.since);
-        gaps
+        without_overlaps(between.chain(within).chain(self.open_gap.clone()).collect())
     }
 
     /// The times in which the children of a directory were left out. The gap of the newest file has no end.
@@ -313,6 +310,25 @@ impl Periods {
         }
         true
     }
+}
+
+/// Sorts gaps, and cuts from each the time that an earlier one covers. An empty gap remains, because it marks a clock
+/// that was set back.
+pub(super) fn without_overlaps(mut gaps: Vec<RecordingGap>) -> Vec<RecordingGap> {
+    gaps.sort_by_key(|gap| gap.since);
+
+    let mut covered_until = Timestamp(i64::MIN);
+    gaps.retain_mut(|gap| {
+        let until = gap.until.unwrap_or(Timestamp(i64::MAX));
+        if gap.since == until {
+            return true;
+        }
+
+        gap.since = gap.since.max(covered_until);
+        covered_until = covered_until.max(until);
+        gap.since < until
+    });
+    gaps
 }
 
 /// Deletes the whole recording.

@@ -497,6 +497,26 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
 }
 
 #[test]
+fn gaps_do_not_overlap() {
+    let gap = |since, until| RecordingGap {
+        since: Timestamp(since),
+        until: Some(Timestamp(until)),
+        cause: GapCause::Paused.into(),
+    };
+    let mut first = file(100, 200, None);
+    first.gaps = vec![gap(120, 130), gap(190, 300), gap(310, 320)];
+
+    let periods = Periods {
+        files: vec![first, file(400, 500, Some(GapCause::Paused))],
+        ..Periods::default()
+    };
+    assert_eq!(
+        periods.gaps(),
+        [gap(120, 130), gap(190, 300), gap(300, 400)]
+    );
+}
+
+#[test]
 fn wrong_clock_hides_no_recorded_time() {
     for wrong in [(9_000, 9_025), (10, 35)] {
         let files = vec![

@@ -13,6 +13,7 @@ use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{Departures, MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
+use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
 use zooscope_protocol::gap::GapCause;
@@ -129,17 +130,21 @@ impl RecordingThread {
         const MAX_DELAY_MS: i64 = 100;
 
         while !stop.is_cancelled() {
-            match revisions.try_recv() {
+            let received = revisions.try_recv();
+            self.check_clock();
+
+            match received {
                 Ok(revision) => {
                     if let Err(error) = self.receive(revision, None) {
                         self.fail(&error);
                     }
                 }
                 Err(TryRecvError::Empty) => {
-                    self.seen_until = self
-                        .seen_until
-                        .max(Timestamp(self.recorder.clock.now().0 - MAX_DELAY_MS));
-                    self.recorder.blocked.lock().advance(self.seen_until);
+                    let now = self.recorder.clock.now();
+                    if !self.is_status_overdue(now) {
+                        self.seen_until = self.seen_until.max(Timestamp(now.0 - MAX_DELAY_MS));
+                        self.recorder.blocked.lock().advance(self.seen_until);
+                    }
                     std::thread::sleep(POLL_INTERVAL);
                 }
                 Err(TryRecvError::Disconnected) => break,
@@ -152,6 +157,20 @@ impl RecordingThread {
 
         if let Err(error) = self.finish() {
             self.fail(&error);
+        }
+    }
+
+    /// After a pause, this thread may wake up before the mirror has said that it is stale.
+    fn is_status_overdue(&self, now: Timestamp) -> bool {
+        let is_old = |answer: Timestamp| answer.millis_until(now) >= Mirror::MIN_PAUSE_MS;
+        self.newest.info.status == ClusterStatus::Live
+            && self.mirror.last_answer().is_some_and(is_old)
+    }
+
+    fn paused_since(&self) -> Option<Timestamp> {
+        match self.newest.info.error.as_ref()?.fact()? {
+            MirrorError::Paused { since } => Some(*since),
+            _ => None,
         }
     }
 
@@ -216,7 +235,11 @@ impl RecordingThread {
         let is_live = |revision: &Revision| revision.info.status == ClusterStatus::Live;
         if !is_live(previous) || !is_live(&self.newest) {
             let live = is_live(&self.newest).then(|| self.newest.clone());
-            self.recorder.blocked.lock().restart(live, self.seen_until);
+            let mut blocked = self.recorder.blocked.lock();
+            if self.paused_since().is_some() {
+                blocked.pause();
+            }
+            blocked.restart(live, self.seen_until);
             return None;
         }
 
@@ -235,6 +258,7 @@ impl RecordingThread {
     ) -> Result<(), Error> {
         let newest = self.newest.clone();
         let at = self.seen_until;
+        let paused_since = self.paused_since();
         self.check_rollback();
         self.check_dropped_tree();
 
@@ -248,13 +272,14 @@ impl RecordingThread {
             let last_answer = self.mirror.last_answer();
             let silence_ms =
                 last_answer.map_or(0, |last| last.millis_until(self.mirror.clock().now()));
-            let since = Timestamp(at.0.saturating_sub_unsigned(silence_ms)).max(recording.since);
-            let cause = match &self.recorder.files {
-                Some(_) => GapCause::FilesNotExact,
-                None => GapCause::Disconnected,
+            let silent_since = Timestamp(at.0.saturating_sub_unsigned(silence_ms));
+            let (since, cause) = match (&self.recorder.files, paused_since) {
+                (Some(_), _) => (silent_since, GapCause::FilesNotExact),
+                (None, Some(since)) => (since.min(silent_since), GapCause::Paused),
+                (None, None) => (silent_since, GapCause::Disconnected),
             };
             periods.open_gap.get_or_insert(RecordingGap {
-                since,
+                since: since.max(recording.since),
                 until: None,
                 cause: cause.into(),
             });
@@ -337,7 +362,7 @@ impl RecordingThread {
 
     fn tick(&mut self) {
         self.ticks += 1;
-        self.check_clock();
+        self.last_tick = self.check_clock();
         self.check_damage();
 
         let is_live = self.newest.info.status == ClusterStatus::Live;
@@ -624,15 +649,15 @@ impl RecordingThread {
         });
     }
 
-    /// Begins a new file if the clock was set: the times in one file never decrease.
-    fn check_clock(&mut self) {
+    /// Begins a new file if the clock was set: the times in one file never decrease. Returns the present.
+    fn check_clock(&mut self) -> ClockReading {
         const MAX_DRIFT_MS: i64 = 1_000;
 
         let expected = self.last_tick.expected_time();
-        self.last_tick = self.recorder.clock.read();
-        let drift = self.last_tick.time.0 - expected.0;
+        let now = self.recorder.clock.read();
+        let drift = now.time.0 - expected.0;
         if drift.abs() <= MAX_DRIFT_MS {
-            return;
+            return now;
         }
 
         let cause = GapCause::ClockSet { drift_ms: drift };
@@ -652,7 +677,9 @@ impl RecordingThread {
             self.recorder.periods.lock().open_gap.get_or_insert(gap);
         }
         self.cause = Some(cause);
-        self.seen_until = self.last_tick.time;
+        self.seen_until = now.time;
+        self.last_tick = now;
+        now
     }
 }
 

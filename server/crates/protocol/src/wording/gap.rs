@@ -12,6 +12,7 @@ impl Wording for GapCause {
             Self::ConsoleNotRunning => "The console was not running.".into(),
             Self::Reconfigured => "The settings of the cluster changed, so the console read its tree again.".into(),
             Self::Disconnected => "The console was not connected to ZooKeeper.".into(),
+            Self::Paused => "The console was suspended or overloaded.".into(),
             Self::MemoryShort => "The console had too little memory for the tree.".into(),
             Self::NotComputedYet => "This time is still being computed.".into(),
             Self::FilesNotExact => "The files do not show the exact tree of this time.".into(),
@@ -28,8 +29,10 @@ impl Wording for GapCause {
 }
 
 fn clock_set(drift_ms: i64) -> String {
-    let direction = if drift_ms > 0 { "forward" } else { "back" };
     let seconds = drift_ms.unsigned_abs() / 1_000;
 
-    format!("The clock of the console was set {direction} by {seconds} s.")
+    match drift_ms > 0 {
+        true => format!("The console was suspended for {seconds} s, or its clock jumped."),
+        false => format!("The clock of the console was set back by {seconds} s."),
+    }
 }

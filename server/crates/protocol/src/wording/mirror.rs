@@ -15,6 +15,7 @@ impl Wording for MirrorError {
             Self::ConnectFailed { error } => format!("Cannot connect to {}.", error.text()),
             Self::LoginFailed { error } | Self::SessionFailed { error } => as_sentence(error),
             Self::Unresponsive => "ZooKeeper accepts the connection and does not answer. The server is paused, overloaded or cut off from its leader.".into(),
+            Self::Paused { .. } => "The console was suspended or overloaded, so changes arrive late.".into(),
             Self::Throttled => "ZooKeeper is overloaded and throttles the console's requests.".into(),
             Self::Rescanning => "The console is catching up after a lost connection.".into(),
             Self::FallingBehind => "Updates are delayed. Catching up.".into(),

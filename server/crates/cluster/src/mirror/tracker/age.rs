@@ -23,6 +23,8 @@ pub(super) struct Age {
     checkpoints: VecDeque<Checkpoint>,
     /// The end of the scan, until the first checkpoint is passed. A scan is no snapshot, so its locks may never have looked that way.
     unconfirmed_since: Option<Instant>,
+    /// The end of a pause of the console, until the tree has all changes from before it.
+    resumed_at: Option<Instant>,
     has_new_answer: bool,
     published: Option<Status>,
 }
@@ -40,6 +42,7 @@ impl Age {
             health: Health::Synced(synced_at),
             checkpoints: VecDeque::new(),
             unconfirmed_since: None,
+            resumed_at: None,
             has_new_answer: false,
             published: None,
         }
@@ -47,6 +50,11 @@ impl Age {
 
     pub(super) fn start(&mut self, scan_end: Instant) {
         self.unconfirmed_since = Some(scan_end);
+    }
+
+    pub(super) fn resume(&mut self, now: Instant) {
+        self.resumed_at = Some(now);
+        self.published = None;
     }
 
     pub(super) fn note_answer(&mut self) {
@@ -67,6 +75,7 @@ impl Age {
             .pop_front_if(|first| backlog.is_in_tree(first.noticed_at))
         {
             self.unconfirmed_since = None;
+            self.resumed_at = self.resumed_at.filter(|at| passed.synced_at < *at);
             step.publish(News::Confirmed(passed.synced_at));
         }
 
@@ -85,7 +94,7 @@ impl Age {
         }
     }
 
-    /// `None` while the status of the scan stays.
+    /// `None` while the status of the scan or of a pause stays.
     fn status(&self, oldest: Option<Instant>, step: &mut Step<'_>) -> Option<Status> {
         let waiting_since = self.unconfirmed_since.or(oldest);
         let is_behind = waiting_since.is_some_and(|since| step.is_due(since + MAX_LAG));
@@ -95,7 +104,9 @@ impl Age {
             Health::Throttling => MirrorError::Throttled,
             Health::Synced(_) if is_behind && step.moment.is_throttled => MirrorError::Throttled,
             Health::Synced(_) if is_behind => MirrorError::FallingBehind,
-            Health::Synced(_) if self.unconfirmed_since.is_some() => return None,
+            Health::Synced(_) if self.unconfirmed_since.or(self.resumed_at).is_some() => {
+                return None;
+            }
             Health::Synced(_) if step.moment.is_read_only => {
                 return Some((ClusterStatus::ReadOnly, None));
             }

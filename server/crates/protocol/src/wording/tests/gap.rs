@@ -9,6 +9,7 @@ fn gap_causes() {
         GapCause::ConsoleNotRunning,
         GapCause::Reconfigured,
         GapCause::Disconnected,
+        GapCause::Paused,
         GapCause::MemoryShort,
         GapCause::FilesNotExact,
         GapCause::NotComputedYet,

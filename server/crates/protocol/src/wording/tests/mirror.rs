@@ -1,4 +1,5 @@
 use super::assert_sentences;
+use crate::Timestamp;
 use crate::cluster::MirrorError;
 use crate::fact::Verbatim;
 use crate::gap::GapCause;
@@ -21,6 +22,9 @@ fn mirror_errors() {
         },
         MirrorError::Unresponsive,
         MirrorError::Throttled,
+        MirrorError::Paused {
+            since: Timestamp(0),
+        },
         MirrorError::Rescanning,
         MirrorError::FallingBehind,
         MirrorError::TreeTooLarge {
