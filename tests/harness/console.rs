@@ -340,8 +340,13 @@ impl Console {
     /// Replaces the configuration file, and sends `SIGHUP`.
     pub fn reload_config(&self, toml: &str) {
         self.write_config(toml);
+        self.signal("-HUP");
+    }
+
+    /// `flag` is that of `kill`, such as `-STOP`.
+    pub fn signal(&self, flag: &str) {
         let status = Command::new("kill")
-            .args(["-HUP", &self.pid().to_string()])
+            .args([flag, &self.pid().to_string()])
             .status();
         assert!(
             status.expect("`kill` is installed").success(),

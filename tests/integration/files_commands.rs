@@ -105,7 +105,8 @@ async fn missing_logs_are_never_silent() {
     assert_has_line(&billing, &["Warning", "in a gap"]);
 
     let pool = run_on(&folder, "history /shop/locks/pool", 0).await;
-    assert_has_line(&pool, &["worker-c", "≤"]);
+    assert_has_line(&pool, &["worker-c", "≥"]);
+    assert_has_line(&pool, &["between ", " and "]);
 
     std::fs::remove_file(files.join("log.ff")).unwrap();
     std::os::unix::fs::symlink("missing", files.join("log.ff")).unwrap();

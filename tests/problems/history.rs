@@ -5,7 +5,7 @@ use std::hash::{BuildHasher as _, RandomState};
 use std::time::Duration;
 
 use harness::history::{
-    LOCK, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording,
+    LOCK, block_lock, hold_lock, lock_at, sessions, sessions_at, wait_for_gap, wait_for_recording,
 };
 use harness::queue_fixture::create_items;
 use harness::scale::seeded_zookeeper;
@@ -432,4 +432,43 @@ async fn full_disk_and_damaged_file_leave_console_live() {
         sessions_at(console, clock::now()).await,
         [zookeeper::session_id(&client)]
     );
+}
+
+#[tokio::test]
+async fn changes_in_a_short_pause_have_no_exact_time() {
+    /// Long enough for a gap, and shorter than the session timeout.
+    const PAUSE: Duration = Duration::from_millis(5_500);
+
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    let clients = [fixture.client().await, fixture.client().await];
+    block_lock(&clients, LOCK).await;
+
+    let url = format!("/clusters/test/history/lock?path={LOCK}");
+    console
+        .wait_for_json(&url, |timeline: &LockTimeline| {
+            timeline.contenders.len() == 2
+        })
+        .await;
+
+    console.signal("-STOP");
+    tokio::time::sleep(PAUSE).await;
+    let deleted_at = clock::now();
+    for (number, client) in clients.iter().enumerate() {
+        let znode = format!("{LOCK}/{}", kazoo_contender(number));
+        client.delete(&znode, None).await.unwrap();
+    }
+    console.signal("-CONT");
+
+    let have_ended =
+        |timeline: &LockTimeline| timeline.contenders.iter().all(|row| row.ended.is_some());
+    let timeline = console.wait_for_json(&url, have_ended).await;
+    assert_eq!(timeline.contenders.len(), 2);
+    for contender in &timeline.contenders {
+        let bounds = contender.ended_between.expect("it ended in a gap");
+        assert!(
+            bounds.after < deleted_at && Some(deleted_at) <= bounds.before,
+            "{timeline:?}"
+        );
+    }
 }

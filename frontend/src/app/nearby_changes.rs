@@ -107,10 +107,14 @@ fn change_list(router: Router, changes: &NearbyChanges, at: Timestamp) -> AnyVie
     let line = |change: &LockChange| {
         let lock = router.link(Page::Lock(change.lock.to_string()));
         let href = lock.with(MOMENT, &change.at.to_string()).href();
+        let time = match change.between {
+            Some(bounds) => bounds.text(short_time).into_any(),
+            None => time_of_day(change.at).into_any(),
+        };
 
         view! {
             <li class="line" data-testid="nearby-change">
-                <span class="quiet mono">{time_of_day(change.at)}</span>
+                <span class="quiet mono">{time}</span>
                 <a class="mono" href=href>{path_text(change.lock.as_str())}</a>
                 <span>{change.note.to_string()}</span>
             </li>

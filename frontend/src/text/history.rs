@@ -167,7 +167,7 @@ pub fn expired_holder(client: &str, time: &str, others: usize) -> String {
     };
 
     format!(
-        "{client} lost this lock at {time} when its session expired. It may still be working without the lock.{earlier}"
+        "{client} lost this lock {time} when its session expired. It may still be working without the lock.{earlier}"
     )
 }
 

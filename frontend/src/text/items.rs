@@ -1,5 +1,6 @@
 //! The sentences on the page of a queue, and the story of an item.
 
+use zooscope_protocol::history::TimeBounds;
 use zooscope_protocol::item_history::{ItemAction, LeftItem};
 use zooscope_protocol::{ActionKind, Queue, QueueKind, QueueState, Timestamp};
 
@@ -43,10 +44,24 @@ pub fn item_suffix(name: &str) -> String {
     }
 }
 
+/// `at 14:21:05`, or the bounds of a change in a gap.
+pub fn change_time(
+    at: Timestamp,
+    bounds: Option<TimeBounds>,
+    time: fn(Timestamp) -> String,
+) -> String {
+    match bounds {
+        Some(bounds) => bounds.text(time),
+        None => format!("at {}", time(at)),
+    }
+}
+
 /// One line in the story of an item.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub struct ItemStep {
     pub at: Timestamp,
+    /// Replaces `at` if the step happened in a gap.
+    pub between: Option<TimeBounds>,
     pub label: String,
     pub note: Option<String>,
     pub is_return: bool,
@@ -56,6 +71,7 @@ impl ItemStep {
     pub fn new(at: Timestamp, label: impl Into<String>) -> Self {
         Self {
             at,
+            between: None,
             label: label.into(),
             note: None,
             is_return: false,
@@ -67,6 +83,10 @@ impl ItemStep {
             is_return: true,
             ..Self::new(at, label)
         }
+    }
+
+    fn with_bounds(self, between: Option<TimeBounds>) -> Self {
+        Self { between, ..self }
     }
 
     fn with_note(self, note: String) -> Self {
@@ -96,7 +116,9 @@ fn item_action(action: &ItemAction) -> String {
 pub fn item_departure(item: &LeftItem) -> String {
     match (&item.removed_by, item.returns) {
         (Some(action), _) => item_action(action),
-        (None, _) if !item.observed => "Left during a gap in the recording".to_owned(),
+        (None, _) if !item.observed && item.left_between.is_none() => {
+            "Left during a gap in the recording".to_owned()
+        }
         (None, 0) => "Left".to_owned(),
         (None, returns) => format!("Left after {}", many(returns.into(), "return", "returns")),
     }
@@ -136,16 +158,16 @@ pub fn item_story(znodes: &[LeftItem]) -> Vec<ItemStep> {
             steps.push(ItemStep::new(claim.taken, format!("Taken by {consumer}")));
             if let Some(at) = claim.returned {
                 let action = claim.returned_by.as_ref().map(item_action);
-                steps.push(ItemStep::returned(
-                    at,
-                    action.as_deref().unwrap_or("Went back to the queue"),
-                ));
+                steps.push(
+                    ItemStep::returned(at, action.as_deref().unwrap_or("Went back to the queue"))
+                        .with_bounds(claim.returned_between),
+                );
             }
         }
 
-        let left = ItemStep::new(item.left, item_departure(item));
+        let left = ItemStep::new(item.left, item_departure(item)).with_bounds(item.left_between);
         let stay = format_duration(item.added.millis_until(item.left));
-        steps.push(match item.observed {
+        steps.push(match item.has_exact_end() {
             true => left.with_note(format!("{stay} after it was added")),
             false => left,
         });

@@ -265,7 +265,8 @@ fn add_recording(lanes: &mut Vec<Lane>, timeline: &LockTimeline, sources: LaneSo
         let acquired = contender
             .acquired
             .or(is_membership.then_some(contender.joined));
-        let wait = (contender.joined, acquired.unwrap_or(end));
+        let gap_start = contender.acquired_between.map(|bounds| bounds.after);
+        let wait = (contender.joined, gap_start.or(acquired).unwrap_or(end));
         if limits.is_long_wait(wait) {
             lane.long_waits.extend(recorded(wait));
         } else if wait.0 < wait.1 {
@@ -295,7 +296,7 @@ fn has_given_up(waiter: &RecordedContender, timeline: &LockTimeline, kind: LockK
     /// A client that gets a lease at once also looks like a waiter for a moment.
     const MIN_LEASE_WAIT_MS: u64 = 500;
 
-    let Some(left) = waiter.ended else {
+    let Some(left) = waiter.ended.filter(|_| waiter.ended_between.is_none()) else {
         return false;
     };
     let was_blocked = match kind {
@@ -351,7 +352,7 @@ impl Limits {
         };
 
         let waits = timeline.contenders.iter().map(|contender| {
-            let end = contender.acquired.or(contender.ended);
+            let end = contender.waited_until();
             (contender.joined, end.unwrap_or(limits.known_until))
         });
         limits.long_waits = waits.filter(|wait| limits.is_long_wait(*wait)).collect();
@@ -363,7 +364,7 @@ impl Limits {
             .taken_over
             .map_or(self.known_until, |at| at.min(self.known_until));
         contender
-            .ended
+            .present_until()
             .map_or(latest, |ended| ended.min(self.known_until))
     }
 

@@ -3,8 +3,9 @@
 use std::cmp::Reverse;
 
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::duration::Bound;
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::{LockTimeline, RecordedContender};
+use zooscope_protocol::history::{LockTimeline, RecordedContender, TimeBounds};
 
 use crate::format::contender_name;
 use crate::timeline::{Span, TimeRange};
@@ -18,9 +19,10 @@ pub struct WorstHold {
     pub span: Span,
     pub waiters: usize,
     pub is_over: bool,
-    /// Whether the hold may have begun before `span`, because the console did not see its start.
+    /// Whether the hold may be longer than `span`, because the console did not see its start or its end.
     pub is_lower_bound: bool,
     pub end: Option<ContenderEnd>,
+    pub ended_between: Option<TimeBounds>,
 }
 
 impl WorstHold {
@@ -44,14 +46,14 @@ pub struct LockMoment {
 }
 
 fn wait(contender: &RecordedContender, now: Timestamp) -> Span {
-    (
-        contender.joined,
-        contender.acquired.or(contender.ended).unwrap_or(now),
-    )
+    (contender.joined, contender.waited_until().unwrap_or(now))
 }
 
 fn hold(contender: &RecordedContender, now: Timestamp) -> Option<Span> {
-    Some((contender.acquired?, contender.ended.unwrap_or(now)))
+    Some((
+        contender.acquired?,
+        contender.present_until().unwrap_or(now),
+    ))
 }
 
 fn length((start, end): Span) -> u64 {
@@ -70,8 +72,10 @@ pub fn clip_at(timeline: &mut LockTimeline, moment: Timestamp) {
 
     for contender in &mut timeline.contenders {
         contender.acquired = contender.acquired.filter(|at| *at <= moment);
+        contender.acquired_between = contender.acquired.and(contender.acquired_between);
         if contender.ended.is_some_and(|at| at > moment) {
             contender.ended = None;
+            contender.ended_between = None;
             contender.end = None;
         }
     }
@@ -121,8 +125,9 @@ pub fn worst_hold(timeline: &LockTimeline, now: Timestamp) -> Option<WorstHold> 
         span,
         waiters,
         is_over: contender.ended.is_some(),
-        is_lower_bound: !contender.observed,
+        is_lower_bound: contender.hold_bound() != Bound::Exact,
         end: contender.end,
+        ended_between: contender.ended_between,
     })
 }
 
@@ -236,6 +241,8 @@ pub(super) mod tests {
             ended: ended.map(Timestamp),
             end: ended.map(|_| ContenderEnd::Released),
             observed: true,
+            acquired_between: None,
+            ended_between: None,
         }
     }
 
@@ -338,6 +345,19 @@ pub(super) mod tests {
         assert!(worst_hold(&found, NOW).unwrap().is_lower_bound);
         assert!(lock_at(&found, Timestamp(350)).unwrap().is_lower_bound);
         assert!(!lock_at(&found, Timestamp(750)).unwrap().is_lower_bound);
+    }
+
+    #[test]
+    fn hold_that_ended_in_a_gap_counts_until_its_start() {
+        let mut timeline = timeline();
+        assert!(!worst_hold(&timeline, NOW).unwrap().is_lower_bound);
+
+        timeline.contenders[1].ended_between = Some(TimeBounds {
+            after: Timestamp(400),
+            before: Some(Timestamp(700)),
+        });
+        let worst = worst_hold(&timeline, NOW).unwrap();
+        assert_eq!((worst.span, worst.is_lower_bound), (span(100, 400), true));
     }
 
     #[test]

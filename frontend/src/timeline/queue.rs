@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap, HashSet};
 
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::{LockTimeline, RecordedContender};
+use zooscope_protocol::history::{LockTimeline, RecordedContender, TimeBounds};
 use zooscope_protocol::item_history::ItemDot;
 use zooscope_protocol::queue::Claim;
 use zooscope_protocol::{SessionId, Timestamp};
@@ -27,6 +27,8 @@ pub struct ConsumerLane {
     pub long_claims: Vec<Span>,
     /// The end of its last claim, if the cause is known.
     pub last_end: Option<(Timestamp, ContenderEnd)>,
+    /// Set if that end was in a gap.
+    pub last_end_between: Option<TimeBounds>,
     /// The claims that ended in the last minute of the range. `None` if some may be missing.
     pub per_minute: Option<f64>,
 }
@@ -107,10 +109,14 @@ fn add_recorded_claims(
     for claim in &timeline.contenders {
         let lane = lane_of(lanes, claim.session, contender_name(claim));
         lane.last_end = claim.ended.filter(|end| *end <= timeline.to).zip(claim.end);
+        lane.last_end_between = claim.ended_between;
 
         if let Some(window) = window {
             let rate = lane.per_minute.get_or_insert(0.0);
-            if claim.ended.is_some_and(|end| window.contains(end)) {
+            if claim
+                .present_until()
+                .is_some_and(|end| window.contains(end))
+            {
                 *rate += 60_000.0 / window.span_ms() as f64;
             }
         }

@@ -6,9 +6,11 @@ use serde::de::DeserializeOwned;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
-use zooscope_protocol::duration::{Elapsed, format_duration, format_usual_hold};
+use zooscope_protocol::duration::{Bound, Elapsed, format_duration, format_usual_hold};
 use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
+use zooscope_protocol::history::{
+    LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
+};
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::queue::QueueSort;
@@ -610,43 +612,47 @@ fn history(mut timeline: LockTimeline) -> String {
     // Two whole dates leave no room for the client.
     let times = timeline.contenders.iter();
     let day = common_day(times.flat_map(|row| [row.acquired, row.ended]).flatten());
-    let time = |at: Option<Timestamp>| {
-        let text = cell(at.map(|at| format!("{at:#}")));
+    let exact_time = |at: Timestamp| {
+        let text = format!("{at:#}");
         let time_of_day = day.as_ref().and_then(|day| text.strip_prefix(day.as_str()));
         time_of_day.unwrap_or(&text).trim_start().to_owned()
+    };
+    let time = |at: Option<Timestamp>, bounds: Option<TimeBounds>| match bounds {
+        Some(bounds) => bounds.text(exact_time),
+        None => cell(at.map(exact_time)),
     };
     let open_gap = timeline.gaps.iter().find(|gap| gap.until.is_none());
     let seen_until = open_gap.map_or(timeline.to, |gap| gap.since);
 
     let rows = timeline.contenders.into_iter().map(|row| {
-        let end = row.ended.unwrap_or(seen_until);
-        let ends_in_gap = timeline.gaps.iter().any(|gap| gap.until == Some(end));
-        let is_cut_off = row.end.is_none() && timeline.gaps.iter().any(|gap| gap.since == end);
+        let is_unseen = row.ended.is_none() && open_gap.is_some();
+        let is_cut_off = is_unseen || (row.end.is_none() && row.ended_between.is_some());
 
-        // The client may have been there before the recording, and may have left at any time during a gap.
-        let measured = |from: Timestamp, until: Timestamp| {
-            let duration = format_duration(from.millis_until(until));
-            let is_whole = row.observed && !(is_cut_off && until == end);
-            match (is_whole, ends_in_gap && until == end) {
-                (true, false) => duration,
-                (true, true) => format!("≤ {duration}"),
-                (false, false) => format!("≥ {duration}"),
-                (false, true) => "unknown".to_owned(),
-            }
+        let measured = |from: Timestamp, until: Option<Timestamp>, bound: Bound| {
+            let bound = if is_unseen && until.is_none() {
+                Bound::AtLeast
+            } else {
+                bound
+            };
+            let millis = from.millis_until(until.unwrap_or(seen_until));
+            format!("{}{}", bound.sign(), format_duration(millis))
         };
 
         let claim_or_wait = match timeline.is_queue {
             true => cell(Some(&row.name)),
-            false => measured(row.joined, row.acquired.unwrap_or(end)),
+            false => measured(row.joined, row.waited_until(), row.wait_bound()),
         };
-        let held = cell(row.acquired.map(|at| measured(at, end)));
+        let held = cell(
+            row.acquired
+                .map(|at| measured(at, row.present_until(), row.hold_bound())),
+        );
         [
             cell(&row.identity),
             cell(row.session),
             claim_or_wait,
-            time(row.acquired),
+            time(row.acquired, row.acquired_between),
             held,
-            time(row.ended.filter(|_| !is_cut_off)),
+            time(row.ended, row.ended_between),
             result(&row, is_cut_off),
         ]
     });

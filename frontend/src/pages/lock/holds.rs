@@ -47,7 +47,7 @@ const COLUMNS: &[Column<Row<RecordedContender>>] = &[
 ];
 
 fn end_reason(contender: &RecordedContender) -> String {
-    match (contender.end, contender.ended) {
+    let reason = match (contender.end, contender.ended) {
         (Some(ContenderEnd::ConsoleAction), _) if contender.acquired.is_none() => {
             "removed by an action".to_owned()
         }
@@ -55,22 +55,38 @@ fn end_reason(contender: &RecordedContender) -> String {
             "session expired, may still be working".to_owned()
         }
         (Some(end), _) => text::contender_end(end),
+        (None, Some(_)) if contender.ended_between.is_some() => "ended".to_owned(),
         (None, Some(_)) => "unknown".to_owned(),
         (None, None) => UNKNOWN.to_owned(),
+    };
+
+    match (contender.ended_between, contender.acquired_between) {
+        (Some(ended), _) => format!("{reason} {}", ended.text(short_time)),
+        (None, Some(acquired)) if contender.ended.is_some() => {
+            format!("{reason}; acquired {}", acquired.text(short_time))
+        }
+        (None, Some(acquired)) => format!("acquired {}", acquired.text(short_time)),
+        (None, None) => reason,
     }
 }
 
 fn wait_duration(contender: &RecordedContender) -> String {
-    match contender.acquired.or(contender.ended) {
-        Some(end) => format_latency(contender.joined.millis_until(end)),
+    match contender.waited_until() {
+        Some(end) => {
+            let prefix = contender.wait_bound().sign();
+            format!(
+                "{prefix}{}",
+                format_latency(contender.joined.millis_until(end))
+            )
+        }
         None => "waiting".to_owned(),
     }
 }
 
 fn hold_duration(contender: &RecordedContender) -> String {
-    match (contender.acquired, contender.ended) {
+    match (contender.acquired, contender.present_until()) {
         (Some(acquired), Some(ended)) => {
-            let prefix = if contender.observed { "" } else { "≥ " };
+            let prefix = contender.hold_bound().sign();
             format!("{prefix}{}", format_latency(acquired.millis_until(ended)))
         }
         (Some(_), None) => "holds".to_owned(),
@@ -132,7 +148,7 @@ fn last_expiry(timeline: &LockTimeline) -> Option<String> {
     let expired = timeline.contenders.iter().filter(is_expired_holder);
     let last = expired.clone().max_by_key(|contender| contender.ended)?;
 
-    let time = short_time(last.ended?);
+    let time = text::change_time(last.ended?, last.ended_between, short_time);
     Some(text::expired_holder(
         &contender_name(last),
         &time,
@@ -181,6 +197,14 @@ fn worst_hold_note(worst: &WorstHold, releaser: Fetch<Option<String>>) -> AnyVie
     let end = worst
         .end
         .map(|end| format!(", then {}", text::contender_end(end)));
+    let end = match worst.ended_between {
+        Some(bounds) => Some(format!(
+            "{} {}",
+            end.as_deref().unwrap_or(", then ended"),
+            bounds.text(short_time)
+        )),
+        None => end,
+    };
     let by = move || releaser.value(|user| Some(format!(" by {}", user.as_ref()?)))?;
 
     view! {

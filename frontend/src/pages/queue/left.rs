@@ -37,20 +37,28 @@ const COLUMNS: &[Column<Row<LeftItem>>] = &[
     }),
     Column::new("c-wait right num", "Waited", |item| {
         text_of(item, |item| {
-            or_unknown(item.observed.then(|| format_latency(item.wait_ms)))
+            or_unknown(item.has_exact_end().then(|| format_latency(item.wait_ms)))
         })
         .into_any()
     }),
     Column::new("c-when right num", "Left at", |item| {
         text_of(item, |item| {
-            or_unknown(item.observed.then(|| short_time(item.left)))
+            or_unknown(item.has_exact_end().then(|| short_time(item.left)))
         })
         .into_any()
     }),
     Column::new("c-outcome soft fill", "Outcome", |item| {
-        text_of(item, text::item_departure).into_any()
+        text_of(item, outcome).into_any()
     }),
 ];
+
+fn outcome(item: &LeftItem) -> String {
+    let departure = text::item_departure(item);
+    match item.left_between {
+        Some(bounds) => format!("{departure} {}", bounds.text(short_time)),
+        None => departure,
+    }
+}
 
 /// `filter` gives a part of the name and a chain. While it is `None`, nothing is loaded.
 fn use_left_items(
@@ -248,14 +256,17 @@ pub(super) fn story(picture: QueuePicture, context: QueueContext, name: String) 
 fn step_line(step: ItemStep) -> AnyView {
     let ItemStep {
         at,
+        between,
         label,
         note,
         is_return,
     } = step;
+    let at = between.is_none().then_some(at);
+    let note = between.map(|bounds| bounds.text(short_time)).or(note);
 
     view! {
         <li class:returned=is_return>
-            <time class="quiet num" title=local_and_utc(at)>{short_time(at)}</time>
+            <time class="quiet num" title=at.map(local_and_utc)>{or_unknown(at.map(short_time))}</time>
             <div><p data-testid="item-step">{label}</p> <p class="quiet">{note}</p></div>
         </li>
     }

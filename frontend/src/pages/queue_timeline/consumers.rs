@@ -168,7 +168,8 @@ fn consumer_row(picture: QueuePicture, lane: LaneMemo, story: Option<Story>) -> 
 
     let end = move || {
         let (at, end) = lane.read().as_ref()?.last_end?;
-        let note = format!("{} at {}", end_label(end)?, short_time(at));
+        let time = text::change_time(at, lane.read().as_ref()?.last_end_between, short_time);
+        let note = format!("{} {time}", end_label(end)?);
         let left = percent(range.get().position(at));
         Some(
             view! { <span class="lane-bar lane-end" style:left=left><span class="lane-note">{note}</span></span> },

@@ -400,6 +400,7 @@ impl Recorder {
 
         // Reading may have found a damaged file.
         records.gaps = self.gaps_of(&directory, from, to);
+        records.all_gaps = self.gaps_of(&directory, Timestamp(i64::MIN), Timestamp(i64::MAX));
         records.thinned = self.thinned(from, to);
         records.thinned_claims = self.periods.lock().thinned_claims();
         records.known_until = to.min(self.clock.now());

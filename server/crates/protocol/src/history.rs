@@ -2,6 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::duration::Bound;
 use crate::ensemble::EnsembleMark;
 use crate::event::{ContenderEnd, EventNote};
 use crate::fact::Statement;
@@ -93,6 +94,37 @@ impl RecordingGap {
     }
 }
 
+/// The bounds of the time of a change that happened in a gap.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+pub struct TimeBounds {
+    pub after: Timestamp,
+    /// `None` if the gap continues.
+    pub before: Option<Timestamp>,
+}
+
+impl TimeBounds {
+    /// For a change that the console noticed in a gap or at its end. `None` if `at` is exact. `gaps` must be sorted and must not
+    /// overlap. Those that touch count as one.
+    pub fn of_change(at: Timestamp, gaps: &[RecordingGap]) -> Option<Self> {
+        let mut runs = gaps.chunk_by(|earlier, later| earlier.until == Some(later.since));
+        runs.find_map(|run| {
+            let after = run.first()?.since;
+            let before = run.last()?.until;
+            (after < at && before.is_none_or(|before| at <= before))
+                .then_some(Self { after, before })
+        })
+    }
+
+    /// `between 14:21:05 and 14:31:20`. `time` formats each bound.
+    pub fn text(self, time: impl Fn(Timestamp) -> String) -> String {
+        match self.before {
+            Some(before) => format!("between {} and {}", time(self.after), time(before)),
+            None => format!("after {}", time(self.after)),
+        }
+    }
+}
+
 /// Where a step through the recording ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
@@ -116,6 +148,8 @@ pub struct NearbyChanges {
 #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
 pub struct LockChange {
     pub at: Timestamp,
+    /// Set if it happened in a gap. `at` is then when the console noticed it.
+    pub between: Option<TimeBounds>,
     pub lock: ZnodePath,
     pub note: Statement<EventNote>,
 }
@@ -202,6 +236,40 @@ pub struct RecordedContender {
     /// Whether the console saw its arrival and, if it acquired the lock, the acquisition. Otherwise the times are those at which
     /// the console found it, except that a waiter has joined when its znode was created.
     pub observed: bool,
+    /// Set if it acquired the lock in a gap, so that `acquired` is not exact.
+    pub acquired_between: Option<TimeBounds>,
+    /// Set if it ended in a gap, so that `ended` is not exact. A waiter may have held the lock in that gap.
+    pub ended_between: Option<TimeBounds>,
+}
+
+impl RecordedContender {
+    /// Its end, or the start of the gap in which it ended. `None` if it is still there.
+    pub fn present_until(&self) -> Option<Timestamp> {
+        self.ended_between.map(|bounds| bounds.after).or(self.ended)
+    }
+
+    /// The end of its wait, or the start of the gap in which that ended. `None` if it still waits.
+    pub fn waited_until(&self) -> Option<Timestamp> {
+        let acquired = self.acquired_between.map(|bounds| bounds.after);
+        acquired.or(self.acquired).or(self.present_until())
+    }
+
+    /// For the time from `joined` to [`Self::waited_until`].
+    pub fn wait_bound(&self) -> Bound {
+        match self.acquired {
+            Some(_) if self.observed && self.acquired_between.is_none() => Bound::Exact,
+            None if self.observed && self.ended_between.is_none() => Bound::Exact,
+            _ => Bound::AtLeast,
+        }
+    }
+
+    /// For the time from `acquired` to [`Self::present_until`].
+    pub fn hold_bound(&self) -> Bound {
+        match self.observed && self.acquired_between.or(self.ended_between).is_none() {
+            true => Bound::Exact,
+            false => Bound::AtLeast,
+        }
+    }
 }
 
 /// The acquisitions of a lock in about 120 columns of time.

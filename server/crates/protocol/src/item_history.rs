@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::history::Percentiles;
+use crate::history::{Percentiles, TimeBounds};
 use crate::redact::already_restricted;
 use crate::{ActionKind, SessionId, Timestamp};
 
@@ -29,6 +29,8 @@ pub struct LeftItem {
     pub left: Timestamp,
     /// False if it left during a gap of the recording. `left` is then the end of the gap.
     pub observed: bool,
+    /// Set if it left in a gap.
+    pub left_between: Option<TimeBounds>,
     /// From when it was added, or became due, until its first claim or else until it left.
     pub wait_ms: u64,
     /// The claims that the console saw, the oldest first. Of more than ten, the first and the last nine.
@@ -39,6 +41,13 @@ pub struct LeftItem {
     pub chain: Option<u64>,
     /// The action that moved or deleted it.
     pub removed_by: Option<ItemAction>,
+}
+
+impl LeftItem {
+    /// Whether `left` is the time at which it left.
+    pub fn has_exact_end(&self) -> bool {
+        self.observed && self.left_between.is_none()
+    }
 }
 
 /// A time in which a consumer had an item.
@@ -52,6 +61,8 @@ pub struct ItemClaim {
     pub taken: Timestamp,
     /// When the item went back to the queue. `None` if the consumer had it until it left.
     pub returned: Option<Timestamp>,
+    /// Set if it went back in a gap, so that `returned` is not exact.
+    pub returned_between: Option<TimeBounds>,
     /// The action that took the item from this consumer.
     pub returned_by: Option<ItemAction>,
 }

@@ -6,8 +6,8 @@ use std::path::Path;
 use rusqlite::Connection;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::Revision;
-use zooscope_protocol::event::ContenderStep;
-use zooscope_protocol::history::{Direction, LockChange};
+use zooscope_protocol::event::{ContenderStep, EventNote};
+use zooscope_protocol::history::{Direction, LockChange, RecordingGap, TimeBounds};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
 
 use super::block::Row;
@@ -47,6 +47,7 @@ impl Recorder {
             }
         }
 
+        let gaps = self.all_gaps();
         self.read(move |periods| {
             let mut changes = Vec::new();
             for file in &files {
@@ -58,12 +59,31 @@ impl Recorder {
             }
 
             changes.truncate(query.limit);
+            for change in &mut changes {
+                add_bounds(change, &gaps);
+            }
             if query.direction == Direction::Previous {
                 changes.reverse();
             }
             Ok(changes)
         })
         .await
+    }
+}
+
+/// A change in a gap has no exact time, and neither has the wait that it ends.
+fn add_bounds(change: &mut LockChange, gaps: &[RecordingGap]) {
+    change.between = TimeBounds::of_change(change.at, gaps);
+
+    if change.between.is_some()
+        && let Some(EventNote::Lock {
+            client,
+            kind,
+            step: ContenderStep::Acquired { .. },
+        }) = change.note.fact().cloned()
+    {
+        let step = ContenderStep::Acquired { waited_ms: None };
+        change.note = EventNote::Lock { client, kind, step }.into();
     }
 }
 
@@ -155,6 +175,7 @@ fn read_nearest(
 
         Some(LockChange {
             at,
+            between: None,
             lock,
             note: note.into(),
         })

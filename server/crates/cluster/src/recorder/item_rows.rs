@@ -7,6 +7,7 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zooscope_model::{Departure, PastClaim, Record};
+use zooscope_protocol::history::{RecordingGap, TimeBounds};
 use zooscope_protocol::item_history::{ItemAction, ItemClaim, LeftItem};
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath, Zxid};
@@ -113,6 +114,7 @@ pub(super) fn left_item(
     row: &Row,
     addresses: &BTreeMap<SessionId, String>,
     reader: &dyn Reader,
+    gaps: &[RecordingGap],
 ) -> Option<LeftItem> {
     let (summary, mut claims): (ItemSummary, Vec<StoredClaim>) =
         postcard::from_bytes(&row.record.data).ok()?;
@@ -137,6 +139,9 @@ pub(super) fn left_item(
                 .or_else(|| address.cloned()),
             taken: Timestamp(added.0.saturating_add_unsigned(claim.taken_after_ms)),
             returned: claim.returned,
+            returned_between: claim
+                .returned
+                .and_then(|at| TimeBounds::of_change(at, gaps)),
             returned_by: claim.returned_by.and_then(StoredAction::parse),
         }
     };
@@ -146,6 +151,7 @@ pub(super) fn left_item(
         added,
         left: row.since,
         observed: row.is_observed,
+        left_between: TimeBounds::of_change(row.since, gaps),
         wait_ms: summary.wait_ms,
         claims: claims.into_iter().map(describe).collect(),
         returns: returns.saturating_add(other_returns),

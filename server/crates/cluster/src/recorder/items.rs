@@ -58,6 +58,7 @@ impl Recorder {
         query: ItemsQuery,
         reader: impl Reader + Send + 'static,
     ) -> Result<LeftItems, Refusal> {
+        let gaps = self.all_gaps();
         self.read(move |periods| {
             let text = query.text.to_lowercase();
             let is_wanted = |row: &Row| {
@@ -76,7 +77,7 @@ impl Recorder {
             );
             let since = scan.run(periods, |row, addresses| {
                 if is_wanted(row) {
-                    items.extend(left_item(row, addresses, &reader));
+                    items.extend(left_item(row, addresses, &reader, &gaps));
                 }
                 match items.len() > query.limit {
                     true => ControlFlow::Break(()),

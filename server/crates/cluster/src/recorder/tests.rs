@@ -6,7 +6,7 @@ use zooscope_model::views::Query;
 use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
 use zooscope_protocol::fact::Wording as _;
 use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
-use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap};
+use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap, TimeBounds};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{
@@ -497,7 +497,7 @@ fn gaps_lie_between_files_that_do_not_continue_each_other() {
 }
 
 #[test]
-fn gaps_do_not_overlap() {
+fn gaps_do_not_overlap_and_bound_their_changes() {
     let gap = |since, until| RecordingGap {
         since: Timestamp(since),
         until: Some(Timestamp(until)),
@@ -514,6 +514,12 @@ fn gaps_do_not_overlap() {
         periods.gaps(),
         [gap(120, 130), gap(190, 300), gap(300, 400)]
     );
+
+    let bounds = |at| TimeBounds::of_change(Timestamp(at), &periods.gaps());
+    let text = |at| bounds(at).unwrap().text(|time| time.0.to_string());
+    assert_eq!(text(130), "between 120 and 130");
+    assert_eq!(text(400), "between 190 and 400");
+    assert_eq!([120, 131, 401].map(bounds), [None; 3]);
 }
 
 #[test]

@@ -3,7 +3,10 @@
 use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
-use zooscope_protocol::history::{LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::{
+    LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
+};
 use zooscope_protocol::{ClusterInfo, LockMode, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::durations::{Observation, Tenure};
@@ -19,6 +22,8 @@ pub struct LockRecords {
     /// The end of the range, or the present if that is earlier.
     pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
+    /// Also those outside the range, because contenders outlast it.
+    pub(super) all_gaps: Vec<RecordingGap>,
     pub(super) thinned: Vec<ThinnedPeriod>,
     /// Those of the whole recording. They replace `thinned` if the path is that of a queue.
     pub(super) thinned_claims: Vec<ThinnedPeriod>,
@@ -40,6 +45,7 @@ impl LockRecords {
             to,
             known_until: to,
             gaps: Vec::new(),
+            all_gaps: Vec::new(),
             thinned: Vec::new(),
             thinned_claims: Vec::new(),
             short_claims: Vec::new(),
@@ -190,6 +196,7 @@ impl LockRecords {
             to,
             known_until,
             gaps,
+            all_gaps,
             thinned,
             contenders,
             superseded,
@@ -264,7 +271,7 @@ impl LockRecords {
         let end = |contender: &RecordedContender| contender.ended.unwrap_or(to);
         let mut contenders: Vec<RecordedContender> = contenders
             .into_iter()
-            .map(|(record, member)| recorded_contender(&record, member))
+            .map(|(record, member)| recorded_contender(&record, member, &all_gaps))
             .collect();
         let left_out = contenders.len().saturating_sub(limit);
 
@@ -324,7 +331,34 @@ fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
     }
 }
 
-fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender {
+fn recorded_contender(
+    record: &ZnodeRecord,
+    member: Member,
+    gaps: &[RecordingGap],
+) -> RecordedContender {
+    // A holder that is older than the gap, and was first seen after it, may have held the lock before it.
+    let may_have_held = |bounds: &TimeBounds| {
+        record.acquired == Some(record.since)
+            && (!member.has_stat() || member.created < bounds.after)
+    };
+    let acquired_between = record
+        .acquired
+        .and_then(|at| TimeBounds::of_change(at, gaps))
+        .filter(|bounds| !may_have_held(bounds));
+
+    // An end between two files has the last time at which the contender was still there.
+    let ended_between = record.until.and_then(|until| {
+        let gone = until.0.saturating_add(i64::from(!record.is_end_observed));
+        TimeBounds::of_change(Timestamp(gone), gaps)
+    });
+
+    // A waiter that vanished in a gap may have got the lock instead of giving up.
+    let has_vanished = record.acquired.is_none() && ended_between.is_some();
+    let end = match record.end {
+        Some(ContenderEnd::Released | ContenderEnd::ReleasedOrClosed) if has_vanished => None,
+        end => end,
+    };
+
     RecordedContender {
         joined: joined(record, &member),
         name: member.name,
@@ -335,8 +369,10 @@ fn recorded_contender(record: &ZnodeRecord, member: Member) -> RecordedContender
         location: member.location,
         acquired: record.acquired,
         ended: record.until,
-        end: record.end,
+        end,
         observed: record.is_observed,
+        acquired_between,
+        ended_between,
     }
 }
 
