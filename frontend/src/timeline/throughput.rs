@@ -6,10 +6,13 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{LockThroughput, RecordingGap};
 
 use crate::timeline::shapes::HEIGHT;
-use crate::timeline::{Shape, Span, TimeRange, without_gaps};
+use crate::timeline::{Shape, Span, TimeRange, scale_top, without_gaps};
 
 /// The same as for the live rate of a lock, so that the line ends at that figure.
 pub const RATE_WINDOW_MS: u64 = 30_000;
+
+/// The console catches up for this long after a gap, and dates what it finds too late.
+const CATCH_UP_MS: u64 = 2_000;
 
 /// A trailing average.
 #[derive(Clone, Debug, Default, PartialEq)]
@@ -41,17 +44,38 @@ impl Throughput {
         };
         let recorded: Vec<Vec<Span>> = (0..column_count).map(recorded).collect();
 
+        let is_clear_of_gaps = |column: usize| {
+            let start = Timestamp(counts.from.0 + column as i64 * column_ms as i64);
+            gaps.iter().all(|gap| {
+                start.millis_until(gap.since) >= column_ms
+                    || gap
+                        .until
+                        .is_some_and(|until| until.millis_until(start) >= CATCH_UP_MS)
+            })
+        };
+        // A long column is hardly affected by a gap, if enough of it is recorded.
+        let sample = |(column, parts): (usize, &Vec<Span>)| {
+            let millis: u64 = parts
+                .iter()
+                .map(|(start, end)| start.millis_until(*end))
+                .sum();
+            let count = counts.acquisitions.get(column).copied().unwrap_or(0);
+            let is_reliable = millis >= RATE_WINDOW_MS || (millis > 0 && is_clear_of_gaps(column));
+            is_reliable.then_some((count, millis))
+        };
+        let samples: Vec<Option<(u64, u64)>> = recorded.iter().enumerate().map(sample).collect();
+
         let column = |(last, parts): (usize, &Vec<Span>)| {
             let span = (parts.first()?.0, parts.last()?.1);
 
             // At the beginning the window looks ahead, because an average of a few seconds would only show noise.
             let first = (last + 1).saturating_sub(window);
             let length = (last + 1 - first).max(window / 3);
-            let parts = recorded.iter().skip(first).take(length).flatten();
-            let millis: u64 = parts.map(|(start, end)| start.millis_until(*end)).sum();
-            let count: u64 = counts.acquisitions.iter().skip(first).take(length).sum();
+            let averaged = samples.iter().skip(first).take(length).flatten();
+            let count: u64 = averaged.clone().map(|(count, _)| count).sum();
+            let millis: u64 = averaged.map(|(_, millis)| millis).sum();
 
-            Some((span, count as f64 * 60_000.0 / millis.max(1) as f64))
+            (millis > 0).then(|| (span, count as f64 * 60_000.0 / millis as f64))
         };
 
         Self {
@@ -83,10 +107,15 @@ impl Throughput {
         (count > 0).then(|| earlier.map(|(_, rate)| rate).sum::<f64>() / count as f64)
     }
 
+    /// The upper end of the scale.
+    pub fn top(&self) -> f64 {
+        let rates = self.columns.iter().flatten().map(|(_, rate)| *rate);
+        scale_top(rates.fold(0.0, f64::max))
+    }
+
     /// An area and its line, on a scale from zero. Both break where nothing is recorded.
     pub fn shapes(&self, range: TimeRange) -> Vec<Shape> {
-        let rates = self.columns.iter().flatten().map(|(_, rate)| *rate);
-        let top = rates.fold(f64::MIN_POSITIVE, f64::max);
+        let top = self.top();
         let y = |rate: f64| HEIGHT * (1.0 - rate / top);
 
         let mut lines = String::new();
@@ -162,6 +191,23 @@ mod tests {
 
         let shapes = throughput.shapes(TimeRange::ending_at(known.1, 40_000));
         assert_eq!(shapes[1].1.matches('M').count(), 2);
+    }
+
+    #[test]
+    fn catching_up_after_a_gap_is_no_peak() {
+        let gap = RecordingGap {
+            since: Timestamp(10_000),
+            until: Some(Timestamp(28_000)),
+            cause: Statement::without_fact(GapCauseCode::Disconnected, String::new()),
+        };
+        let known = (Timestamp(0), Timestamp(30_000));
+        let burst = counts(vec![10, 3, 32]);
+
+        assert_eq!(
+            Throughput::new(&burst, known, &[gap]).last_rate(),
+            Some(60.0)
+        );
+        assert_eq!(Throughput::new(&burst, known, &[]).last_rate(), Some(90.0));
     }
 
     #[test]
