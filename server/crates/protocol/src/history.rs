@@ -305,7 +305,7 @@ pub struct LockDurations {
     /// From the end of a holder to the next acquisition, while others waited.
     pub hand_over: Option<Percentiles>,
     /// The number of holds by duration, in eight buckets for each power of ten. Bucket `i` begins at 10^(i/8) ms. Durations of
-    /// 0 ms are left out. The list ends with the last bucket that is not empty.
+    /// 0 ms are in the first. The list ends with the last bucket that is not empty.
     pub held_histogram: Vec<u32>,
     /// The number of waits, in the same buckets.
     pub waited_histogram: Vec<u32>,

@@ -197,7 +197,7 @@ pub(super) fn distribution(millis: impl Iterator<Item = u64>) -> (Option<Percent
 fn histogram(samples: &[Sample]) -> Vec<u32> {
     let mut counts = Vec::new();
 
-    for sample in samples.iter().filter(|sample| sample.millis > 0) {
+    for sample in samples {
         let bucket = histogram_position(sample.millis) as usize;
         counts.resize(counts.len().max(bucket + 1), 0);
         counts[bucket] += 1;
@@ -273,6 +273,11 @@ mod tests {
             summarize((1..=200).rev().collect()),
             Some((100, 190, 198, 200))
         );
+    }
+
+    #[test]
+    fn histogram_includes_zeros() {
+        assert_eq!(distribution([0, 0, 2].into_iter()).1, [2, 0, 1]);
     }
 
     #[test]

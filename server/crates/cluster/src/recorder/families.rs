@@ -126,7 +126,8 @@ impl Histogram {
 
     /// The counts in the buckets of a chart.
     fn bars(&self) -> Vec<u32> {
-        let mut bars: Vec<u32> = Vec::new();
+        let zeros = u32::try_from(self.zeros).unwrap_or(u32::MAX);
+        let mut bars = Vec::from_iter((zeros > 0).then_some(zeros));
         for (bucket, count) in &self.buckets {
             let bar = usize::from(bucket / BUCKETS_PER_BAR);
             bars.resize(bars.len().max(bar + 1), 0);
