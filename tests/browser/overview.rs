@@ -44,9 +44,9 @@ async fn overview_shows_problems_first() {
     kazoo.start_acquiring("ann/app/mail").await;
     zookeeper::wait_for_children(&observer, "/app/mail", 2).await;
     browser
-        .wait_for_texts(TILES, &["of 1 waiting", "in 0 queues"])
+        .wait_for_texts(TILES, &["(0 blocked)", "in 0 queues"])
         .await;
-    browser.wait_for_exact_text(".tile-figure", "0").await;
+    browser.wait_for_exact_text(".tile-figure", "1").await;
     browser
         .wait_for_exact_text("[data-testid=all-locks]", "All 2 locks")
         .await;

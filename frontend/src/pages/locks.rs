@@ -170,7 +170,7 @@ pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Ti
 
     let note = move || match rate.get() {
         Some(_) => "per second".to_owned(),
-        None => "not measured".to_owned(),
+        None => "no current rate".to_owned(),
     };
 
     Tile {

@@ -12,7 +12,7 @@ use crate::format::{Level, location_facts, member_name};
 use crate::memo::memo;
 use crate::pages::lanes::{LockState, session_link};
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, OpenProblems};
+use crate::state::{ClusterState, OpenProblems, shows_files};
 use crate::text::{self, HeadlinePart};
 use crate::timeline::is_long_wait;
 
@@ -195,7 +195,11 @@ fn hold_facts(state: LockState) -> AnyView {
     let is_held = move || state.has_holds();
 
     let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
-    let usual = memo(move |_| text::usual_hold(lock.read().as_ref()?));
+    // The usual hold is not recorded, and today's would contradict the percentiles of the past.
+    let usual = memo(move |_| {
+        text::usual_hold(lock.read().as_ref()?)
+            .filter(|_| state.clock.moment.get().is_none() || shows_files())
+    });
     let hold = move || {
         view! {
             <span>

@@ -40,13 +40,13 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
         let worst = summary.top_locks.iter().map(lock_level).max();
         worst.filter(|_| is_blocked).unwrap_or(Level::Ok)
     });
-    let blocked = Tile {
-        label: "Clients blocked",
-        figure: figure(|summary| Some(format_number(summary.blocked.into()))),
+    let waiting = Tile {
+        label: "Clients waiting",
+        figure: figure(|summary| Some(format_number(summary.waiter_count.into()))),
         note: note(|summary| {
             Some(format!(
-                "of {} waiting",
-                format_number(summary.waiter_count.into())
+                "({} blocked)",
+                format_number(summary.blocked.into())
             ))
         }),
         level: level.into(),
@@ -83,7 +83,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
 
     let latency = untrack(capabilities).servers.then(latency_tile);
     tiles(
-        [blocked, acquisitions, queued]
+        [waiting, acquisitions, queued]
             .into_iter()
             .chain(latency)
             .collect(),

@@ -78,10 +78,12 @@ pub fn format_duration(millis: u64) -> String {
 
 /// The usual hold of a lock: `0.4 s`, or `under 0.5 s, estimated`.
 pub fn format_usual_hold(millis: u32, is_estimate: bool) -> String {
-    let duration = format_duration(millis.into());
     match is_estimate {
-        true => format!("under {duration}, estimated"),
-        false => duration,
+        true => format!(
+            "under {}, estimated",
+            format_duration(millis.max(100).into())
+        ),
+        false => format_usual_claim(millis),
     }
 }
 
