@@ -412,6 +412,8 @@ fn follow_focus(graph: GraphView, key: StoredValue<Node>, element: NodeRef<lepto
 fn node_level(node: &WaitNode) -> Level {
     match node.deadlocked {
         true => Level::Critical,
+        // A waiter is amber, as in the lanes.
+        false if node.holds.is_empty() => harm_level(node.harm_level).min(Level::Warn),
         false => harm_level(node.harm_level),
     }
 }

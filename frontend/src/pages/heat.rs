@@ -8,14 +8,16 @@ use zooscope_protocol::history::{ContentionBy, ContentionMap};
 use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use crate::components::{Plot, Quantity, Trend, dynamic, gap_legend, legend_entry, time_shapes};
-use crate::format::{UNKNOWN, format_average, or_unknown};
+use crate::components::{
+    Plot, Quantity, Trend, dynamic, gap_legend, legend_entry, problem_level, time_shapes,
+};
+use crate::format::{Level, UNKNOWN, format_average, or_unknown};
 use crate::memo::memo;
 use crate::router::Router;
-use crate::state::{Rewind, Toasts};
+use crate::state::{OpenProblems, Rewind, Toasts};
 use crate::timeline::{
-    HEAT_LEVELS, Steps, acquisition_rates, average_waiters, busiest_moment, heat_shapes,
-    mark_shapes,
+    CHART_WIDTH, HEAT_LEVELS, Shape, Steps, TimeRange, acquisition_rates, average_waiters,
+    busiest_moment, frame, heat_shapes, mark_shapes,
 };
 use crate::{api, text};
 
@@ -87,11 +89,31 @@ pub(super) fn heat_legend() -> AnyView {
     .into_any()
 }
 
+/// Covers the time since the lock's worst open problem began. Reactive.
+fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<Shape> {
+    let problem = problems.find(|problem| {
+        let mut findings = problem.symptoms.iter().chain([&problem.finding]);
+        findings.any(|finding| finding.locks().iter().any(|path| path.as_str() == lock))
+    })?;
+
+    let class = match problem_level(&problem) {
+        Level::Critical => "band-critical",
+        Level::Warn => "band-warn",
+        Level::Info | Level::Ok => return None,
+    };
+    let left = range.position(problem.began.or(problem.since)?);
+    Some((class, frame((left, CHART_WIDTH))))
+}
+
 /// The waiters over time. All strips of a page share their scale and their cursor.
 pub(super) fn heat_strip(name: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
+
+    let problems = expect_context::<OpenProblems>();
+    let lock = name.clone();
+    let band = memo(move |_| problem_band(problems, &lock, rewind.axis()));
 
     let trend = waiter_trend(Some(name.clone()));
     let value = move |at: Timestamp| {
@@ -110,7 +132,13 @@ pub(super) fn heat_strip(name: String) -> AnyView {
 
     let shapes = move || {
         let trend = trend.read();
-        heat_shapes(&trend.steps, trend.range, rewind.most_waiters.get())
+        let mut shapes = Vec::from_iter(band.get());
+        shapes.extend(heat_shapes(
+            &trend.steps,
+            trend.range,
+            rewind.most_waiters.get(),
+        ));
+        shapes
     };
     let marks = move || {
         let marks = rewind.with_map(|map| mark_shapes(rewind.axis(), &map.marks));
