@@ -24,6 +24,7 @@ use crate::components::{
 };
 use crate::format::format_number;
 use crate::memo::memo;
+use crate::router::{Router, ZOOM};
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
@@ -263,10 +264,32 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
             <p class="legend soft">{dynamic(legend)} {dynamic(move || gap_legend(&state.recording.gap_sides()))}</p>
             <span class="spacer"></span>
             <span class="lanes-hint quiet">{text::CHART_HINT}</span>
+            {onset_button(state)}
             {range_control(has_span_control)}
         </header>
     }
     .into_any()
+}
+
+/// A long hang squeezes the rhythm before it and the arrival of the waiters into a few pixels.
+fn onset_button(state: LockState) -> AnyView {
+    const SPAN_MS: i64 = 40_000;
+
+    let router = expect_context::<Router>();
+    let onset = memo(move |_| {
+        let since = state.blocked_since()?;
+        let now = state.now();
+        (now.0 - since.0 > 2 * SPAN_MS).then(|| TimeRange::around(since, SPAN_MS, now))
+    });
+
+    let button = move || {
+        let range = onset.get()?;
+        let zoom = move |_| router.set_query(ZOOM, &range.to_url());
+        Some(
+            view! { <button type="button" class="button small" on:click=zoom>"Zoom to start"</button> },
+        )
+    };
+    dynamic(button).into_any()
 }
 
 /// Stays above the lanes while they scroll. Its plot lies over all of them.
