@@ -26,6 +26,16 @@ pub(crate) enum Unit {
 }
 
 impl Unit {
+    /// The upper end of a scale, round in the unit of its label.
+    fn top(self, highest: f64) -> f64 {
+        let step = match self {
+            Self::Microseconds if highest > 60e6 => 60e6,
+            Self::Bytes => 1024_f64.powi(highest.max(1.0).log2() as i32 / 10),
+            Self::Count | Self::Microseconds => 1.0,
+        };
+        scale_top(highest / step) * step
+    }
+
     pub(crate) fn format(self, value: f64) -> String {
         match self {
             Self::Count => format_average(value),
@@ -154,7 +164,7 @@ fn panel_view(panel: Panel, range: TimeRange, gaps: &[(f64, f64)]) -> AnyView {
         .iter()
         .filter_map(|series| series.steps.highest());
     let highest = highest.reduce(f64::max);
-    let top = scale_top(highest.unwrap_or_default());
+    let top = panel.unit.top(highest.unwrap_or_default());
     // Without data there is no scale.
     let label = |value| view! { <span>{highest.map(|_| panel.unit.format(value))}</span> };
     let scale = [top, top / 2.0, 0.0].map(label);

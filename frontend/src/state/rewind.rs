@@ -30,8 +30,8 @@ const MAX_INCIDENTS: u32 = 200;
 
 #[rustfmt::skip]
 pub(crate) static CHART_SPANS: [UrlOption<i64>; 4] = [
+    UrlOption { value: HOUR_MS / 12, in_url: "5m", label: "5m" },
     UrlOption { value: HOUR_MS, in_url: "", label: "1h" },
-    UrlOption { value: 6 * HOUR_MS, in_url: "6h", label: "6h" },
     UrlOption { value: DAY_MS, in_url: "24h", label: "24h" },
     UrlOption { value: 7 * DAY_MS, in_url: "7d", label: "7d" },
 ];
