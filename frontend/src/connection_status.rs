@@ -172,7 +172,7 @@ mod tests {
                 total: 0
             }
             .label(),
-            "scanning · 1\u{202f}200"
+            "scanning · 1,200"
         );
         assert_eq!(
             ConnectionStatus::Scanning {

@@ -73,14 +73,14 @@ pub fn format_rate(per_second: Option<f64>) -> String {
     or_unknown(per_second.map(format_average))
 }
 
-/// `1 204`, with a narrow no-break space.
+/// `1,204`.
 pub fn format_number(number: u64) -> String {
     let digits = number.to_string();
-    let mut text = String::with_capacity(digits.len() + digits.len() / 3 * 3);
+    let mut text = String::with_capacity(digits.len() + digits.len() / 3);
 
     for (index, digit) in digits.chars().enumerate() {
         if index > 0 && (digits.len() - index).is_multiple_of(3) {
-            text.push('\u{202f}');
+            text.push(',');
         }
         text.push(digit);
     }
@@ -216,8 +216,8 @@ mod tests {
     fn numbers_are_grouped_by_three() {
         assert_eq!(format_number(7), "7");
         assert_eq!(format_number(999), "999");
-        assert_eq!(format_number(1_204), "1\u{202f}204");
-        assert_eq!(format_number(12_345_678), "12\u{202f}345\u{202f}678");
+        assert_eq!(format_number(1_204), "1,204");
+        assert_eq!(format_number(12_345_678), "12,345,678");
     }
 
     #[test]

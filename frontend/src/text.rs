@@ -83,7 +83,7 @@ pub const NO_NODE_BODY: &str =
     "It was deleted or never created. This page updates when it is created.";
 pub const CHOOSE_BODY: &str =
     "Select a znode in the tree. Move with the arrow keys, or type the beginning of a name.";
-pub const SORTED_BY_NAME: &str = "More than 10\u{202f}000 children are sorted by name.";
+pub const SORTED_BY_NAME: &str = "More than 10,000 children are sorted by name.";
 pub const NOT_READABLE: &str = "The console is not allowed to read this znode.";
 pub const NOT_READABLE_FIXES: [&str; 3] = [
     "Give the console credentials that the ACL names.",
@@ -121,7 +121,7 @@ pub fn saved_meanwhile(author: Option<&str>, new: i32, edited: i32) -> String {
 
 // Search.
 pub const SEARCH_LIMITS: &str = "All terms must match. The first 4 KiB of a znode's data are searched, and the rest on request. Compressed data is not searched.";
-pub const ALL_DATA_LIMITS: &str = "A search of all data pauses after 10\u{202f}000 large znodes or 256 MiB. Compressed data is not searched.";
+pub const ALL_DATA_LIMITS: &str = "A search of all data pauses after 10,000 large znodes or 256 MiB. Compressed data is not searched.";
 
 // Review dialog.
 pub const CHANGED_BODY: &str = "Nothing was changed. Review the new plan below, then accept it.";
@@ -530,8 +530,8 @@ mod tests {
                 ..SearchPage::default()
             })
         };
-        assert_eq!(progress(20), "No matches in 20 of 9\u{202f}000 znodes");
-        assert_eq!(progress(9_000), "No matches in 9\u{202f}000 znodes");
+        assert_eq!(progress(20), "No matches in 20 of 9,000 znodes");
+        assert_eq!(progress(9_000), "No matches in 9,000 znodes");
     }
 
     #[test]

@@ -204,7 +204,7 @@ async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client
 
     open_screen(browser, console, &format!("lock?path={CROWD}")).await;
     browser
-        .wait_for_exact_text("[data-testid=waiter-count]", "1\u{202f}000")
+        .wait_for_exact_text("[data-testid=waiter-count]", "1,000")
         .await;
     browser.wait_for_texts(WAITER, &["next"]).await;
     assert!(

@@ -40,7 +40,7 @@ async fn tree_shows_large_directory_and_html_as_text() {
 
     open_screen(&browser, &console, "tree").await;
     browser
-        .wait_for_text(&row_selector("tree", "/big"), "100\u{202f}000")
+        .wait_for_text(&row_selector("tree", "/big"), "100,000")
         .await;
 
     let rows = row_paths(&browser, "tree").await;

@@ -12,7 +12,7 @@ use crate::helpers::wait_until_live;
 const SCREEN_STATE: &str = "
     const texts = (selector, read) => [...document.querySelectorAll(selector)].map(read);
     return JSON.stringify({
-        titles: texts('h1', title => title.textContent.replace(/[0-9\\u202f]+$/, '')),
+        titles: texts('h1', title => title.textContent.replace(/[0-9,]+$/, '')),
         rows: texts('[data-row]', row => row.dataset.path + ' ' + row.matches('.chosen'))
             .filter(row => !row.startsWith('/') || row.startsWith('/addresses')),
         pressed: texts('main :is([aria-pressed=true], [aria-sort])', button => button.textContent),
