@@ -40,6 +40,8 @@ struct GraphView {
     diagram: Memo<Diagram>,
     layout: Memo<Layout>,
     is_outline: Memo<bool>,
+    /// The cycle of one deadlock never grows, so it may fill the panel.
+    is_cycle: bool,
     /// The selected session and everything that waits for it.
     highlighted: Memo<Option<BTreeSet<Node>>>,
     selected: Memo<Option<SessionId>>,
@@ -54,7 +56,7 @@ struct GraphView {
 }
 
 impl GraphView {
-    fn new(waits: Memo<WaitGraph>, selected: Memo<Option<String>>) -> Self {
+    fn new(waits: Memo<WaitGraph>, selected: Memo<Option<String>>, is_cycle: bool) -> Self {
         let selected = memo(move |_| selected.read().as_ref()?.parse::<SessionId>().ok());
         let expanded = RwSignal::new(BTreeSet::new());
         let diagram = memo(move |_| build_diagram(&waits.read(), &expanded.read(), selected.get()));
@@ -80,6 +82,7 @@ impl GraphView {
             diagram,
             layout,
             is_outline,
+            is_cycle,
             highlighted,
             selected,
             expanded,
@@ -108,7 +111,10 @@ impl GraphView {
 
         if width > 0.0 {
             let window = (width, height.max(MAX_HEIGHT.min(diagram_height)));
-            self.pan_zoom.set(PanZoom::fit(diagram, window, min_scale));
+            let fitted = PanZoom::fit(diagram, window, min_scale);
+            let enlarged =
+                PanZoom::enlarged(diagram, (width, MAX_HEIGHT)).filter(|_| self.is_cycle);
+            self.pan_zoom.set(enlarged.unwrap_or(fitted));
         }
     }
 
@@ -198,8 +204,9 @@ fn follow_narrow_window() -> Memo<bool> {
 pub(crate) fn wait_graph_view(
     waits: Memo<WaitGraph>,
     selected: Memo<Option<String>>,
+    is_cycle: bool,
 ) -> impl IntoView {
-    let graph = GraphView::new(waits, selected);
+    let graph = GraphView::new(waits, selected, is_cycle);
     let GraphView {
         diagram,
         layout,

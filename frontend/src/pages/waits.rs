@@ -41,7 +41,7 @@ pub(crate) fn Waits() -> impl IntoView {
         }
         ListState::Rows => view! {
             {deadlock_list(deadlocks)}
-            {graph::wait_graph_view(waits, selected)}
+            {graph::wait_graph_view(waits, selected, false)}
             {dynamic(omitted_note)}
             {edge_table(waits)}
         }

@@ -113,6 +113,23 @@ impl PanZoom {
         }
     }
 
+    /// Enlarges a diagram and centres it horizontally. `None` if `window` has no room for that.
+    pub fn enlarged(diagram: (f64, f64), window: (f64, f64)) -> Option<Self> {
+        const MAX_ENLARGEMENT: f64 = 1.6;
+
+        let (width, height) = diagram;
+        let (window_width, window_height) = window;
+        let scale = (window_width / width)
+            .min(window_height / height)
+            .min(MAX_ENLARGEMENT);
+
+        (scale > 1.0).then_some(Self {
+            x: (window_width - width * scale) / 2.0,
+            y: 0.0,
+            scale,
+        })
+    }
+
     pub fn panned(self, (right, down): (f64, f64)) -> Self {
         Self {
             x: self.x + right,

@@ -38,7 +38,7 @@ pub(super) fn cycle_panel(problem: ProblemMemo) -> AnyView {
                     <h2>"Cycle"</h2>
                     <span class="soft">"Each arrow points from a waiter to the holder"</span>
                 </header>
-                {wait_graph_view(graph, selected)}
+                {wait_graph_view(graph, selected, true)}
                 {dynamic(omitted_note)}
             </section>
         }
