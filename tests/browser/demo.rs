@@ -224,6 +224,9 @@ async fn hints_commands_and_completion_guide_the_user() {
     browser.wait_until_gone(PLAN_DIALOG).await;
 
     open_finder(&browser).await;
+    browser
+        .wait_for_text("#found li:first-child", "\nProblem")
+        .await;
     browser.fill("finder", "pool_size").await;
     browser
         .wait_for_exact_text("#found mark", "pool_size")

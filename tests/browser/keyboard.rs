@@ -171,9 +171,9 @@ async fn open_places_with_finder(browser: &Browser) {
     let sidebar = texts(".rail-item:not(.rail-button) .rail-label");
     browser.wait_for_script(&sidebar, PLACES.into()).await;
     open_finder(browser).await;
-    browser
-        .wait_for_script(&texts(".found-text"), PLACES.into())
-        .await;
+    // The open problems of other tests come first.
+    let places = texts(".found-text").replace(".join", ".slice(-10).join");
+    browser.wait_for_script(&places, PLACES.into()).await;
 
     browser.type_keys("audit").await;
     browser.press_key(Key::Enter).await;

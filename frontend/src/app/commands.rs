@@ -125,6 +125,19 @@ impl Commands {
         places.chain([Offer::new("Help", Command::Help)]).collect()
     }
 
+    /// The worst first. Reactive.
+    pub(super) fn open_problems(self) -> Vec<Offer> {
+        let offer = |problem: &ProblemRow| {
+            let page = Page::Problem(problem.key.to_string());
+            Offer::new(problem.title.clone(), Command::Open(page))
+        };
+
+        let offers = self
+            .problems
+            .current(|list| list.items.iter().take(MAX_PROBLEMS).map(offer).collect());
+        offers.unwrap_or_default()
+    }
+
     /// The pages and commands that match and that the user may run. Reactive.
     pub(super) fn offers(self, query: &str) -> Vec<Offer> {
         let mut offers = self.places();

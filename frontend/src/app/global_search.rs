@@ -386,7 +386,12 @@ fn first_results(saved: SavedPaths, commands: Commands) -> Vec<SearchResult> {
     let recent = recent.map(|visit| SearchResult::of_saved_path("Recent", &visit.path));
 
     let places = commands.places().into_iter().map(SearchResult::new);
-    bookmarks.chain(recent).chain(places).collect()
+    let problems = commands.open_problems().into_iter().map(SearchResult::new);
+    problems
+        .chain(bookmarks)
+        .chain(recent)
+        .chain(places)
+        .collect()
 }
 
 fn result_list(finder: Finder) -> impl IntoView {
