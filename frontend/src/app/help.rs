@@ -3,15 +3,12 @@
 use leptos::prelude::*;
 
 use crate::app::shortcuts::SHORTCUTS;
-use crate::components::{card_dialog, dynamic, level_mark, unknown_mark, wrapping_code};
+use crate::components::{card_dialog, dynamic, level_mark, unknown_mark};
 use crate::connection_status::ConnectionStatus;
 use crate::format::Level;
 use crate::router::PAGES;
 use crate::state::{ClusterState, Stream, capabilities};
 use crate::text;
-
-/// Where the Debian package and the container image have it.
-const MANUAL: &str = "/usr/share/doc/zooscope/docs/README.md";
 
 pub(super) fn help_dialog(open: RwSignal<bool>) -> AnyView {
     let close = move || open.set(false);
@@ -87,9 +84,7 @@ fn manual() -> AnyView {
 
     view! {
         <h3>"Manual"</h3>
-        <p>"The package installs it, with the runbooks, on the console's machine:"</p>
-        <p class="mono">{wrapping_code(MANUAL)}</p>
-        <p>"The command line has its own help:"</p>
+        <p>"The manual and the runbooks come with the package."</p>
         <p class="mono">"zooscope --help"</p>
         <ul class="help-versions quiet">{dynamic(versions)}</ul>
     }

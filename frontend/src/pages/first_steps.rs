@@ -23,16 +23,18 @@ pub(super) fn first_steps(summary: Memo<Summary>) -> AnyView {
         let info = cluster.info.get()?;
 
         Some(vec![
-            figure("Address", None, info.connect),
             figure("Znodes", None, format_number(info.znodes)),
             figure("Version", None, or_unknown(info.server_version)),
         ])
     };
 
+    let address = move || cluster.info.get().map(|info| info.connect);
+
     let content = move || {
         let steps = view! {
             <div class="first-steps" data-testid="first-steps">
                 <dl class="figures">{dynamic(figures)}</dl>
+                <p class="mono quiet">{address}</p>
                 <p class="soft">{text::FIRST_STEPS_BODY}</p>
                 <p class="next-steps">
                     <a class="button solid" href=router.live_href(Page::Tree(None))>"Browse the tree"</a>
