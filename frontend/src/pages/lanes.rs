@@ -24,7 +24,6 @@ use crate::components::{
 };
 use crate::format::format_number;
 use crate::memo::memo;
-use crate::router::{Router, ZOOM};
 use crate::state::Rewind;
 use crate::text;
 use crate::timeline::{
@@ -275,7 +274,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
 fn onset_button(state: LockState) -> AnyView {
     const SPAN_MS: i64 = 40_000;
 
-    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
     let onset = memo(move |_| {
         let since = state.blocked_since()?;
         let now = state.now();
@@ -284,7 +283,7 @@ fn onset_button(state: LockState) -> AnyView {
 
     let button = move || {
         let range = onset.get()?;
-        let zoom = move |_| router.set_query(ZOOM, &range.to_url());
+        let zoom = move |_| rewind.zoom_to(Some(range));
         Some(
             view! { <button type="button" class="button small" on:click=zoom>"Zoom to start"</button> },
         )
