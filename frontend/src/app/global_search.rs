@@ -387,8 +387,8 @@ fn first_results(saved: SavedPaths, commands: Commands) -> Vec<SearchResult> {
 
     let places = commands.places().into_iter().map(SearchResult::new);
     let problems = commands.open_problems().into_iter().map(SearchResult::new);
-    problems
-        .chain(bookmarks)
+    bookmarks
+        .chain(problems)
         .chain(recent)
         .chain(places)
         .collect()
