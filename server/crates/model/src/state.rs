@@ -169,7 +169,10 @@ impl ClusterState {
 
         let short_ms = self.thresholds.short_hold_ms();
 
-        if is_weak && self.usual_holds().are_short(path, short_ms) {
+        // The waiters of a possible election pass through quickly after its release. Until then, the console did not know.
+        let is_hindsight = self.is_recorded && self.usual_holds().is_hindsight(path, self.at);
+
+        if is_weak && !is_hindsight && self.usual_holds().are_short(path, short_ms) {
             (LockKind::Mutex, KindEvidence::ShortHolds)
         } else if is_weak
             && (self.estimated_hold_ms(path, lock).is_some()

@@ -58,6 +58,8 @@ pub struct RecentHolds {
     pub longest_ms: [u32; 2],
     /// `None` unless the holds have shown more than the tree does.
     pub role: Option<Role>,
+    /// When enough holds were known to tell a lock from an election. It is not saved, so `None` may mean before the console's start.
+    pub known_since: Option<Timestamp>,
 }
 
 /// How long a lock is usually held.
@@ -158,6 +160,10 @@ impl RecentHolds {
                 self.longest_ms = [0, self.longest_ms[0]];
             }
             self.at = at;
+            if self.durations_ms.len() + 1 == MIN_SHORT_HOLDS {
+                self.known_since = Some(at);
+            }
+
             self.durations_ms
                 .drain(..self.durations_ms.len().saturating_sub(MAX_HOLDS - 1));
             self.durations_ms.push(duration_ms);
@@ -198,6 +204,12 @@ impl UsualHolds {
             let durations = recent.durations_ms.iter();
             durations.filter(|ms| u64::from(**ms) < limit_ms).count() >= MIN_SHORT_HOLDS
         })
+    }
+
+    /// Whether the evidence of [`Self::are_short`] is younger than a moment of the past.
+    pub(crate) fn is_hindsight(&self, lock: &ZnodePath, at: Timestamp) -> bool {
+        self.of(lock)
+            .is_some_and(|recent| recent.known_since > Some(at))
     }
 
     /// Takes logarithmic time, amortised.

@@ -23,6 +23,7 @@ pub(crate) fn save(
             durations_ms,
             longest_ms: [longest_ms, earlier_ms],
             role,
+            known_since: _,
         }) = recent
         else {
             delete.execute([family.as_str()])?;
@@ -70,6 +71,7 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<UsualHolds> {
             durations_ms,
             longest_ms: [longest_ms.unwrap_or_default(), row.get(4)?],
             role: role.and_then(|role| serde_json::from_str(&role).ok()),
+            known_since: None,
         };
         Ok(ZnodePath::parse(&family)
             .ok()
