@@ -284,12 +284,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .click_selector(&format!("{row} [data-testid=problem-link]"))
         .await;
-    let answer = [
-        "my-identifier blocked 1 client",
-        "Held /mylockpath for ",
-        release.as_str(),
-    ];
-    browser.wait_for_texts(ANSWER, &answer).await;
+    browser.wait_for_texts(ANSWER, &blocker).await;
     browser
         .wait_for_texts(BLOCKER, &["my-identifier", "127.0.0.1"])
         .await;
@@ -302,7 +297,12 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser
         .wait_for_text("[data-testid=blocker-bar]", "my-identifier")
         .await;
-    assert_is_copied(&browser, "report", &blocker).await;
+    let report = [
+        "my-identifier blocked 1 client.",
+        "Duration: ",
+        step.as_str(),
+    ];
+    assert_is_copied(&browser, "report", &report).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.
     browser.wait_for_text(PAGE, "Stop its process.").await;

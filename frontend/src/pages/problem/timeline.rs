@@ -108,7 +108,7 @@ fn range_around(
     )
 }
 
-/// The actions come first, because labels without room are left out.
+/// The actions come first, because labels without room are left out. A step in a gap has no time for a mark.
 fn marks(steps: &[ProblemStep]) -> Vec<ChartMark> {
     let kinds = [
         (StepKind::Action, "ok"),
@@ -118,7 +118,9 @@ fn marks(steps: &[ProblemStep]) -> Vec<ChartMark> {
     ];
 
     let of_kind = |(kind, class): (StepKind, &'static str)| {
-        let steps = steps.iter().filter(move |step| step.kind == kind);
+        let steps = steps
+            .iter()
+            .filter(move |step| step.kind == kind && step.after.is_none());
         steps.map(move |step| ChartMark {
             at: step.at,
             label: step.label.clone(),
