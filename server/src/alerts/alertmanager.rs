@@ -314,16 +314,10 @@ pub(super) fn body(alerts: &[PostableAlert]) -> String {
 
 /// They are spelled as in the rules for Prometheus, so that the same routes apply.
 fn common_labels(name: &str, cluster: &str, severity: Severity) -> Labels {
-    let severity = match severity {
-        Severity::Info => "info",
-        Severity::Warn => "warning",
-        Severity::Critical => "critical",
-    };
-
     Labels::from([
         ("alertname", name.to_owned()),
         ("cluster", cluster.to_owned()),
-        ("severity", severity.to_owned()),
+        ("severity", severity.word().to_owned()),
     ])
 }
 

@@ -11,7 +11,6 @@ use zooscope_protocol::ensemble::{
 use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
 
 use super::client::{Client, ConnectionFlags, Json};
-use super::problems::severity;
 use super::table::table;
 use super::terminal::{Stream, Tone, paragraph, visible_json};
 use super::views::cell;
@@ -249,7 +248,7 @@ fn server_table<const N: usize>(ensemble: &Ensemble, columns: [usize; N]) -> Str
 fn notes(ensemble: &Ensemble) -> String {
     let findings = ensemble.findings.iter().map(|finding| {
         let label = Tone::from(finding.severity)
-            .paint(format_args!("Problem ({}):", severity(finding.severity)));
+            .paint(format_args!("Problem ({}):", finding.severity.word()));
         let text = one_line(&finding.statement.to_string());
         Stream::Output.wrap(&format!("{label} {text}\n"))
     });

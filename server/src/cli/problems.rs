@@ -65,7 +65,7 @@ pub(super) fn check(
     if let Some(worst) = worst.filter(|worst| *worst >= threshold) {
         return Some(Failure {
             exit_code: 3,
-            message: format!("found a problem with the severity {}", severity(worst)),
+            message: format!("found a problem with the severity {}", worst.word()),
             refusal: None,
             fact: None,
         });
@@ -85,16 +85,7 @@ pub(super) fn has_ensemble_problem(list: &ProblemList) -> bool {
 }
 
 fn painted(level: Severity) -> String {
-    Tone::from(level).paint(severity(level))
-}
-
-/// The word that the frontend uses.
-pub(super) fn severity(severity: Severity) -> &'static str {
-    match severity {
-        Severity::Info => "info",
-        Severity::Warn => "warning",
-        Severity::Critical => "critical",
-    }
+    Tone::from(level).paint(level.word())
 }
 
 fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> String {

@@ -439,7 +439,7 @@ fn applications(list: ApplicationList) -> String {
         let usage = application.usage;
         let problems = match application.severity {
             Some(severity) => {
-                let word = problems::severity(severity);
+                let word = severity.word();
                 Tone::from(severity).paint(format_args!("{} ({word})", application.problems))
             }
             None => cell(0),
