@@ -350,4 +350,21 @@ mod tests {
 
         assert_eq!(holds.usual_ms(&busy), Some(400));
     }
+
+    #[test]
+    fn holds_are_evidence_from_the_tenth_on() {
+        let lock = ZnodePath::parse("/lock").unwrap();
+        let mut holds = UsualHolds::default();
+        for second in 1..=30 {
+            holds.add(
+                &lock,
+                100,
+                Timestamp(second * 1_000),
+                &Thresholds::default(),
+            );
+        }
+
+        assert!(holds.is_hindsight(&lock, Timestamp(9_000)));
+        assert!(!holds.is_hindsight(&lock, Timestamp(10_000)));
+    }
 }

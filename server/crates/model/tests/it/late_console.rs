@@ -400,6 +400,7 @@ fn long_holds_that_the_console_saw_outrank_the_counters() {
 
     let long_holds = RecentHolds {
         longest_ms: [0; 2],
+        known_since: None,
         role: None,
         at: first.at,
         durations_ms: vec![3_600_000; 5],
