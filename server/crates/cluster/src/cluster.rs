@@ -13,7 +13,7 @@ use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;
-use crate::ensemble::{EarlierRun, EnsembleWatcher, Liveness, Outage};
+use crate::ensemble::{EarlierRun, EnsembleWatcher, Outage};
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
@@ -113,7 +113,7 @@ impl Cluster {
         let earlier = EarlierRun {
             ensemble: summary.last_ensemble(),
             outage: Outage::resume(recording.has_seen_tree(), monitor.open_outage()),
-            liveness: Liveness::resume(open.map(|record| &record.finding)),
+            open: open.map(|record| record.finding.clone()).collect(),
         };
         let watching = ensemble.clone().run(
             options.clone(),

@@ -37,6 +37,7 @@ use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 
 use self::disk::DiskWatch;
 use self::evaluation::Evaluation;
+use self::liveness::Liveness;
 use self::round::{OwnSession, Round};
 use self::traffic::TrafficMeter;
 use self::unlisted::UnlistedZnodes;
@@ -50,7 +51,6 @@ use crate::zookeeper::{Error, SessionHandle};
 
 pub use self::hosts::HostReport;
 pub(crate) use checks::has_no_evidence;
-pub(crate) use liveness::Liveness;
 pub(crate) use outage::Outage;
 pub use quotas::hard_quotas;
 
@@ -88,7 +88,8 @@ pub(crate) struct EarlierRun {
     /// The last one that was saved.
     pub(crate) ensemble: Ensemble,
     pub(crate) outage: Outage,
-    pub(crate) liveness: Liveness,
+    /// The findings of its open incidents.
+    pub(crate) open: Vec<Finding>,
 }
 
 impl EnsembleWatcher {
@@ -147,7 +148,10 @@ impl EnsembleWatcher {
         memory: Arc<MemoryBudget>,
     ) {
         let disks = DiskWatch::new(options.thresholds.unpurged, &earlier.ensemble);
-        let evaluation = Evaluation::new(disks, earlier.outage, earlier.liveness);
+        let liveness = Liveness::resume(earlier.open.iter());
+        let mut evaluation = Evaluation::new(disks, earlier.outage, liveness);
+        evaluation.resume(&earlier.open, Instant::now());
+
         let watches = self.0.lock().watches.clone();
 
         tokio::join!(

@@ -15,7 +15,7 @@ use crate::servers::{Sample, Statistics};
 const MIN_SAMPLES: u32 = 3;
 /// A server does not read its zxid and its count atomically. While the zxid moves, a write between the two can fake a difference.
 const MIN_BUSY_SAMPLES: u32 = 10;
-/// A server that was out may have been repaired or removed. Its difference is dropped unless it is seen again within this time.
+/// A server that stays out may have been removed, so its difference is dropped after this time.
 const MAX_UNVERIFIED_TIME: Duration = Duration::from_secs(5 * 60);
 /// `mntr` is read after the zxid, so a mismatch can show one round before its write.
 const MIN_CLEAN_ROUNDS: u32 = 2;
@@ -26,6 +26,8 @@ pub(super) struct Divergence {
     differences: BTreeMap<[String; 2], Difference>,
     /// The last servers that agreed and included most voters, since the first difference.
     majority: BTreeSet<String>,
+    /// The finding of an earlier run. It lasts until this run has its own, or has seen the servers agree.
+    resumed: Option<ServersDisagree>,
 }
 
 #[derive(Debug, Default)]
@@ -37,7 +39,7 @@ struct Difference {
     /// How many of them were at `zxid`.
     idle_samples: u32,
     confirmed_since: Option<Timestamp>,
-    /// When one of the two servers was first missing after the last comparison.
+    /// Since when one of the two servers is missing.
     interrupted_at: Option<Instant>,
 }
 
@@ -48,6 +50,10 @@ struct ZnodeCount<'a> {
 }
 
 impl Divergence {
+    pub(super) fn resume(&mut self, fact: ServersDisagree) {
+        self.resumed = Some(fact);
+    }
+
     /// `servers` are the rows of the round's samples.
     pub(super) fn observe(&mut self, round: &Round, servers: &[EnsembleServer]) {
         let rows = servers.iter().zip(&round.samples);
@@ -65,13 +71,23 @@ impl Divergence {
         let has_count = |name: &String| counts.iter().any(|count| count.server.name == *name);
         let now = round.now.instant;
         self.differences.retain(|pair, difference| {
-            if !pair.iter().all(has_count) {
+            if pair.iter().all(has_count) {
+                difference.interrupted_at = None;
+            } else {
                 difference.interrupted_at.get_or_insert(now);
             }
             difference.interrupted_at.is_none_or(|at| {
                 difference.confirmed_since.is_some() && now.duration_since(at) < MAX_UNVERIFIED_TIME
             })
         });
+
+        let do_all_agree = counts.len() > 1
+            && counts
+                .iter()
+                .all(|count| count.difference(&counts[0]) == Some(0));
+        if do_all_agree || self.confirmed_since().is_some() {
+            self.resumed = None;
+        }
 
         if self.differences.is_empty() {
             self.majority.clear();
@@ -94,9 +110,18 @@ impl Divergence {
         }
     }
 
+    fn confirmed_since(&self) -> Option<Timestamp> {
+        self.differences
+            .values()
+            .filter_map(|it| it.confirmed_since)
+            .min()
+    }
+
     pub(super) fn fact(&self) -> Option<FindingFact> {
-        let differences = self.differences.values();
-        let since = differences.filter_map(|it| it.confirmed_since).min()?;
+        let Some(since) = self.confirmed_since() else {
+            return self.resumed.clone().map(FindingFact::from);
+        };
+
         let outliers = self.outliers().into_iter().map(Verbatim::new).collect();
         Some(FindingFact::from(ServersDisagree { outliers, since }))
     }
@@ -134,7 +159,7 @@ impl Difference {
 
         self.znodes = znodes;
         self.zxid = zxid;
-        self.interrupted_at = None;
+
         self.samples.advance(true, now);
         self.idle_samples = self.idle_samples.saturating_add(1);
 
@@ -187,6 +212,14 @@ pub(super) struct DigestCounter {
 }
 
 impl DigestCounter {
+    /// Continues the finding of an earlier run.
+    pub(super) fn resume(&mut self, since: ClockReading) {
+        self.suspected = Streak {
+            start: Some(since),
+            rounds: MIN_CLEAN_ROUNDS + 1,
+        };
+    }
+
     pub(super) fn observe(&mut self, server: &EnsembleServer, sample: &Sample, now: ClockReading) {
         let statistics = member_statistics(server, sample);
         let Some(later) = statistics.filter(|it| it.digest_mismatches.is_some()) else {

@@ -4,6 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
+use zooscope_host::clock::ClockReading;
 use zooscope_protocol::ensemble::{
     BlindSpot, CheckGap, ConsoleLoad, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer,
     MarkKind, ServerCount, ServerRole,
@@ -106,6 +107,25 @@ impl Evaluation {
             liveness,
             disks,
             ..Self::default()
+        }
+    }
+
+    /// Continues the findings of an earlier run that only new writes or new comparisons can rule out.
+    pub(super) fn resume(&mut self, open: &[Finding], instant: Instant) {
+        for finding in open {
+            match (finding.statement.fact(), &finding.about) {
+                (Some(FindingFact::ServersDisagree(fact)), _) => {
+                    self.divergence.resume(fact.clone())
+                }
+                (Some(FindingFact::DigestMismatch(fact)), FindingScope::Server(name)) => {
+                    let history = self.servers.entry(name.clone()).or_default();
+                    history.digests.resume(ClockReading {
+                        instant,
+                        time: fact.since,
+                    });
+                }
+                _ => {}
+            }
         }
     }
 
