@@ -26,7 +26,7 @@ use zooscope_protocol::view::{
     DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, ProblemFilter, SeveritiesQuery,
     StatusQuery,
 };
-use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Severity, Timestamp};
+use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp};
 
 use super::HttpError;
 use super::extractors::accepts;
@@ -396,20 +396,24 @@ impl ClusterGauges<'_> {
     /// `incidents` are the open ones, in the order in which they get a series.
     fn add_incidents(&mut self, incidents: &[Arc<IncidentRecord>], problems: Problems) {
         let list = problems.list(&ProblemFilter::first(u32::MAX));
-        let unmuted = list.items.iter().filter(|row| row.muted_until.is_none());
-        let rows: BTreeMap<_, _> = unmuted
+        let rows: BTreeMap<_, _> = list
+            .items
+            .iter()
             .filter_map(|row| Some((row.incident?, row)))
             .collect();
 
-        // An incident that has become a symptom of another problem has no row.
+        let now = self.now;
         let mut listed = incidents
             .iter()
-            .filter_map(|incident| Some((incident, *rows.get(&incident.id)?)));
-        for (incident, row) in listed.by_ref().take(MAX_INCIDENTS) {
+            .filter(|incident| incident.remaining_mute(now).is_none());
+        for incident in listed.by_ref().take(MAX_INCIDENTS) {
+            // An incident that has become a symptom of another problem has no row. It has not ended, but must not page.
             let finding = &incident.finding;
-            let is_confirmed = row.state == ProblemState::Open
-                && row.finding.severity >= Severity::Warn
-                && (!list.incomplete || finding.is_about_ensemble());
+            let is_confirmed = rows.get(&incident.id).is_some_and(|row| {
+                row.state == ProblemState::Open
+                    && row.finding.severity >= finding.severity
+                    && (!list.incomplete || finding.is_about_ensemble())
+            });
             let state = if is_confirmed { "open" } else { "unconfirmed" };
 
             let mut labels = problem_labels(&self.cluster, finding, finding.severity);
@@ -452,7 +456,7 @@ mod tests {
     use zooscope_protocol::fact::Client;
     use zooscope_protocol::finding::holds::WaitingLong;
     use zooscope_protocol::problem::{Cause, Caveats};
-    use zooscope_protocol::{FindingScope, ZnodePath};
+    use zooscope_protocol::{FindingScope, Severity, ZnodePath};
 
     use super::*;
 
@@ -528,10 +532,17 @@ mod tests {
             series("unconfirmed")
         );
         assert_eq!(incident_series(&[], &records, true), series("unconfirmed"));
+
+        let mut milder = causes;
+        milder[0].finding.severity = Severity::Warn;
+        assert_eq!(
+            incident_series(&milder, &records, true),
+            series("unconfirmed")
+        );
     }
 
     #[test]
-    fn symptoms_and_muted_incidents_have_no_series() {
+    fn symptoms_and_muted_incidents_start_no_alert() {
         let symptom = long_wait("/b");
         let mut causes = [long_wait("/a")];
         let mut records = [
@@ -539,10 +550,13 @@ mod tests {
             IncidentRecord::new(1, &symptom, Timestamp(0)),
         ];
         causes[0].symptoms.push(symptom.finding);
-        assert_eq!(incident_series(&causes, &records, true).len(), 1);
+        assert_eq!(incident_series(&causes, &records, true).len(), 2);
 
         records[0].muted_until = Some(Timestamp(i64::MAX));
-        assert!(incident_series(&causes, &records, true).is_empty());
+        assert_eq!(
+            incident_series(&causes, &records, true),
+            ["prod /b lock:/b critical unconfirmed waiting_long"]
+        );
     }
 
     #[test]
