@@ -103,7 +103,7 @@ const GIVE_BACK: ActionButton = ActionButton {
     shortcut: None,
 };
 const GIVE_BACK_BY_FORCE: ActionButton = ActionButton {
-    label: "Return by force…",
+    label: "Take back…",
     ..GIVE_BACK
 };
 const EVICT: ActionButton = ActionButton {

@@ -269,7 +269,7 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
             }
 
             let can_force = error.code() == Some(RefusalCode::ConsumerAlive);
-            let force = can_force.then(|| button("plan-force", "Return by force…", replace));
+            let force = can_force.then(|| button("plan-force", "Take back…", replace));
             let buttons = view! { {again("Review again")} {force} }.into_any();
 
             let title = match dialog.review.get_value() {

@@ -123,7 +123,7 @@ impl Dialog {
         }
 
         if self.review.read_value().is_forced_return() {
-            return "Return by force".to_owned();
+            return "Take back".to_owned();
         }
 
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {

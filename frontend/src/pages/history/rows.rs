@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditOutcome};
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::{ProblemRow, ProblemState};
 
@@ -186,9 +186,17 @@ fn action_cells(action: &AuditEntry) -> Cells {
         .as_deref()
         .and_then(|reason| reason.lines().next());
     let reason = reason.map(|reason| format!("“{}”", escape_invisible(reason)));
-    let cells = Cells::plain(Icon::PERSON, action_title(action), reason);
 
-    let path = action.path.as_deref().map(path_text);
+    // The path of a release is the holder's znode. Its detail has the lock and the holder's name.
+    let (title, path) = match &action.detail {
+        Some(detail) if detail.code() == AuditDetailCode::LockReleased => (
+            escape_invisible(&format!("{} {detail} by force", action.who)),
+            None,
+        ),
+        _ => (action_title(action), action.path.as_deref().map(path_text)),
+    };
+
+    let cells = Cells::plain(Icon::PERSON, title, reason);
     let path = path.map(|path| view! { <span class="problem-path mono">{path}</span> });
 
     let is_done = action.outcome == Some(AuditOutcome::Done);

@@ -86,7 +86,7 @@ pub(super) fn throughput_chart(state: LockState, throughput: Memo<Throughput>) -
     view! {
         <div class="lanes-flow" data-testid="throughput-chart">
             <span class="lanes-caption">
-                {move || state.words().acquisitions} " per minute" {scale} <span class="caption-window">{window}</span>
+                {move || state.words().acquisitions} "/min" {scale} <span class="caption-window">{window}</span>
             </span>
             <div class="flow" style:clip-path=move || format!("inset(-2px {} -2px 0)", percent(CHART_WIDTH - split.get()))>{line()}</div>
             {when(move || split.get() < CHART_WIDTH, blocked_line)}
