@@ -2,8 +2,8 @@
 //! after ZooKeeper has lost transactions.
 
 use leptos::prelude::*;
-use zooscope_protocol::cluster::MirrorErrorCode;
 use zooscope_protocol::files::Certainty;
+use zooscope_protocol::mirror_error::MirrorErrorCode;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};

@@ -18,8 +18,8 @@ use zooscope_cluster::{IncidentRecord, MirrorStats, Problems};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
-use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::lock::{Lock, LockSort};
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::problem::ProblemState;
 use zooscope_protocol::queue::{Queue, QueueSort};
 use zooscope_protocol::view::{

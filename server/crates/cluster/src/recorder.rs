@@ -52,10 +52,10 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::gap::{GapCause, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
 use zooscope_protocol::item_history::ItemAction;
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::blocked_time::BlockedTime;

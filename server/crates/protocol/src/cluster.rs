@@ -2,9 +2,10 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Statement, Verbatim, fact};
+use crate::fact::Statement;
 use crate::files::{FilesInfo, Opening};
-use crate::gap::{GapCause, KeptHolds};
+use crate::gap::KeptHolds;
+use crate::mirror_error::MirrorError;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
@@ -102,50 +103,6 @@ impl Default for Capabilities {
         Self::ZOOKEEPER
     }
 }
-
-fact!(
-    #[code(MirrorErrorCode)]
-    /// Why a mirror is not live. A `chroot` is that of the connect string.
-    pub enum MirrorError {
-        ChrootMissing {
-            chroot: Verbatim,
-        },
-        ChrootUnreadable {
-            chroot: Verbatim,
-        },
-        /// `error` has the address and the cause for each server that was tried.
-        ConnectFailed {
-            error: Verbatim,
-        },
-        /// Credentials are missing, or ZooKeeper has refused them.
-        LoginFailed {
-            error: Verbatim,
-        },
-        /// The connection was lost, or a request has failed.
-        SessionFailed {
-            error: Verbatim,
-        },
-        /// The server keeps the connection and does not answer.
-        Unresponsive,
-        Throttled,
-        /// The console did not run from `since` on, and has not caught up yet.
-        Paused {
-            since: Timestamp,
-        },
-        /// The tree is scanned again after a lost connection.
-        Rescanning,
-        /// The tree changes faster than the read rate allows.
-        FallingBehind,
-        /// `limit_bytes` is the memory limit of the whole console.
-        TreeTooLarge {
-            limit_bytes: u64,
-        },
-        /// The shown moment of the past has no recording.
-        RecordingGap {
-            cause: Statement<GapCause>,
-        },
-    }
-);
 
 /// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]

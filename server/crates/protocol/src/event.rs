@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
-use crate::cluster::MirrorError;
 use crate::fact::{Client, Statement, Verbatim, fact};
+use crate::mirror_error::MirrorError;
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 

@@ -32,6 +32,7 @@ pub mod link;
 pub mod location;
 pub mod lock;
 pub mod memory;
+pub mod mirror_error;
 pub mod moment;
 pub mod notice;
 pub mod operation;

@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::finding::console::NoLiveData;
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Severity};
 
 use super::round::{Round, Streak};

@@ -14,7 +14,7 @@ use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_model::Tree;
-use zooscope_protocol::cluster::MirrorError;
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;

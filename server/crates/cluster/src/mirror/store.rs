@@ -12,13 +12,13 @@ use zooscope_model::{
     Declarations, Difference, DifferenceKind, Record, ReleasedHolder, Revision, SessionReport,
     Tree, UsualHolds, Znode, diff,
 };
-use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::location::Location;
 use zooscope_protocol::memory::Oversize;
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{
     Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
     Stat, Timestamp, ZnodePath, Zxid,

@@ -13,11 +13,11 @@ use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{Departures, MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
-use zooscope_protocol::cluster::MirrorError;
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
+use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{ClusterStatus, PathPattern, Queue, SessionId, Timestamp, ZnodePath};
 

@@ -5,8 +5,8 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::SINCE;
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
-use crate::cluster::MirrorError;
 use crate::fact::{Wording as _, fact};
+use crate::mirror_error::MirrorError;
 use crate::summary::Summary;
 
 fact!(

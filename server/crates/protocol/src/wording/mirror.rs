@@ -1,8 +1,8 @@
 //! Why a mirror is not live.
 
 use super::Wording;
-use crate::cluster::MirrorError;
 use crate::fact::Verbatim;
+use crate::mirror_error::MirrorError;
 use crate::size::format_memory;
 
 impl Wording for MirrorError {
