@@ -17,7 +17,7 @@ use super::message::Alert;
 /// Each receiver has its own file.
 pub(crate) const FILES: &str = "alerts-*.json";
 pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
-    steps: &[add_raised_at, add_holder],
+    steps: &[add_raised_at, add_optional_fields, add_optional_fields],
 };
 pub(super) const QUEUE_LENGTH: usize = 1_000;
 /// Muted incidents are never resolved, so the oldest ones are forgotten.
@@ -148,8 +148,8 @@ fn add_raised_at(mut state: Value) -> Value {
     state
 }
 
-/// Version 2 has no `holder`, which is optional.
-fn add_holder(state: Value) -> Value {
+/// Version 2 has no `holder`. Version 3 has no `continued_by`, `ended_after` and `severity_reason`.
+fn add_optional_fields(state: Value) -> Value {
     state
 }
 
