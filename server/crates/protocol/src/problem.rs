@@ -364,6 +364,10 @@ impl ProblemKey {
                 let locks: Vec<&str> = locks.map(ZnodePath::as_str).collect();
                 format!("deadlock:{}", locks.join(","))
             }
+            // It outlasts a restart of its server, so the two are separate problems.
+            FindingScope::Server(address) if finding.code() == FindingCode::DigestMismatch => {
+                format!("{}:{address}", finding.code())
+            }
             FindingScope::Server(address) => format!("server:{address}"),
             FindingScope::Directory(path) => format!("{}:{path}", finding.code()),
             FindingScope::Ensemble => finding.code().to_string(),

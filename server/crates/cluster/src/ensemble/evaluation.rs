@@ -115,7 +115,7 @@ impl Evaluation {
         for finding in open {
             match (finding.statement.fact(), &finding.about) {
                 (Some(FindingFact::ServersDisagree(fact)), _) => {
-                    self.divergence.resume(fact.clone())
+                    self.divergence.resume(fact.clone());
                 }
                 (Some(FindingFact::DigestMismatch(fact)), FindingScope::Server(name)) => {
                     let history = self.servers.entry(name.clone()).or_default();
