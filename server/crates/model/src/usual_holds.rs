@@ -58,7 +58,7 @@ pub struct RecentHolds {
     pub longest_ms: [u32; 2],
     /// `None` unless the holds have shown more than the tree does.
     pub role: Option<Role>,
-    /// When enough holds were known to tell a lock from an election. It is not saved, so `None` may mean before the console's start.
+    /// When enough holds were known to tell a lock from an election. `None` also if an earlier version has saved them.
     pub known_since: Option<Timestamp>,
 }
 

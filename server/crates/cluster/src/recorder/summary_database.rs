@@ -27,6 +27,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         SERVER_COUNT,
         FAMILIES,
         ROLES,
+        KNOWN_SINCE,
     ],
 };
 
@@ -98,6 +99,9 @@ ALTER TABLE hold ADD COLUMN longest_ms INTEGER;
 ALTER TABLE hold ADD COLUMN earlier_longest_ms INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE hold ADD COLUMN role TEXT;
 ";
+
+/// Incidents also gain `seen_at` and `severity_reason`, which are optional.
+const KNOWN_SINCE: &str = "ALTER TABLE hold ADD COLUMN known_since INTEGER;";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;

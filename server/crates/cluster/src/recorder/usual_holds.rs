@@ -14,7 +14,7 @@ pub(crate) fn save(
     retention_time: Timestamp,
 ) -> rusqlite::Result<()> {
     let mut insert = transaction
-        .prepare("INSERT OR REPLACE INTO hold (family, at, durations, longest_ms, earlier_longest_ms, role) VALUES (?, ?, ?, ?, ?, ?)")?;
+        .prepare("INSERT OR REPLACE INTO hold (family, at, durations, longest_ms, earlier_longest_ms, role, known_since) VALUES (?, ?, ?, ?, ?, ?, ?)")?;
     let mut delete = transaction.prepare("DELETE FROM hold WHERE family = ?")?;
 
     for (family, recent) in holds.changes_since(saved) {
@@ -23,7 +23,7 @@ pub(crate) fn save(
             durations_ms,
             longest_ms: [longest_ms, earlier_ms],
             role,
-            known_since: _,
+            known_since,
         }) = recent
         else {
             delete.execute([family.as_str()])?;
@@ -43,7 +43,8 @@ pub(crate) fn save(
             durations,
             longest_ms,
             earlier_ms,
-            role
+            role,
+            known_since.map(|since| since.0)
         ])?;
     }
 
@@ -53,8 +54,9 @@ pub(crate) fn save(
 }
 
 pub(crate) fn read(connection: &Connection) -> rusqlite::Result<UsualHolds> {
-    let mut select = connection
-        .prepare("SELECT family, at, durations, longest_ms, earlier_longest_ms, role FROM hold")?;
+    let mut select = connection.prepare(
+        "SELECT family, at, durations, longest_ms, earlier_longest_ms, role, known_since FROM hold",
+    )?;
     let rows = select.query_map([], |row| {
         let family: String = row.get(0)?;
         let durations: Vec<u8> = row.get(2)?;
@@ -71,7 +73,7 @@ pub(crate) fn read(connection: &Connection) -> rusqlite::Result<UsualHolds> {
             durations_ms,
             longest_ms: [longest_ms.unwrap_or_default(), row.get(4)?],
             role: role.and_then(|role| serde_json::from_str(&role).ok()),
-            known_since: None,
+            known_since: row.get::<_, Option<i64>>(6)?.map(Timestamp),
         };
         Ok(ZnodePath::parse(&family)
             .ok()
