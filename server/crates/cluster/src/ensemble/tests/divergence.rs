@@ -84,3 +84,28 @@ fn digest_mismatches_count_until_writes_match_again() {
     assert!(!is_reported(&[(1, 0), (2, 1), (3, 2), (3, 0)]));
     assert!(!is_reported(&[(1, 13); 4]));
 }
+
+#[test]
+fn disagreement_outlasts_a_restart_and_busy_times() {
+    let mut first = Servers::new();
+    for _ in 0..3 {
+        count(&mut first, 5, [227, 227, 105]);
+    }
+    let open = first.answer([LEADER, FOLLOWER, SILENT]).findings;
+
+    let mut restarted = Servers::new();
+    restarted.evaluation.resume(&open, restarted.now.instant);
+
+    for mut servers in [first, restarted] {
+        for counter in 6..200 {
+            let busy = servers.answer([
+                &member("leader", counter + 1, 227),
+                &member("follower", counter + 1, 227),
+                &member("follower", counter, 105),
+            ]);
+            assert!(codes(&busy).contains(&FindingCode::ServersDisagree));
+        }
+
+        assert_eq!(codes(&count(&mut servers, 200, [227; 3])), []);
+    }
+}
