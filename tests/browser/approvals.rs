@@ -15,7 +15,7 @@ use crate::helpers::{
 use crate::znodes::MENU_BUTTON;
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";
-const MARKERS: &str = "where the console keeps markers";
+const MARKERS: &str = "for the console's markers";
 const REQUEST: &str = "[data-testid=plan-request]";
 const CARD: &str = "[data-testid=approval]";
 const APPROVE: &str = "[data-testid=approval] [data-testid=approval-approve]";

@@ -122,9 +122,9 @@ impl Pager {
         );
 
         let link = first["generatorURL"].as_str().unwrap();
-        let page = format!("http://{}/c/test/problem?", self.console.address());
-        let query = link.strip_prefix(&page).expect(link);
-        let url = format!("/clusters/test/problems/at?{query}");
+        let page = format!("http://{}/c/test/incident?id=", self.console.address());
+        let id = link.strip_prefix(&page).expect(link);
+        let url = format!("/clusters/test/problems/at?key=incident:{id}");
         let problem = self.console.get_json::<ProblemDetail>(&url).await.problem;
         assert_eq!(problem.state, ProblemState::Open);
         assert_eq!(first["annotations"]["blocker"], problem.blocker.unwrap());
