@@ -34,7 +34,7 @@ pub(super) async fn respond(
 
     let paragraphs = [
         Some(format!("# {}", escape(&problem.title))),
-        Some(escape(&what_happened(problem, now))),
+        Some(escape(&describe_problem(problem, now))),
         list(&facts(problem, cluster, now)),
         list(&steps(&detail)).map(|list| format!("## Timeline\n\n{list}")),
         problem.item.as_ref().map(describe_item),
@@ -51,7 +51,7 @@ fn list(lines: &[String]) -> Option<String> {
 }
 
 /// Leaves out the duration and the action, which have their own lines.
-fn what_happened(problem: &ProblemRow, now: Timestamp) -> String {
+fn describe_problem(problem: &ProblemRow, now: Timestamp) -> String {
     if !problem.recap.is_empty() {
         return Phrase::join(&problem.summary.headline, now) + ".";
     }
