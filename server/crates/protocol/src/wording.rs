@@ -18,6 +18,7 @@ mod guard;
 mod mirror;
 mod problem;
 mod problem_steps;
+#[cfg(feature = "facts")]
 mod rules;
 mod servers;
 mod session;

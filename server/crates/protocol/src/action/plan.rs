@@ -8,10 +8,11 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
+#[cfg(feature = "facts")]
 use super::refusal::RefusedZnode;
 use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
 use crate::compare::{Comparison, ShownData};
-use crate::fact::{FactPath, NameSources, Statement};
+use crate::fact::{NameSources, Statement};
 use crate::{AclEntry, Bytes, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};
@@ -312,10 +313,11 @@ impl OperationPlan {
     }
 }
 
+#[cfg(feature = "facts")]
 impl From<&ExcludedZnode> for RefusedZnode {
     fn from(excluded: &ExcludedZnode) -> Self {
         Self {
-            path: FactPath::from(&excluded.path),
+            path: (&excluded.path).into(),
             code: excluded.refusal.code,
             refusal: Some(excluded.refusal.clone()),
         }
