@@ -3,6 +3,7 @@
 
 import argparse
 import contextlib
+import hashlib
 import http.cookiejar
 import logging
 import re
@@ -189,8 +190,11 @@ class Scenario:
         types = {".wasm": "application/wasm", ".js": "text/javascript", ".css": "text/css"}
         for asset in assets:
             response = request(self.console.url + asset)
-            expect(response.status == 200 and response.read(), f"GET {asset}: {response.status}")
+            expect(response.status == 200, f"GET {asset}: {response.status}")
             expect_in(types.get(Path(asset).suffix, ""), response.headers["Content-Type"])
+
+            # urllib accepts no compression, so the server may have to unpack the file. Its name has the hash of its content.
+            expect_in(hashlib.sha256(response.read()).hexdigest()[:16], asset)
 
     def reports_the_missing_frontend(self):
         expect_in("does not contain the frontend", self.page())

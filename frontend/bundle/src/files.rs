@@ -91,6 +91,8 @@ pub(crate) struct Sizes {
 }
 
 /// Precompresses files to `.br` and `.gz` if that saves space. The server never compresses.
+///
+/// Removes the plain WebAssembly, which would be a tenth of the server's binary. The server can unpack the `.gz`.
 pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result<Sizes> {
     let mut sizes = Sizes::default();
     for path in list_files(directory)? {
@@ -115,6 +117,13 @@ pub(crate) fn write_compressed_copies(directory: &Path, release: bool) -> Result
                 fs::write(&copy, compressed)
                     .with_context(|| format!("cannot write {}", copy.display()))?;
             }
+        }
+
+        if path
+            .extension()
+            .is_some_and(|extension| extension == "wasm")
+        {
+            fs::remove_file(&path).with_context(|| format!("cannot remove {}", path.display()))?;
         }
     }
 

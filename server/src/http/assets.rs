@@ -2,10 +2,14 @@
 //! content. Only the page itself is requested each time.
 
 use std::borrow::Cow;
+use std::io::{self, Cursor, Read};
 
+use axum::body::Body;
 use axum::extract::State;
 use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
+use flate2::bufread::GzDecoder;
+use futures::stream;
 use rust_embed::RustEmbed;
 
 use crate::app::App;
@@ -48,11 +52,13 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         return None;
     }
 
-    let original = Frontend::get(path)?;
-    let etag = format!(
-        "\"{}\"",
-        hex::encode(&original.metadata.sha256_hash()[..16])
-    );
+    // The bundler keeps only the compressed copies of the WebAssembly.
+    let (stored, is_packed) = match Frontend::get(path) {
+        Some(plain) => (plain, false),
+        None => (Frontend::get(&format!("{path}.gz"))?, true),
+    };
+
+    let etag = format!("\"{}\"", hex::encode(&stored.metadata.sha256_hash()[..16]));
     let cache_headers = [
         (header::CACHE_CONTROL, "public, max-age=31536000, immutable"),
         (header::VARY, "Accept-Encoding"),
@@ -70,17 +76,32 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
         .and_then(|value| value.to_str().ok());
     let (encoding, body) = compressed(path, accepted.unwrap_or_default()).unzip();
     let encoding = AppendHeaders(encoding.map(|name| (header::CONTENT_ENCODING, name)));
-    let content_type = [(header::CONTENT_TYPE, original.metadata.mimetype())];
 
-    Some(
-        (
-            cache_headers,
-            content_type,
-            encoding,
-            body.unwrap_or(original.data),
-        )
-            .into_response(),
-    )
+    let body = match body {
+        Some(compressed) => Body::from(compressed),
+        None if is_packed => unpack(stored.data),
+        None => Body::from(stored.data),
+    };
+    let media_type = match is_packed {
+        true => "application/wasm",
+        false => stored.metadata.mimetype(),
+    };
+
+    let content_type = [(header::CONTENT_TYPE, media_type)];
+    Some((cache_headers, content_type, encoding, body).into_response())
+}
+
+/// Works in chunks, so that a slow client holds little memory.
+fn unpack(gzip: Cow<'static, [u8]>) -> Body {
+    const CHUNK_BYTES: usize = 64 * 1024;
+
+    let decoder = GzDecoder::new(Cursor::new(gzip));
+    Body::from_stream(stream::try_unfold(decoder, |mut decoder| async move {
+        let mut chunk = vec![0; CHUNK_BYTES];
+        let length = decoder.read(&mut chunk)?;
+        chunk.truncate(length);
+        io::Result::Ok((length > 0).then_some((chunk, decoder)))
+    }))
 }
 
 /// The best of the encodings that the browser accepts and the bundler made.
