@@ -1,6 +1,7 @@
 //! Fourteen days of locks, fed to the recorder and the monitor with a simulated clock.
 //!
-//! With `ZOOSCOPE_FORTNIGHT=1`, that is a fiftieth of 150 holds a second in a fiftieth of 1 GiB. Otherwise the holds are rare and large.
+//! `ZOOSCOPE_FORTNIGHT_STEP` sets the seconds between two groups of holds, and must divide 60. With 1, that is a fiftieth of 150 holds a
+//! second in a fiftieth of 1 GiB, which needs `--release`. Without the variable, the holds are rare and large.
 
 use std::ops::Range;
 use std::path::Path;
@@ -420,13 +421,15 @@ impl Simulation {
 
 #[tokio::test]
 async fn fourteen_days_fit_and_keep_their_incidents() {
-    let load = match std::env::var_os("ZOOSCOPE_FORTNIGHT") {
-        Some(_) => Load {
-            step_ms: 1_000,
+    let step = std::env::var("ZOOSCOPE_FORTNIGHT_STEP").ok();
+    let load = match step.map(|text| text.parse::<u8>().unwrap()) {
+        Some(seconds) => Load {
+            step_ms: i64::from(seconds) * 1_000,
             holds_per_step: 3,
             // The contention map names up to 100 locks in each column at any rate, so its size does not shrink with the load.
             contended_every: 500,
-            extra_bytes: 0,
+            // Each hold also has the random bytes of the skipped holds' names, so that the recording still reaches its limit.
+            extra_bytes: usize::from(seconds - 1) * 16,
             max_mib: 1_024 / 50,
         },
         None => Load {
