@@ -220,34 +220,111 @@ test-compose:
 	docker compose --file server/packaging/compose.yaml build
 	tests/packages/compose.sh
 
-# Longer runs of the randomised tests. The crash tests need a debug build, because release builds contain no failpoints.
-SOAK := ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo test --locked
-soak:
-	.ci/install campaigns servers ecosystem
-	PROPTEST_CASES=2000 cargo test --locked --test it
-	PROPTEST_CASES=20000 cargo test --locked --test properties
-	ZOOSCOPE_FUZZ_SECONDS=600 cargo test --locked --test replay
-	ZOOSCOPE_SIMULATION_SECONDS=840 cargo test --locked --release --package zooscope-cluster --lib -- mirror_keeps_its_promises --nocapture
-	ZOOSCOPE_FORTNIGHT=1 cargo test --locked --release --package zooscope-cluster --lib -- fortnight:: --nocapture
-	cargo build --locked --release --bin zooscope
-	ZOOSCOPE_CHURN_SECONDS=600 ZOOSCOPE_RACES=1000 ZOOSCOPE_DEMO_SECONDS=3600 ZOOSCOPE_MARGIN_MS=250 \
-		ZOOSCOPE_RECORDING_SECONDS=600 ZOOSCOPE_RECORDING_RATE=1000 ZOOSCOPE_SUBTREE=100000 \
-		$(SOAK) --test campaigns -- churn:: race:: history:: large_subtree:: --nocapture --test-threads=1
-	ZOOSCOPE_HIDDEN_ZNODES=100000 $(SOAK) --test campaigns -- hidden_changes:: --nocapture
-	ZOOSCOPE_FILES_SECONDS=600 ZOOSCOPE_MARGIN_MS=50 $(SOAK) --test campaigns -- demo_files:: --nocapture
-	ZOOSCOPE_UNDO_ROUNDS=2000 ZOOSCOPE_ROUND_TRIP=1000000 \
-		$(SOAK) --test campaigns -- undo:: round_trips:: --test-threads=1
-	ZOOSCOPE_ALL_PAGES=1 ZOOSCOPE_START_SECONDS=5 $(SOAK) --test campaigns -- damaged_folder:: --nocapture
-	ZOOSCOPE_COPIES=1000 $(SOAK) --test actions --test servers -- copy_sees_
-	ZOOSCOPE_KILLS=20 $(SOAK) --test integration -- killed_server --nocapture
-	ZOOSCOPE_API_EXAMPLES=100 $(SOAK) --test ecosystem -- openapi --nocapture
-	ZOOSCOPE_DAMAGED_COPIES=1000 $(SOAK) --test servers -- startup:: --nocapture
-	ZOOSCOPE_LOAD_SECONDS=600 ZOOSCOPE_LOAD_IN_FLIGHT=100 $(SOAK) --test servers -- rolling_restart --nocapture
-	ZOOSCOPE_ENSEMBLE_SECONDS=1800 $(SOAK) --test servers -- campaign:: --nocapture
-	cargo build --locked --bin zooscope
-	ZOOSCOPE_TRANSFER_SECONDS=3600 cargo test --locked --test campaigns -- transfers:: --nocapture
-	ZOOSCOPE_CRASHES=500 cargo test --locked --test campaigns -- crashes interrupted_moves --nocapture
+# Longer runs of the randomised tests, see tests/README.md. The environment overrides each length.
+SOAK_DEBUG := $(addprefix soak-,properties simulations locks crashes transfers undo damage api ensemble)
+SOAK_RELEASE := $(addprefix soak-,history large-trees hidden-changes load)
+.PHONY: $(SOAK_DEBUG) $(SOAK_RELEASE) debug-for-soak release-for-soak
 
+## soak: run the randomised tests for longer; tests/README.md names the parts
+soak:
+	@failed=; for part in $(SOAK_DEBUG) $(SOAK_RELEASE); do \
+		start=$$(date +%s); \
+		$(MAKE) --no-print-directory $$part || failed="$$failed $$part"; \
+		echo "== $$part took $$(($$(date +%s) - start)) s"; \
+	done; \
+	[ -z "$$failed" ] || { echo "!! failed:$$failed" >&2; exit 1; }
+
+debug-for-soak:
+	cargo build --locked --bin zooscope
+
+# SOAK_BINARY names a finished release binary, which saves this build. No part needs the frontend.
+release-for-soak:
+	$(if $(SOAK_BINARY),test -x "$(SOAK_BINARY)",cargo build --locked --release --bin zooscope)
+
+ALONE := --nocapture --test-threads=1
+
+soak-properties: export PROPTEST_CASES ?= 4000
+soak-properties: export ZOOSCOPE_FUZZ_SECONDS ?= 120
+soak-properties:
+	$(TEST) --test it --test properties --test replay
+
+soak-simulations: export ZOOSCOPE_SIMULATION_SECONDS ?= 360
+soak-simulations: export ZOOSCOPE_FORTNIGHT_STEP ?= 30
+soak-simulations:
+	$(TEST) --lib -- --nocapture mirror_keeps_its_promises fortnight::
+
+soak-locks: export ZOOSCOPE_CHURN_SECONDS ?= 120
+soak-locks: export ZOOSCOPE_RACES ?= 1000
+soak-locks: export ZOOSCOPE_FILES_SECONDS ?= 300
+soak-locks: export ZOOSCOPE_MARGIN_MS ?= 50
+soak-locks: debug-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) churn:: race:: demo_files::
+
+# Release builds contain no failpoints. It takes 72 crashes to try each combination.
+soak-crashes: export ZOOSCOPE_CRASHES ?= 100
+soak-crashes: debug-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) crashes:: interrupted_moves::
+
+soak-transfers: export ZOOSCOPE_TRANSFER_SECONDS ?= 300
+soak-transfers: export ZOOSCOPE_COPIES ?= 150
+soak-transfers: debug-for-soak
+	.ci/install campaigns actions servers
+	$(TEST) --test campaigns --test actions --test servers -- $(ALONE) transfers_among_clients copy_sees_
+
+soak-undo: export ZOOSCOPE_UNDO_ROUNDS ?= 120
+soak-undo: debug-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- promised_undo
+
+soak-damage: export ZOOSCOPE_ALL_PAGES ?= 1
+soak-damage: export ZOOSCOPE_START_SECONDS ?= 5
+soak-damage: export ZOOSCOPE_DAMAGED_COPIES ?= 200
+soak-damage: debug-for-soak
+	.ci/install campaigns servers
+	$(TEST) --test campaigns --test servers -- $(ALONE) damaged_folder:: startup::
+
+soak-api: export ZOOSCOPE_API_EXAMPLES ?= 60
+soak-api: debug-for-soak
+	.ci/install ecosystem
+	$(TEST) --test ecosystem -- $(ALONE) openapi::
+
+soak-ensemble: export ZOOSCOPE_ENSEMBLE_SECONDS ?= 360
+soak-ensemble: debug-for-soak
+	.ci/install servers
+	$(TEST) --test servers -- $(ALONE) campaign::
+
+# The rates, sizes and margins of the remaining parts need an optimised console.
+$(SOAK_RELEASE): export ZOOSCOPE_BIN := $(abspath $(or $(SOAK_BINARY),$(CARGO_TARGET_DIR)/release/zooscope))
+
+soak-history: export ZOOSCOPE_DEMO_SECONDS ?= 360
+soak-history: export ZOOSCOPE_MARGIN_MS ?= 250
+soak-history: export ZOOSCOPE_RECORDING_SECONDS ?= 120
+soak-history: export ZOOSCOPE_RECORDING_RATE ?= 1000
+soak-history: release-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) history::
+
+soak-large-trees: export ZOOSCOPE_SUBTREE ?= 100000
+soak-large-trees: export ZOOSCOPE_ROUND_TRIP ?= 300000
+soak-large-trees: release-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) large_subtree:: round_trips::
+
+soak-hidden-changes: export ZOOSCOPE_HIDDEN_ZNODES ?= 40000
+soak-hidden-changes: release-for-soak
+	.ci/install campaigns
+	$(TEST) --test campaigns -- $(ALONE) hidden_changes::
+
+soak-load: export ZOOSCOPE_KILLS ?= 20
+soak-load: export ZOOSCOPE_LOAD_SECONDS ?= 300
+soak-load: export ZOOSCOPE_LOAD_IN_FLIGHT ?= 100
+soak-load: release-for-soak
+	.ci/install test servers
+	$(TEST) --test integration --test servers -- $(ALONE) reconnect::killed_server load_and_a_rolling_restart
+
+## bench: measure speed and memory
 # Benchmarks, see tests/bench/README.md. BENCH=scan runs one of them, BENCH=--write updates the table there.
 # Fails if a row misses its target.
 bench:

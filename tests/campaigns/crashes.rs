@@ -389,6 +389,11 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
         .filter(differs)
         .collect();
     assert!(differences.is_empty(), "{what}: {differences:?}");
+
+    // The server has little memory.
+    for path in found.keys().rev() {
+        client.delete(path, None).await.unwrap();
+    }
 }
 
 #[tokio::test]

@@ -1,4 +1,4 @@
-//! The recorder over a longer time. `make soak` runs these tests in their full length.
+//! The recorder over a longer time. `make soak-history` runs these tests for longer.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::hash::{BuildHasher as _, RandomState};

@@ -24,7 +24,7 @@ pub const OWNER: &str = "app:example";
 /// All of ZooKeeper's permissions.
 pub const ALL: u32 = 31;
 
-/// Enough for the million znodes of `make soak`.
+/// Enough for a million znodes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(300);
 
 /// The znodes by their path below the top one, such as `/a/b`. The top one is `""`.

@@ -23,7 +23,7 @@ use crate::peers::with_options;
 use crate::two_clusters::OTHER_CLUSTER;
 use crate::{ApiClient, confirmation, eventually, zookeeper};
 
-/// Enough for the million znodes of `make soak`.
+/// Enough for a million znodes.
 const LARGE_TREE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// The fields of an `OperationPlan` that an operator reviews.

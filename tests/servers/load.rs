@@ -265,7 +265,7 @@ async fn incidents(console: &Console) -> Vec<(FindingCode, Severity, String)> {
         .collect()
 }
 
-/// `make soak` runs it for ten minutes, with more requests than the servers can take. ZooKeeper 3.9.3 lacks the fault of unlisted znodes.
+/// `make soak` runs it for five minutes, with more requests than the servers can take. ZooKeeper 3.9.3 lacks the fault of unlisted znodes.
 #[tokio::test(flavor = "multi_thread")]
 async fn load_and_a_rolling_restart_raise_no_false_alarm() {
     let length = env_seconds("ZOOSCOPE_LOAD_SECONDS", 6);
