@@ -4,10 +4,14 @@
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
+ifeq ($(shell uname -s),Linux)
+  export RUSTC_WRAPPER ?= $(CURDIR)/.ci/rustc
+endif
+
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures
+.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
@@ -19,27 +23,30 @@ endif
 
 CORES := $(shell nproc 2>/dev/null || getconf _NPROCESSORS_ONLN)
 
-# For the shortest first build: no incremental state, no debug information, and a frontend that is not optimised. The server's dependencies
-# are the same as those of the tests.
-QUICK := CARGO_INCREMENTAL=0 CARGO_PROFILE_DEV_DEBUG=false CARGO_PROFILE_BROWSER_OPT_LEVEL=0
+# The default target. It prints the lines that begin with `## `.
+help:
+	@echo 'Usage: make TARGET. Each target first installs what it needs. Begin with `make demo`.'
+	@echo
+	@awk -F ': ' '/^## / { printf "  %-25s%s\n", substr($$1, 4), $$2 }' Makefile
 
-# Starts a private ZooKeeper, real clients that use it, and the console. Ctrl-C stops everything.
+## demo: start a private ensemble, real clients and the console
 # The server is that of the tests if Maven is installed, and Debian's otherwise.
 demo:
-	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes about 7 minutes on 2 cores. This machine has $(CORES)."
+	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes 10 to 15 minutes on 2 cores. This machine has $(CORES)."
 	.ci/install demo
-	$(QUICK) cargo build --locked --bin bundle
+	cargo build --locked --bin bundle
 	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 demo-frontend demo-server
 	[ ! -e $(ZOOKEEPER)/pom.xml ] || export ZOOKEEPER_HOME="$${ZOOKEEPER_HOME:-$(ZOOKEEPER)}"; \
 		PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
-# `cargo bundle` would wait for the server's build, so this runs the bundler directly. As the shorter job, it gets less of the processors.
+# `cargo bundle` would wait for the server's build, so this runs the bundler directly. As the shorter job, it gets a little less of the processors.
 # With MAKEFLAGS, each Cargo would use only one of them.
 demo-frontend:
-	MAKEFLAGS= $(QUICK) nice -n 3 $(CARGO_TARGET_DIR)/debug/bundle
+	MAKEFLAGS= nice -n 1 $(CARGO_TARGET_DIR)/debug/bundle --quick
 
+# Optimising these two crates takes over a minute, and the demo's tree is small.
 demo-server:
-	MAKEFLAGS= $(QUICK) cargo build --locked --bin zooscope
+	MAKEFLAGS= cargo build --locked --bin zooscope $(foreach crate,model replay,--config profile.dev.package.zooscope-$(crate).opt-level=0)
 
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 THREADS := $(shell expr $(CORES) \* 3 / 2)
@@ -49,9 +56,11 @@ TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --lock
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
 test:
 	.ci/install test
-	cargo build --locked --bin zooscope
+	cargo build --locked --workspace --bin zooscope --tests
 	$(TEST)
 
+## test-browser: test the frontend in Chromium
+## test-ecosystem: test with client libraries, proxies and Prometheus
 test-browser test-ecosystem: test-%:
 	.ci/install $*
 	cargo bundle
@@ -89,18 +98,19 @@ test-binary:
 	tests/platforms/run.py "$(BINARY)"
 
 # Debug builds for other systems. They contain the frontend, because rust-embed does not recognise the path of its folder under Wine.
-CROSS := --locked --bin zooscope --features rust-embed/debug-embed
+CROSS := --bin zooscope --features rust-embed/debug-embed
 build-arm64:
 	.ci/install frontend arm64
-	$(QUICK) cargo bundle
-	$(QUICK) $(ZIG) zigbuild $(CROSS) --target aarch64-unknown-linux-musl
+	cargo bundle --quick
+	$(ZIG) zigbuild --locked $(CROSS) --target aarch64-unknown-linux-musl
 
 build-windows:
 	.ci/install frontend windows
-	$(QUICK) cargo bundle
-	$(QUICK) cargo build $(CROSS) --target x86_64-pc-windows-gnu
+	cargo bundle --quick
+	cargo build --locked $(CROSS) --target x86_64-pc-windows-gnu
 
-# Formatting and lints, for the frontend also with the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
+## check: check the formatting, and run Clippy
+# The frontend is also linted for the WebAssembly target. There, the profile of `cargo bundle` saves building the macros again.
 check:
 	.ci/install check
 	cargo fmt --all --check

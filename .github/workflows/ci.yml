@@ -23,7 +23,6 @@ defaults:
 
 env:
   CARGO_INCREMENTAL: 0
-  CARGO_PROFILE_DEV_DEBUG: "false"
 
 jobs:
   linux:

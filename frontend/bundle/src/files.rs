@@ -10,6 +10,8 @@ use flate2::Compression;
 use flate2::write::GzEncoder;
 use sha2::{Digest, Sha256};
 
+use crate::mode::Mode;
+
 pub(crate) fn read(path: &Path) -> Result<Vec<u8>> {
     fs::read(path).with_context(|| format!("cannot read {}", path.display()))
 }
@@ -60,10 +62,10 @@ pub(crate) fn hash_inputs(
     program: &Path,
     editor: &[u8],
     sources: &Path,
-    release: bool,
+    mode: Mode,
 ) -> Result<String> {
     let mut hasher = Sha256::new();
-    hasher.update([u8::from(release)]);
+    hasher.update(mode.profile());
     hasher.update(Sha256::digest(editor));
     let bundler = std::env::current_exe().context("cannot find the path of the bundler")?;
     for path in [bundler, program.to_path_buf()]

@@ -1,4 +1,4 @@
-//! `cargo bundle [--release]` builds the frontend that the server embeds.
+//! `cargo bundle [--quick | --release]` builds the frontend that the server embeds.
 //!
 //! It compiles `zooscope-frontend` to WebAssembly, generates its JavaScript bindings, builds the editor's script, adds a
 //! content hash to the name of each asset and writes compressed copies. The frontend is built in a temporary directory and
@@ -9,6 +9,7 @@
 mod assets;
 mod editor;
 mod files;
+mod mode;
 mod wasm;
 
 use std::fs;
@@ -18,12 +19,14 @@ use std::time::Instant;
 use anyhow::{Context, Result, bail};
 
 use crate::assets::Assets;
+use crate::mode::Mode;
 
 fn main() -> Result<()> {
-    let release = match std::env::args().skip(1).collect::<Vec<_>>().as_slice() {
-        [] => false,
-        [flag] if flag == "--release" => true,
-        _ => bail!("usage: cargo bundle [--release]"),
+    let mode = match std::env::args().skip(1).collect::<Vec<_>>().as_slice() {
+        [] => Mode::Normal,
+        [flag] if flag == "--quick" => Mode::Quick,
+        [flag] if flag == "--release" => Mode::Release,
+        _ => bail!("usage: cargo bundle [--quick | --release]"),
     };
     let started = Instant::now();
     let workspace = wasm::locate_workspace()?;
@@ -32,8 +35,8 @@ fn main() -> Result<()> {
     let stamp = workspace.target.join("frontend.inputs");
 
     let editor = editor::build(&workspace.root)?;
-    let program = wasm::compile(&workspace, release)?;
-    let inputs = files::hash_inputs(&program, &editor, &sources, release)?;
+    let program = wasm::compile(&workspace, mode)?;
+    let inputs = files::hash_inputs(&program, &editor, &sources, mode)?;
     if frontend.join("index.html").is_file()
         && fs::read_to_string(&stamp).is_ok_and(|old| old == inputs)
     {
@@ -54,17 +57,23 @@ fn main() -> Result<()> {
         &workspace.target.join("frontend.bindings"),
     )?;
 
-    let sizes = files::write_compressed_copies(&next, release)?;
+    if mode != Mode::Quick {
+        let sizes = files::write_compressed_copies(&next, mode == Mode::Release)?;
+        println!(
+            "{} kB, {} kB with brotli",
+            sizes.plain / 1000,
+            sizes.brotli / 1000
+        );
+    }
+
     files::remove_directory(&frontend)?;
     fs::rename(&next, &frontend)
         .with_context(|| format!("cannot move the frontend to {}", frontend.display()))?;
     fs::write(&stamp, inputs).with_context(|| format!("cannot write {}", stamp.display()))?;
 
     println!(
-        "{}: {} kB, {} kB with brotli, in {:.1} s",
+        "built {} in {:.1} s",
         frontend.display(),
-        sizes.plain / 1000,
-        sizes.brotli / 1000,
         started.elapsed().as_secs_f32()
     );
 

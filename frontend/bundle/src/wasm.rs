@@ -7,6 +7,7 @@ use anyhow::{Context, Result, bail};
 use wasm_bindgen_cli_support::Bindgen;
 
 use crate::files;
+use crate::mode::Mode;
 
 const PACKAGE: &str = "zooscope-frontend";
 const TARGET: &str = "wasm32-unknown-unknown";
@@ -65,8 +66,8 @@ pub(crate) fn locate_workspace() -> Result<Workspace> {
 }
 
 /// Compiles the frontend and returns the path of the program.
-pub(crate) fn compile(workspace: &Workspace, release: bool) -> Result<PathBuf> {
-    let profile = if release { "small" } else { "browser" };
+pub(crate) fn compile(workspace: &Workspace, mode: Mode) -> Result<PathBuf> {
+    let profile = mode.profile();
     let status = cargo()
         .current_dir(&workspace.root)
         .env("CARGO_ENCODED_RUSTFLAGS", rustflags(&workspace.root))
