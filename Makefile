@@ -52,7 +52,8 @@ demo-server:
 THREADS := $(shell expr $(CORES) \* 3 / 2)
 TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast --workspace
 
-# Unit tests, and integration tests with ZooKeeper and kazoo. Needs no root. These wait for half of their time.
+## test: run the unit tests, and the integration tests with ZooKeeper
+# Needs no root. These wait for half of their time.
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
 test:
 	.ci/install test
@@ -67,6 +68,7 @@ test-browser test-ecosystem: test-%:
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
+## test-applications-short: replay the recordings of real applications
 # The applications mostly wait for thresholds to pass. The short form replays their recordings instead of running them.
 test-applications test-applications-short: THREADS := 4
 test-applications-short:
@@ -74,13 +76,21 @@ test-applications-short:
 	cargo build --locked --bin zooscope
 	$(TEST) --test applications -- --skip runs::
 
+## test-applications: run real applications beside the console
+## test-actions: test plans, approvals, jobs, undo, the audit log and the command line
+## test-problems: test recognition, findings, incidents, alerts and the past
+## test-servers: test ensembles, older versions, TLS and Kerberos
+## test-campaigns: test crashes, races and load
+## test-packages: test the packages of a debug build; needs root
 test-actions test-problems test-servers test-applications test-campaigns test-packages: test-%:
 	.ci/install $*
 	cargo build --locked --bin zooscope
 	$(TEST) --test $*
 
+## test-all: run all of these tiers
 test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
+## test-platforms: test the builds for ARM and Windows, and lint for macOS
 # Other systems, as far as Linux can run them. It builds the server three times, so it is not part of `make test-all`.
 test-platforms: test-arm64 test-windows check-macos
 
@@ -123,22 +133,25 @@ check-macos:
 	.ci/install macos
 	$(ZIG) clippy --locked --bin zooscope --target aarch64-apple-darwin -- --deny warnings
 
-# Licences and sources of all crates, by .cargo/deny.toml.
+# The rules are in .cargo/deny.toml.
 TOOLS := PATH="$$PATH:$(CARGO_TARGET_DIR)/peers/linters/bin"
+## check-dependencies: check the licences and sources of all crates
 check-dependencies:
 	.ci/install linters
 	$(TOOLS) cargo-deny --locked check licenses sources bans
 
-# Known vulnerabilities of all crates. The result changes without a commit, and needs access to GitHub.
+## check-advisories: look for known vulnerabilities
+# The result changes without a commit, and needs access to GitHub.
 check-advisories:
 	.ci/install linters
 	$(TOOLS) cargo-deny --locked check advisories
 
+## check-workflow: lint the workflows for GitHub
 check-workflow:
 	.ci/install linters
 	$(TOOLS) actionlint
 
-# Builds only the frontend, into target/frontend.
+## frontend: build the optimised frontend into target/frontend
 frontend:
 	.ci/install frontend
 	cargo bundle --release
@@ -166,10 +179,11 @@ else
   $(error this machine cannot build for $(TARGET): .github/RELEASING.md lists the targets)
 endif
 
+## dist: build the binary and its packages; .github/RELEASING.md has the steps
 dist: frontend binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
 
 # Embeds target/frontend as it is, so that one frontend serves all targets.
-# LTO shrinks the binary by a fifth, to 55 MB. It takes 4 GiB of memory and keeps one core busy for ten minutes; `LTO=` turns it off.
+# LTO shrinks the binary by a fifth, to 51 MB. It takes 4 GiB of memory and keeps one core busy for 10 to 25 minutes; `LTO=` turns it off.
 LTO := CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
 binary:
 	@test -f $(CARGO_TARGET_DIR)/frontend/index.html || { echo 'the frontend is missing: run `make frontend`' >&2; exit 1; }
@@ -195,6 +209,7 @@ image-files:
 	rm -rf $(CARGO_TARGET_DIR)/image
 	server/packaging/image-files $(TARGET) $(DIST) $(CARGO_TARGET_DIR)/image
 
+## chart: package the Helm chart
 # The Helm chart. IMAGE=REPOSITORY[:TAG] becomes its default image, instead of the local one of `make dist`.
 chart:
 	.ci/install chart
@@ -223,8 +238,10 @@ test-packed:
 	.ci/install packages
 	binary=$$($(UNPACK)) && ZOOSCOPE_DIST=$(DIST) ZOOSCOPE_BIN="$$binary" cargo test --locked --test packages -- --nocapture
 
+## test-dist: build the packages, and test them
 test-dist: dist test-archive test-packed
 
+## test-compose: test the playground; needs Docker
 # Builds the images from source, and starts the playground. Needs Docker, and access to a registry for the base images.
 test-compose:
 	docker compose --file server/packaging/compose.yaml build
@@ -343,7 +360,7 @@ bench:
 	cargo build --locked --release --bin zooscope
 	ZOOSCOPE_BIN=$(CARGO_TARGET_DIR)/release/zooscope cargo bench --locked --bench scale -- $(BENCH)
 
-# Makes the pictures of README.md again, from the demo.
+## pictures: renew the pictures of the README and the tour
 pictures:
 	.ci/install browser
 	cargo bundle

@@ -1,5 +1,7 @@
 //! Settings of the build. `make check-dependencies` checks the licences and sources of dependencies.
 
+use std::process::Command;
+
 use harness::requirements::package_file;
 use regex::Regex;
 
@@ -74,4 +76,31 @@ fn only_the_host_crate_and_the_demo_differ_by_system() {
     assert!(found.iter().any(|name| name == "crates/host/src/file.rs"));
     found.retain(|name| !name.starts_with("crates/host/") && !name.starts_with("crates/demo/"));
     assert!(found.is_empty(), "move this to zooscope-host: {found:?}");
+}
+
+#[test]
+fn bare_make_lists_targets_that_exist() {
+    // Without `.ci/install` and the sources, a default that installs or builds would fail.
+    let folder = tempfile::tempdir().unwrap();
+    std::fs::write(folder.path().join("Makefile"), read_file("Makefile")).unwrap();
+    let make = |arguments: &[&str]| {
+        let output = Command::new("make")
+            .args(arguments)
+            .current_dir(folder.path())
+            .output()
+            .unwrap();
+        assert!(output.status.success(), "{arguments:?}: {output:?}");
+        String::from_utf8(output.stdout).unwrap()
+    };
+
+    let help = make(&[]);
+    let targets: Vec<&str> = help
+        .lines()
+        .filter_map(|line| line.strip_prefix("  ")?.split(' ').next())
+        .collect();
+    assert!(targets.starts_with(&["demo", "test"]), "{help}");
+
+    for target in targets {
+        make(&["--dry-run", target]);
+    }
 }
