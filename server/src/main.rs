@@ -597,12 +597,22 @@ async fn serve_files(
 }
 
 /// mimalloc 3 returns free memory to the system only while it frees a page, and an idle console frees none.
+///
+/// Version 3.3.2 can also lose its timer for that, if one thread frees a page while another clears the timer (`mi_arenas_try_purge`).
+/// Then it returns nothing until a thread ends, so one does every minute.
 async fn purge_free_memory() {
     /// An allocation of this size gets a page of its own.
     const PAGE_BYTES: usize = 1024 * 1024;
+    let free_page = || drop(std::hint::black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
+
     loop {
-        tokio::time::sleep(Duration::from_secs(1)).await;
-        drop(std::hint::black_box(Vec::<u8>::with_capacity(PAGE_BYTES)));
+        for _ in 0..60 {
+            free_page();
+            tokio::time::sleep(Duration::from_secs(1)).await;
+        }
+
+        // If the system has no thread to spare, the next round tries again.
+        std::thread::Builder::new().spawn(free_page).ok();
     }
 }
 

@@ -8,19 +8,19 @@ use crate::Console;
 
 /// Allocators return memory with a delay.
 const STABLE_TIME: Duration = Duration::from_secs(3);
-const MIN_DECREASE_KIB: u64 = 1_024;
+const MIN_CHANGE_KIB: u64 = 1_024;
 
-/// Returns resident bytes when they stop falling or at the limit, and `None` if the operating system does not report
+/// Returns resident bytes when they stop changing or at the limit, and `None` if the operating system does not report
 /// them.
 pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64> {
     let end = Instant::now() + limit;
-    let mut lowest = console.resident_kib()?;
+    let mut level = console.resident_kib()?;
     let mut since = Instant::now();
     while since.elapsed() < STABLE_TIME && Instant::now() < end {
         tokio::time::sleep(Duration::from_millis(200)).await;
         let current = console.resident_kib()?;
-        if current + MIN_DECREASE_KIB < lowest {
-            lowest = current;
+        if current.abs_diff(level) > MIN_CHANGE_KIB {
+            level = current;
             since = Instant::now();
         }
     }
