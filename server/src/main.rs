@@ -565,7 +565,6 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     block_on(serve_files(config, listing, flags.browser, &mut folder))
 }
 
-/// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
 async fn serve_files(
     mut config: Config,
     files: DirectoryListing,
@@ -589,6 +588,14 @@ async fn serve_files(
         Ok(serve(config, Some(files), ready).await?)
     };
 
+    serve_unless_interrupted(&listening, Box::pin(serving)).await
+}
+
+/// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
+async fn serve_unless_interrupted(
+    listening: &CancellationToken,
+    serving: impl Future<Output = Result<(), Failure>>,
+) -> Result<(), Failure> {
     tokio::select! {
         biased;
         Some(()) = listening.run_until_cancelled(signals::interrupted()) => Err(Failure::runtime("interrupted")),
@@ -692,6 +699,15 @@ async fn run_demo_clients(zookeeper: String, pace: Pace) -> anyhow::Result<()> {
 }
 
 async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
+    let listening = CancellationToken::new();
+    let serving = Box::pin(serve_demo(flags, &listening));
+    serve_unless_interrupted(&listening, serving).await
+}
+
+async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(), Failure> {
+    /// On a busy machine, the three servers can need more than a minute.
+    const START_TIMEOUT_MINUTES: u64 = 5;
+
     if !zooscope_demo::child::IS_SUPPORTED {
         return Err(Failure::usage(
             "the demo needs Linux or macOS; on Windows, run it in WSL, or start a ZooKeeper and run `zooscope demo-clients`",
@@ -714,10 +730,12 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
     };
     let client_log = client_log.context("cannot open the log of the clients")?;
 
+    note!("Waiting up to {START_TIMEOUT_MINUTES} minutes for three ZooKeeper servers to start.");
     let options = zookeeper::Options {
         home: flags.zookeeper_home,
         // ZooKeeper's default, so that the console has a limit to compare each host with.
         extra: vec!["maxClientCnxns=60".to_owned()],
+        start_timeout: Duration::from_secs(START_TIMEOUT_MINUTES * 60),
         ..zookeeper::Options::default()
     };
     let ensemble = PrivateEnsemble::start(options)
@@ -741,6 +759,7 @@ async fn run_demo(flags: DemoFlags) -> Result<(), Failure> {
 
     let (send_cluster, cluster) = oneshot::channel();
     let ready = |app: &App, address| {
+        listening.cancel();
         send_cluster.send(app.cluster("demo")).ok();
         announce(app, address, browser);
         println!("\n  Open http://{address} in a browser. Press Ctrl-C to stop the demo.");

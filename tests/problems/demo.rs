@@ -97,6 +97,9 @@ async fn demo_blames_the_hanging_worker_first() {
     let connect = &clusters[0].info.connect;
     assert_eq!(connect.split(',').count(), 3, "{connect}");
 
+    let log = console.log();
+    assert!(log.contains("Waiting up to 5 minutes"), "{log}");
+
     tokio::join!(follow_story(&console), compare_locks_with_log(&console));
     wait_for_hung_consumer(&console).await;
     wait_for_healthy_kafka(&console).await;

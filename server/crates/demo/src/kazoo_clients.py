@@ -18,6 +18,7 @@ import time
 
 from kazoo.client import KazooClient
 from kazoo.exceptions import KazooException, LockTimeout, NoNodeError
+from kazoo.handlers.threading import KazooTimeoutError
 from kazoo.recipe.election import Election
 from kazoo.recipe.lock import Lock, ReadLock, Semaphore, WriteLock
 from kazoo.recipe.queue import LockingQueue, Queue
@@ -36,8 +37,8 @@ class Client:
     def __init__(self, name, connect):
         self.name = name
         self.zk = KazooClient(hosts=connect, timeout=10)
-        CLIENTS.append(self.zk)
         self.zk.start(timeout=30)
+        CLIENTS.append(self.zk)
 
     def report(self, event, **about):
         session = self.zk.client_id[0] if self.zk.client_id else 0
@@ -72,7 +73,7 @@ def spawn(name, behavior):
                 client = Client(name, connect)
                 while True:
                     behavior(client)
-            except (KazooException, OSError, RuntimeError):
+            except (KazooException, KazooTimeoutError, OSError, RuntimeError):
                 pass
             except Exception as error:  # The demo continues.
                 print(f"{name}: {error!r}", file=sys.stderr, flush=True)

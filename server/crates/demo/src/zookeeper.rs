@@ -6,15 +6,15 @@ use std::io;
 use std::net::{IpAddr, Ipv4Addr, SocketAddr};
 use std::path::{Path, PathBuf};
 use std::process::{Command, Stdio};
-use std::time::{Duration, Instant};
+use std::time::Duration;
 
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpSocket, TcpStream};
+use tokio::time::Instant;
 
 use crate::child::Child;
 
 const DEBIAN_LIBRARIES: &str = "/usr/share/java";
-const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 #[derive(Debug, Clone)]
 pub struct Options {
@@ -38,6 +38,8 @@ pub struct Options {
     pub my_id: Option<u8>,
     /// More lines for `zoo.cfg`. They override the default ones.
     pub extra: Vec<String>,
+    /// How long a start or a restart may take.
+    pub start_timeout: Duration,
 }
 
 impl Default for Options {
@@ -54,6 +56,7 @@ impl Default for Options {
             tick_ms: 1_000,
             my_id: None,
             extra: Vec::new(),
+            start_timeout: Duration::from_secs(60),
         }
     }
 }
@@ -84,8 +87,8 @@ pub enum Error {
     },
     #[error("ZooKeeper exited during its start; the end of its log:\n{0}")]
     Exited(String),
-    #[error("ZooKeeper did not answer within {limit} seconds; the end of its log:\n{0}", limit = START_TIMEOUT.as_secs())]
-    NotReady(String),
+    #[error("ZooKeeper did not answer within {seconds} seconds; the end of its log:\n{log}")]
+    NotReady { seconds: u64, log: String },
 }
 
 /// Dropping it kills the server and removes its data. This also happens if this process is killed.
@@ -363,7 +366,11 @@ impl PrivateZooKeeper {
             })?;
 
         self.child = Some(child);
-        let deadline = Instant::now() + START_TIMEOUT;
+        self.wait_until_serving().await
+    }
+
+    async fn wait_until_serving(&mut self) -> Result<(), Error> {
+        let deadline = Instant::now() + self.options.start_timeout;
         loop {
             // The answer contains "Mode:" once the server serves.
             let is_serving = self
@@ -380,7 +387,10 @@ impl PrivateZooKeeper {
 
             if Instant::now() > deadline {
                 self.child = None;
-                return Err(Error::NotReady(self.log()));
+                return Err(Error::NotReady {
+                    seconds: self.options.start_timeout.as_secs(),
+                    log: self.log(),
+                });
             }
             tokio::time::sleep(Duration::from_millis(25)).await;
         }
@@ -483,6 +493,50 @@ mod tests {
                 .contains(&home.path().display().to_string()),
             "{error}"
         );
+    }
+
+    /// A process that never listens, with five minutes to start.
+    #[cfg(unix)]
+    fn silent_server() -> PrivateZooKeeper {
+        PrivateZooKeeper {
+            child: Some(Child::spawn(Command::new("sleep").arg("600")).unwrap()),
+            class_path: OsString::new(),
+            options: Options {
+                start_timeout: Duration::from_secs(300),
+                ..Options::default()
+            },
+            port: Port::given_or_free(None, Ipv4Addr::LOCALHOST.into()).unwrap(),
+            admin_port: None,
+            directory: tempfile::tempdir().unwrap(),
+        }
+    }
+
+    #[cfg(unix)]
+    #[tokio::test(start_paused = true)]
+    async fn slow_server_gets_its_whole_start_timeout() {
+        let mut server = silent_server();
+
+        let started = Instant::now();
+        let error = server.wait_until_serving().await.unwrap_err();
+        assert!(
+            matches!(error, Error::NotReady { seconds: 300, .. }),
+            "{error}"
+        );
+        assert!((300..310).contains(&started.elapsed().as_secs()));
+        assert_eq!(server.pid(), None);
+    }
+
+    #[cfg(unix)]
+    #[tokio::test(start_paused = true)]
+    async fn exit_during_the_start_is_reported_at_once() {
+        let mut server = silent_server();
+        server.child.as_mut().unwrap().kill();
+
+        let started = Instant::now();
+        let error = server.wait_until_serving().await.unwrap_err();
+        assert!(matches!(error, Error::Exited(_)), "{error}");
+        // The paused clock may skip to the timeout of the first probe.
+        assert!(started.elapsed() < Duration::from_secs(10));
     }
 
     /// Linux picks from about 7,000 ports, so without reservations one attempt in 70 would fail.
