@@ -264,6 +264,12 @@ fn status(detail: Detail) -> AnyView {
             &detail.read().as_ref()?.application,
         ))
     });
+    let is_leader_unchecked = memo(move |_| {
+        let detail = detail.read();
+        detail
+            .as_ref()
+            .is_some_and(|detail| detail.application.is_leader_unchecked)
+    });
 
     dynamic(move || {
         let problems = problems.get()?;
@@ -276,6 +282,7 @@ fn status(detail: Detail) -> AnyView {
                 level_mark(level).into_any(),
                 text::many(problems.len() as u64, "open problem.", "open problems."),
             ),
+            None if is_leader_unchecked.get() => ("unknown", unknown_mark("unknown"), text::LEADER_UNCHECKED.to_owned()),
             None => (
                 "ok",
                 view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any(),

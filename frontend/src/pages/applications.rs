@@ -289,6 +289,12 @@ fn problem_count(application: Row<Application>) -> AnyView {
             .as_ref()
             .is_some_and(|application| application.usage.is_partial)
     });
+    let is_leader_unchecked = memo(move |_| {
+        let application = application.read();
+        application
+            .as_ref()
+            .is_some_and(|application| application.is_leader_unchecked)
+    });
 
     dynamic(move || match problems.get() {
         Some((level, count)) => {
@@ -297,6 +303,9 @@ fn problem_count(application: Row<Application>) -> AnyView {
         }
         None if is_partial.get() => {
             view! { <span class="quiet" title="None found, but some of its znodes are left out.">{UNKNOWN}</span> }.into_any()
+        }
+        None if is_leader_unchecked.get() => {
+            view! { <span class="quiet" title=text::LEADER_UNCHECKED>{UNKNOWN}</span> }.into_any()
         }
         None if has_evidence.get() => {
             view! { <span class="mark ok" role="img" aria-label="None found" title="None found">{icon(Icon::CHECK)}</span> }.into_any()

@@ -11,6 +11,7 @@ pub const MEMBERS_HINT: &str =
     "Processes with an ephemeral znode here. A process without one cannot be seen.";
 pub const CHANGES_HINT: &str = "Creations, deletions and writes in the last 10 to 20 seconds";
 pub const APPLICATION_PROBLEMS_HINT: &str = "Only faults that show in ZooKeeper can be found";
+pub const LEADER_UNCHECKED: &str = "This application is not checked for a missing leader.";
 
 /// `None` if the list is empty, or if it may be cut off before its last known application.
 pub fn application_list_summary(list: &ApplicationList) -> Option<String> {

@@ -442,6 +442,7 @@ fn applications(list: ApplicationList) -> String {
                 let word = severity.word();
                 Tone::from(severity).paint(format_args!("{} ({word})", application.problems))
             }
+            None if application.is_leader_unchecked => cell("0 (leader not checked)"),
             None => cell(0),
         };
 

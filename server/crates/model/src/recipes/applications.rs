@@ -102,6 +102,8 @@ pub(crate) struct KnownApplication {
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
     /// The main role first.
     pub(super) leaderships: &'static [Leadership],
+    /// Instead of `leaderships`, if it has never run in a test: the candidates for its main role. Their absence raises no problem.
+    pub(crate) unchecked_leader: Option<&'static [&'static str]>,
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
@@ -204,6 +206,7 @@ impl KnownApplication {
         fix: Guidance::Description(""),
         recipes: &[],
         leaderships: &[],
+        unchecked_leader: None,
         publications: &[],
         registries: &[],
         modes: &[],
@@ -273,7 +276,9 @@ impl KnownApplication {
 
     /// The znodes of the candidates for its main role, or those in which the leader publishes itself. `None` if it names no role.
     pub(crate) fn leader_znodes(&self, tree: &Tree, root: &ZnodePath) -> Option<Vec<ZnodePath>> {
-        Some(pattern::paths(tree, root, self.leaderships.first()?.leader))
+        let checked = self.leaderships.first().map(|main| main.leader);
+        let patterns = checked.or(self.unchecked_leader)?;
+        Some(pattern::paths(tree, root, patterns))
     }
 
     /// `None` in its usual mode.

@@ -190,6 +190,9 @@ fn summary(
         key: key.to_owned(),
         name: application.name.map(str::to_owned),
         leader: leader(revision, application, contents),
+        is_leader_unchecked: application
+            .known
+            .is_some_and(|known| known.unchecked_leader.is_some()),
         members: saturating_u32(member_count),
         elections: saturating_u32(contents.elections.len()),
         locks: saturating_u32(contents.locks.len()),

@@ -1,7 +1,10 @@
 //! The applications without a recording in `tests/applications`, below a root with an unrelated name: recognition, protection and findings.
 
+use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, check_change, new_children, views};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::{Application, ApplicationsQuery};
 use zooscope_protocol::{Action, ChildRange, FindingCode, Severity, Timestamp};
 
 use crate::layout_tree::LayoutTree;
@@ -21,7 +24,7 @@ struct Specimen {
     znodes: &'static str,
     /// The number of its locks and queues.
     recipes: usize,
-    /// The znodes without which it has no leader, one for each role.
+    /// The znodes without which it has no leader, one for each role. The main role first.
     leaders: &'static [&'static str],
 }
 
@@ -131,6 +134,14 @@ fn application_at(revision: &Revision, path: &str) -> Option<String> {
     views::node(revision, &at(path)).unwrap().application
 }
 
+fn application_row(revision: &Revision, name: &str) -> Application {
+    let query = ApplicationsQuery {
+        text: name,
+        limit: 1,
+    };
+    query.answer(revision, &Unrestricted).items.remove(0)
+}
+
 fn is_deletion_protected(revision: &Revision, path: &str) -> bool {
     let plan = try_plan(revision, &Action::DeleteTree(target(revision, path)));
     codes(&plan.unwrap().warnings).contains(&"protection")
@@ -187,25 +198,40 @@ fn healthy_applications_have_no_findings() {
 
 #[test]
 fn missing_leader_is_reported_until_one_is_elected() {
-    for Specimen {
-        name,
-        znodes,
-        leaders,
-        ..
-    } in SPECIMENS
-    {
-        for leader in *leaders {
-            let healthy = below(ROOT, znodes);
-            let broken = without(&healthy, &format!("{ROOT}/{leader}"));
-            assert_eq!(findings(&later(&broken, 20)), [], "{name} still elects");
+    let healthy = below(ROOT, "loadbalance/brokers/a @1\nloadbalance/leader @1");
+    assert!(!application_row(&healthy, "Pulsar").is_leader_unchecked);
 
-            let broken = later(&broken, 180);
-            let finding = expect_finding(&broken, FindingCode::NoLeader);
-            assert_eq!(finding.severity, Severity::Critical);
-            assert_contains(&finding.statement.to_string(), name);
+    let broken = without(&healthy, &format!("{ROOT}/loadbalance/leader"));
+    assert_eq!(findings(&later(&broken, 20)), [], "it still elects");
 
-            let repaired = with_tree(&broken, healthy.tree.clone());
-            assert_eq!(findings(&later(&repaired, 1)), [], "{name}");
+    let broken = later(&broken, 180);
+    let finding = expect_finding(&broken, FindingCode::NoLeader);
+    assert_eq!(finding.severity, Severity::Critical);
+    assert_contains(&finding.statement.to_string(), "Pulsar");
+
+    let repaired = with_tree(&broken, healthy.tree.clone());
+    assert_eq!(findings(&later(&repaired, 1)), []);
+}
+
+#[test]
+fn unchecked_leader_gets_neither_problem_nor_all_clear() {
+    for name in ["Druid", "Mesos", "NiFi"] {
+        let Specimen {
+            znodes, leaders, ..
+        } = specimen(name);
+        let healthy = below(ROOT, znodes);
+        let row = application_row(&healthy, name);
+        assert!(row.is_leader_unchecked && row.leader.is_some(), "{name}");
+
+        for (role, leader) in leaders.iter().enumerate() {
+            let broken = later(&without(&healthy, &format!("{ROOT}/{leader}")), 3_600);
+            assert_eq!(findings(&broken), [], "{leader}");
+            assert!(is_deletion_protected(&broken, ROOT), "{leader}");
+
+            // The leader of another role must not take the place of the main one.
+            let row = application_row(&broken, name);
+            assert_eq!(row.leader.is_none(), role == 0, "{leader}");
+            assert!(row.is_leader_unchecked, "{leader}");
         }
     }
 }

@@ -42,6 +42,8 @@ pub struct Application {
     pub root: ZnodePath,
     /// The leader of the whole application, or of its only election. `None` also if it has no such role.
     pub leader: Option<Process>,
+    /// Whether it needs a leader, but the console does not report a missing one.
+    pub is_leader_unchecked: bool,
     /// The number of processes that have an ephemeral znode in it. Sessions with the same host and port count once.
     pub members: u32,
     pub elections: u32,

@@ -2,7 +2,7 @@
 
 use zooscope_protocol::fact::Guidance;
 
-use super::{KnownApplication, Leadership, Mark};
+use super::{KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
@@ -31,30 +31,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         ("coordinator/_COORDINATOR", &DRUID_LEADER),
         ("overlord/_OVERLORD", &DRUID_LEADER),
     ],
-    leaderships: &[
-        Leadership {
-            role: "coordinator",
-            members: &["announcements/*", "internal-discovery/COORDINATOR/*"],
-            leader: &["coordinator/_COORDINATOR/*"],
-            fix: Guidance::Untried {
-                known: "",
-                untried: "a fix",
-                check: "the coordinators' logs",
-            },
-            ..Leadership::DEFAULT
-        },
-        Leadership {
-            role: "overlord",
-            members: &["internal-discovery/OVERLORD/*", "indexer/announcements/*"],
-            leader: &["overlord/_OVERLORD/*"],
-            fix: Guidance::Untried {
-                known: "",
-                untried: "a fix",
-                check: "the overlords' logs",
-            },
-            ..Leadership::DEFAULT
-        },
-    ],
+    unchecked_leader: Some(&["coordinator/_COORDINATOR/*"]),
     ..KnownApplication::DEFAULT
 };
 

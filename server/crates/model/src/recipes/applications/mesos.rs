@@ -3,7 +3,7 @@
 use zooscope_protocol::Confidence;
 use zooscope_protocol::fact::Guidance;
 
-use super::{KnownApplication, Leadership, Mark};
+use super::{KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 use crate::tree::Znode;
@@ -22,17 +22,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         check: "the masters in the web UI of Mesos",
     },
     recipes: &[("", &MESOS_MASTER)],
-    leaderships: &[Leadership {
-        role: "leading master",
-        members: &["log_replicas/*"],
-        leader: &["json.info_*", "info_*"],
-        fix: Guidance::Untried {
-            known: "",
-            untried: "a fix",
-            check: "the masters' logs",
-        },
-        ..Leadership::DEFAULT
-    }],
+    unchecked_leader: Some(&["json.info_*", "info_*"]),
     ..KnownApplication::DEFAULT
 };
 

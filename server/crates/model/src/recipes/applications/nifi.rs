@@ -2,7 +2,7 @@
 
 use zooscope_protocol::fact::Guidance;
 
-use super::{KnownApplication, Leadership, Mark};
+use super::{KnownApplication, Mark};
 use crate::members::MemberKind;
 use crate::recipes::{Recipe, Structure};
 
@@ -19,17 +19,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         check: "the nodes and processors in NiFi's web UI",
     },
     recipes: &[("leaders/*", &NIFI_LEADER)],
-    leaderships: &[Leadership {
-        role: "cluster coordinator",
-        members: &["leaders/Primary Node/*"],
-        leader: &["leaders/Cluster Coordinator/*"],
-        fix: Guidance::Untried {
-            known: "",
-            untried: "a fix",
-            check: "`nifi-app.log` on the nodes",
-        },
-        ..Leadership::DEFAULT
-    }],
+    unchecked_leader: Some(&["leaders/Cluster Coordinator/*"]),
     ..KnownApplication::DEFAULT
 };
 
