@@ -55,27 +55,22 @@ async fn excess_connections_are_refused() {
         idle.push(socket);
     }
 
-    tokio::time::sleep(Duration::from_millis(300)).await;
-    let mut refused = 0;
+    // The console accepts connections in the order of their arrival.
     let start = Instant::now();
-    for _ in 0..1_200 {
+    for refused in 1..=1_200 {
         let response =
             read_until_closed(TcpStream::connect(console.address()).await.unwrap()).await;
         assert!(
-            response.is_empty()
-                || response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
+            response.starts_with("HTTP/1.1 503") && response.contains("Retry-After"),
             "{response}"
         );
 
-        refused += usize::from(!response.is_empty());
         // An idle connection would be closed after ten seconds.
         assert_served(&mut healthy).await;
-        if start.elapsed() > Duration::from_secs(6) {
+        if refused >= 20 && start.elapsed() > Duration::from_secs(6) {
             break;
         }
     }
-
-    assert!(refused >= 20, "{refused} connections were refused with 503");
 
     if let (Some(before), Some(after)) = (before, console.resident_kib()) {
         assert!(

@@ -2,19 +2,19 @@
 //!
 //! It speaks HTTP/1.1 only: HTTP/2 would save little here, and has more ways to exhaust the server.
 
+use std::io::Write as _;
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 use std::time::Duration;
 
 use axum::Router;
 use axum::extract::ConnectInfo;
-use futures::FutureExt as _;
 use hyper::body::Incoming;
 use hyper::server::conn::http1;
 use hyper::service::service_fn;
 use hyper_util::rt::{TokioIo, TokioTimer};
 use ipnet::IpNet;
-use tokio::io::{AsyncRead, AsyncWrite, AsyncWriteExt as _};
+use tokio::io::{AsyncRead, AsyncWrite};
 use tokio::net::TcpListener;
 use tokio::sync::{OnceCell, OwnedSemaphorePermit, Semaphore};
 use tokio_rustls::TlsAcceptor;
@@ -91,14 +91,16 @@ pub async fn serve(
     }
 
     while let Some(accepted) = stop.run_until_cancelled(listener.accept()).await {
-        let Ok((mut stream, peer)) = accepted else {
+        let Ok((stream, peer)) = accepted else {
             tokio::time::sleep(ACCEPT_RETRY_DELAY).await;
             continue;
         };
         let Some(permit) = limits.admit(peer.ip()) else {
-            // Answer without waiting for the client.
-            if tls.is_none() {
-                drop(stream.write(TOO_MANY_CONNECTIONS).now_or_never());
+            // Answer without waiting for the client. Tokio would not write until it has polled the new socket.
+            if tls.is_none()
+                && let Ok(mut socket) = stream.into_std()
+            {
+                socket.write_all(TOO_MANY_CONNECTIONS).ok();
             }
             continue;
         };
