@@ -405,18 +405,22 @@ async fn member_with_another_tree_is_found_and_repaired() {
     rename_newest_snapshot(&ensemble.servers[outlier], missed.czxid);
     ensemble.restart(outlier).await;
 
-    let console = start_console(&ensemble.connect(), NO_ADMIN).await;
+    // The console mirrors the wrong tree, and must not take its repair for a rollback.
+    let console = start_console(&ensemble.servers[outlier].connect(), NO_ADMIN).await;
     let sentence = wait_for_problem(&console, FindingCode::ServersDisagree).await;
     let verdict = format!("disagrees with {}.", ensemble.servers[outlier].connect());
     assert!(sentence.contains(&verdict), "{sentence}");
 
     zookeeper::put(&client, "/later", b"").await;
+    console.wait_for_znode("/later").await;
     wait_for_problem(&console, FindingCode::DigestMismatch).await;
 
     ensemble.servers[outlier].stop().await;
     let data = ensemble.servers[outlier].directory().join("data");
     std::fs::rename(data.join("version-2"), data.join("set-aside")).unwrap();
     ensemble.restart(outlier).await;
+    console.wait_for_znode("/missed").await;
+    assert_eq!(console.wait_until_live(LIMIT).await.info.rollback, None);
     wait_for_health(&console).await;
 
     let repaired = zookeeper::client(&ensemble.servers[outlier].connect()).await;

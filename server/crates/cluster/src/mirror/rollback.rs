@@ -30,10 +30,14 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
     let was_written = old.mzxid != Zxid(0);
     // At the end of the sequence numbers, creations are no longer counted, and each one lowers `cversion`.
     let counts_children = new.children_created() != i32::MAX.cast_unsigned();
+    // A server derives `cversion` from the children that it lists, so one that it lacks counts as deleted (seen in 3.9.6).
+    // A real deletion also moves `pzxid`.
+    let has_same_history =
+        new.pzxid == old.pzxid && new.children_created() == old.children_created();
 
     new.mzxid < old.mzxid
         || was_written && has_fewer(new.version, old.version)
-        || counts_children && has_fewer(new.cversion, old.cversion)
+        || counts_children && !has_same_history && has_fewer(new.cversion, old.cversion)
 }
 
 #[cfg(test)]
@@ -58,6 +62,28 @@ mod tests {
             ..Stat::default()
         };
         assert!(!is_older(&with_children(2), &with_children(1)));
+    }
+
+    #[test]
+    fn returning_child_is_a_rollback_only_if_it_was_deleted() {
+        let complete = Stat {
+            cversion: 2,
+            num_children: 2,
+            pzxid: Zxid(4),
+            ..Stat::default()
+        };
+        let on_damaged_member = Stat {
+            cversion: 3,
+            num_children: 1,
+            ..complete
+        };
+        let after_deletion = Stat {
+            pzxid: Zxid(5),
+            ..on_damaged_member
+        };
+
+        assert!(!is_older(&complete, &on_damaged_member));
+        assert!(is_older(&complete, &after_deletion));
     }
 
     #[test]
