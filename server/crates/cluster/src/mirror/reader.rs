@@ -176,10 +176,8 @@ impl Reader {
         let mut pending = VecDeque::from(paths);
         let mut znodes = Vec::new();
         while !pending.is_empty() {
-            let batch = self
-                .sizer
-                .lock()
-                .next_batch(self.batch_bytes(), &mut pending);
+            let target_bytes = self.throttle.lock().update_batch_bytes();
+            let batch = self.sizer.lock().next_batch(target_bytes, &mut pending);
             let results = self.read(&batch).await?;
             for (read, result) in batch.into_iter().zip(results) {
                 let path = read.into_path();
@@ -221,12 +219,8 @@ impl Reader {
     }
 
     pub(super) fn new_batch(&self) -> Batch {
-        let target_bytes = self.batch_bytes();
+        let target_bytes = self.throttle.lock().limits().batch_bytes();
         self.sizer.lock().new_batch(target_bytes)
-    }
-
-    fn batch_bytes(&self) -> usize {
-        self.throttle.lock().limits().batch_bytes()
     }
 
     /// Counts the requests of other clients from time to time. Scans are not throttled while the server is idle.

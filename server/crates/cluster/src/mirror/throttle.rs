@@ -24,6 +24,8 @@ pub(super) struct Throttle {
     load: f64,
     /// When the next request may be sent; `None` before the first answer.
     due: Option<Instant>,
+    /// Of the last read.
+    latency: Duration,
     bytes_since_probe: usize,
     /// When to count the requests of other clients next.
     count_due: Option<Instant>,
@@ -141,6 +143,7 @@ impl Throttle {
             idle_latency: None,
             load: 0.0,
             due: None,
+            latency: Duration::ZERO,
             bytes_since_probe: 0,
             count_due: limits.adaptive.then(Instant::now),
             last_count: None,
@@ -155,6 +158,19 @@ impl Throttle {
         } else {
             self.limits
         }
+    }
+
+    /// The target size of a reply with changed znodes. Only one request is sent per round trip, so a distant or overloaded server
+    /// gets larger batches. Otherwise the mirror would fall behind with nearly all of its budget unused.
+    pub(super) fn update_batch_bytes(&self) -> usize {
+        /// Of the bytes that the budget allows during one round trip.
+        const SHARE: f64 = 0.25;
+        /// A narrow link also makes answers slow, and the health probe waits behind them.
+        const MAX_BYTES: usize = 128 * 1024;
+
+        let limits = self.limits();
+        let allowed = limits.bytes_per_second * self.latency.as_secs_f64() * SHARE;
+        (allowed as usize).min(MAX_BYTES).max(limits.batch_bytes())
     }
 
     /// When the next request may be sent; `None` if immediately.
@@ -222,7 +238,10 @@ impl Throttle {
         requests: usize,
         bytes: usize,
     ) {
+        let latency = now.saturating_duration_since(sent);
+        self.latency = latency;
         self.bytes_since_probe = self.bytes_since_probe.saturating_add(bytes);
+
         let ReadLimits {
             requests_per_second,
             bytes_per_second,
@@ -232,7 +251,6 @@ impl Throttle {
         let mut spacing = (interval * requests as f64).max(bytes as f64 / bytes_per_second);
 
         if adaptive && let Some(idle) = self.idle_latency {
-            let latency = now.saturating_duration_since(sent);
             let shortest = latency + latency.saturating_sub(idle).mul_f64(Self::PAUSE_FACTOR);
             let gain = spacing - shortest.as_secs_f64();
             spacing -= gain.max(0.0) * (1.0 - self.load);
@@ -440,6 +458,16 @@ mod tests {
         assert_eq!(batch_bytes(500.0, 16_384), 33_554);
         assert_eq!(batch_bytes(500.0, 1), 16 * 1024);
         assert_eq!(batch_bytes(f64::from(u32::MAX), u32::MAX), 512 * 1024);
+    }
+
+    #[test]
+    fn batches_of_changes_grow_only_while_answers_are_slow() {
+        let sent = Instant::now();
+        let mut throttle = Throttle::new(LIMITS);
+        for (millis, bytes) in [(20, 83_886), (5_000, 131_072), (2, 33_554)] {
+            throttle.record_answer(sent, sent + Duration::from_millis(millis), 1, 200);
+            assert_eq!(throttle.update_batch_bytes(), bytes, "{millis} ms");
+        }
     }
 
     #[test]

@@ -91,6 +91,29 @@ async fn age_is_true_while_each_request_takes_half_a_second() {
     }
 }
 
+/// Batches of the usual size hold at most 381 znodes, which would be about 1,900 a second.
+#[tokio::test(start_paused = true)]
+async fn slow_server_is_followed_through_2500_new_znodes_a_second() {
+    const PER_STEP: usize = 500;
+
+    let simulation = Simulation::start_settled(Setting {
+        delay_ms: (100, 100),
+        ..Setting::PLAIN
+    })
+    .await;
+
+    for step in 0..60 {
+        let leaves = (step * PER_STEP..).take(PER_STEP).map(leaf);
+        simulation.commit(leaves.clone().map(|path| create(path, false)));
+        sleep(SECOND / 5).await;
+        simulation.commit(leaves.map(Write::Delete));
+
+        let stats = simulation.mirror.stats();
+        assert!(stats.is_live, "step {step}: {stats:?}");
+    }
+    simulation.settle().await.unwrap();
+}
+
 #[tokio::test(start_paused = true)]
 async fn busy_private_lock_stays_live_and_young() {
     for version in [Version::Current, Version::Old] {
