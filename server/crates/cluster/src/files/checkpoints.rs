@@ -9,7 +9,8 @@ use zooscope_replay::Position;
 use super::replay::ReplayState;
 use super::timeline::{Files, Timeline};
 
-const MAX_CHECKPOINTS: usize = if cfg!(test) { 8 } else { 512 };
+/// With 100 busy locks and as many queues, each takes about 1 MiB. Fewer make the way to a moment longer.
+const MAX_CHECKPOINTS: usize = if cfg!(test) { 8 } else { 128 };
 const MAX_TREE_BYTES: usize = if cfg!(test) { 10_000 } else { 96 * 1024 * 1024 };
 /// The memory of a znode without its data, with its share of the parent's copied map.
 const ZNODE_BYTES: usize = 400;
