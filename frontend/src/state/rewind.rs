@@ -58,6 +58,8 @@ struct ChartRequest {
     cluster: String,
     range: TimeRange,
     by: ContentionBy,
+    /// They can be several times as large as the map, and only the time bar and the timeline of a queue show them.
+    with_incidents: bool,
 }
 
 struct Chart {
@@ -76,7 +78,9 @@ struct Chart {
 
 impl Chart {
     async fn load(request: ChartRequest) -> Result<Self, ApiError> {
-        let ChartRequest { cluster, range, by } = &request;
+        let ChartRequest {
+            cluster, range, by, ..
+        } = &request;
         let period = api::read(cluster, &RecordedPeriodRequest {}).await;
         let fitted = range.fitted(period.as_ref().ok().and_then(|period| period.since));
         let is_fitted = fitted != *range;
@@ -94,7 +98,10 @@ impl Chart {
             limit: Some(MAX_INCIDENTS),
             ..IncidentsRequest::default()
         };
-        let incidents = api::read(cluster, &newest_incidents).await;
+        let incidents = match request.with_incidents {
+            true => api::read(cluster, &newest_incidents).await.ok(),
+            false => None,
+        };
 
         let (start, mut recording_gaps, thinned) = match period {
             Ok(period) => (period.since, period.gaps, period.thinned),
@@ -212,11 +219,17 @@ impl Rewind {
                     | Page::Problems
                     | Page::Ensemble
             );
-            let is_shown = has_charts || clock.moment.get().is_some();
-            is_shown.then(|| ChartRequest {
+            let may_show_queue = matches!(
+                route.page,
+                Page::Queue(_) | Page::Problem(_) | Page::Incident(_)
+            );
+            let has_time_bar = clock.moment.get().is_some();
+
+            (has_charts || has_time_bar).then(|| ChartRequest {
                 cluster: route.cluster,
                 range: range.get(),
                 by: by.get(),
+                with_incidents: has_time_bar || may_show_queue,
             })
         });
 
@@ -261,7 +274,7 @@ impl Rewind {
             .last_value(|chart| (chart.request.cluster == cluster).then(|| read(chart)))?
     }
 
-    /// Reads the newest incidents. Reactive.
+    /// Reads the newest incidents. Empty unless the page has the time bar, or may have the timeline of a queue. Reactive.
     pub(crate) fn with_incidents<T: Default>(self, read: impl FnOnce(&[Incident]) -> T) -> T {
         self.with_chart(|chart| read(&chart.incidents))
             .unwrap_or_default()
