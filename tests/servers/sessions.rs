@@ -42,7 +42,7 @@ pub(crate) async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     let connect = zookeeper.connect();
     let (host, _) = connect.rsplit_once(':').expect("a host and a port");
     let base = admin_url(zookeeper).replace("{host}", host);
-    for command in ["connections", "dump"] {
+    for command in ["connections", "dump", "monitor"] {
         let address = format!("{base}/{command}");
         eventually(
             "the AdminServer answers promptly",

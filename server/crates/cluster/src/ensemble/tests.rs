@@ -2,7 +2,7 @@ mod census;
 mod divergence;
 
 use std::collections::BTreeSet;
-use std::time::{Duration, Instant};
+use std::time::Instant;
 
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::connection_test::ConnectCause;
@@ -12,6 +12,7 @@ use zooscope_protocol::ensemble::{
 };
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp};
 
+use super::INTERVAL;
 use super::disk::DiskWatch;
 use super::evaluation::Evaluation;
 use super::round::{OwnSession, Round};
@@ -76,8 +77,8 @@ impl Servers {
         answers: [&str; N],
         change: fn(&mut [Sample]),
     ) -> Ensemble {
-        self.now.instant += Duration::from_secs(2);
-        self.now.time.0 += 2_000;
+        self.now.instant += INTERVAL;
+        self.now.time.0 += i64::try_from(INTERVAL.as_millis()).unwrap();
 
         let samples = (1..).zip(answers).map(|(id, answer)| Sample {
             is_configured: id == 1,
@@ -160,6 +161,42 @@ fn lost_server_is_reported_in_the_second_round() {
         server: Some("zk3".to_owned()),
     };
     assert_eq!(servers.marks, [outage]);
+}
+
+#[test]
+fn each_fault_is_reported_and_cleared_in_ten_seconds() {
+    // A fault may begin just after the start of a round, and the last round needs time for its queries.
+    let rounds = 10_000 / INTERVAL.as_millis() - 1;
+    let leader = "Mode: leader\nZxid: 0x100000006";
+    let follower = "Mode: follower\nZxid: 0x100000006";
+    let loss = vec![FindingCode::QuorumAtRisk, FindingCode::ServerUnavailable];
+
+    for (answers, expected) in [
+        ([leader, follower, SILENT], loss.clone()),
+        ([SILENT, leader, follower], loss),
+        (
+            [leader, follower, FOLLOWER],
+            vec![FindingCode::FollowerLags],
+        ),
+        (
+            [NOT_SERVING, SILENT, SILENT],
+            vec![FindingCode::EnsembleDown],
+        ),
+    ] {
+        let mut servers = Servers::healthy();
+        if !answers.contains(&leader) {
+            servers.lose_session();
+        }
+        let is_reported = (0..rounds).any(|_| codes(&servers.answer(answers)) == expected);
+        assert!(is_reported, "{answers:?}");
+
+        servers.session = SessionState::Open;
+        let is_cleared = (0..rounds).any(|_| {
+            let ensemble = servers.answer([leader, follower, follower]);
+            ensemble.health == EnsembleHealth::Healthy && ensemble.findings.is_empty()
+        });
+        assert!(is_cleared, "{answers:?}");
+    }
 }
 
 #[test]
