@@ -1,36 +1,44 @@
-//! Lists that change all the time stay readable.
-
-use std::time::{Duration, Instant};
+//! Lists that change all the time stay readable. These tests pause the clock of the page.
 
 use futures::future::join_all;
 use harness::Fixture;
 use harness::browser::{Browser, BrowserOptions};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, create_sequential};
+use serde_json::json;
 use zookeeper_client::Client;
 
 use crate::helpers::{open_screen, row_selector};
 
 /// More than fit on the screen.
 const LOCKS: usize = 60;
-/// Long enough for a second reordering, also with the pauses of a busy page.
-const CHANGE_TIME: Duration = Duration::from_secs(9);
-const CHANGE_INTERVAL: Duration = Duration::from_millis(100);
 const MAX_NEW_ROWS_PER_FRAME: u64 = 4;
+
+/// The frontend reads the time only from `Date.now`. Its timers and frames continue.
+const PAUSE_CLOCK: &str = "
+    window.pausedClock = { now: Date.now(), realNow: Date.now };
+    Date.now = () => window.pausedClock.now;";
+
+/// Continues without a jump, which the page would take for a silent stream.
+const RESUME_CLOCK: &str = "
+    const { now, realNow } = window.pausedClock;
+    const lag = realNow() - now;
+    Date.now = () => realNow() - lag;";
 
 /// Records before each frame which rows are in the page.
 const RECORD_ROWS: &str = "
-    window.busy = { shown: null, max_new: 0, reorderTimes: [] };
-    const record = now => {
+    window.busy = { shown: null, max_new: 0 };
+    const record = () => {
         const rows = [...document.querySelectorAll('[data-testid=lock-row]')].map(row => row.dataset.path);
         const before = window.busy.shown;
-        if (before && before.join() !== rows.join()) {
-            window.busy.reorderTimes.push(now);
+        if (before) {
             window.busy.max_new = Math.max(window.busy.max_new, rows.filter(path => !before.includes(path)).length);
         }
         window.busy.shown = rows;
         requestAnimationFrame(record);
     };
     requestAnimationFrame(record);";
+
+const READ_FIRST_PATHS: &str = "return [...document.querySelectorAll('[data-testid=lock-row]')].slice(0, 10).map(row => row.dataset.path)";
 
 const READ_WAITERS: &str = "return [...document.querySelectorAll('[data-testid=lock-row] .c-waiters')].map(cell => Number(cell.textContent.replace(/\\D/g, '')))";
 
@@ -47,22 +55,21 @@ async fn create_contender(client: &Client, lock: usize, number: usize) -> String
     create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await
 }
 
-/// Records changes and highlights of the first queue's depth.
-const RECORD_HIGHLIGHTS: &str = "
-    const cell = document.querySelector('[data-testid=queue-row] .c-depth');
-    window.recording = { changeTimes: [], highlights: 0 };
-    new MutationObserver(() => window.recording.changeTimes.push(performance.now()))
-        .observe(cell, { characterData: true, childList: true, subtree: true });
-    cell.addEventListener('animationstart', event => {
-        if (event.animationName.startsWith('highlight')) window.recording.highlights += 1;
+/// Counts the highlights of the first queue's depth.
+const COUNT_HIGHLIGHTS: &str = "
+    window.highlights = 0;
+    document.querySelector('[data-testid=queue-row] .c-depth').addEventListener('animationstart', event => {
+        if (event.animationName.startsWith('highlight')) window.highlights += 1;
     });";
 
-/// A change is highlighted if nothing changed in the 550 ms before it.
-fn expected_highlights(change_times: &[f64]) -> usize {
-    1 + change_times
-        .windows(2)
-        .filter(|pair| pair[1] - pair[0] > 550.0)
-        .count()
+/// An animation reports its start up to two frames after the change.
+const READ_HIGHLIGHTS: &str =
+    "requestAnimationFrame(() => requestAnimationFrame(() => done(window.highlights)))";
+
+async fn advance_clock(browser: &Browser, millis: u32) {
+    browser
+        .script(&format!("window.pausedClock.now += {millis}"))
+        .await;
 }
 
 async fn start_animated_browser() -> Browser {
@@ -75,6 +82,8 @@ async fn start_animated_browser() -> Browser {
 
 #[tokio::test]
 async fn only_change_after_pause_is_highlighted() {
+    const DEPTH: &str = "[data-testid=queue-row] .c-depth";
+
     let fixture = Fixture::start().await;
     let browser = start_animated_browser().await;
     let client = fixture.client().await;
@@ -93,90 +102,96 @@ async fn only_change_after_pause_is_highlighted() {
     put().await;
     open_screen(&browser, &fixture.console, "queues").await;
     browser.find(&row_selector("queue", "/calm/queue")).await;
-    browser.script(RECORD_HIGHLIGHTS).await;
+    browser.wait_for_exact_text(DEPTH, "1").await;
+    browser.script(PAUSE_CLOCK).await;
+    browser.script(COUNT_HIGHLIGHTS).await;
 
-    let read_changes = async |depth: &str| {
-        browser
-            .wait_until_text("[data-testid=queue-row] .c-depth", depth, |text| {
-                text.trim() == depth
-            })
-            .await;
-        tokio::time::sleep(Duration::from_millis(1_500)).await;
-
-        browser
-            .script_as::<(Vec<f64>, usize)>(
-                "return [window.recording.changeTimes, window.recording.highlights]",
-            )
-            .await
-    };
-
-    // A new row is not highlighted either.
-    tokio::time::sleep(Duration::from_secs(1)).await;
-
-    for depth in 2..=21 {
+    for (depth, pause_ms, highlights) in [
+        ("2", 600, 1),
+        ("3", 0, 1),
+        ("4", 599, 1),
+        ("5", 599, 1),
+        ("6", 599, 1),
+        ("7", 600, 2),
+    ] {
+        advance_clock(&browser, pause_ms).await;
         put().await;
+        browser.wait_for_exact_text(DEPTH, depth).await;
+
+        let what = format!("the highlights up to depth {depth}");
         browser
-            .wait_for_exact_text("[data-testid=queue-row] .c-depth", &depth.to_string())
+            .wait_for_value(&what, json!(highlights), async || {
+                browser.async_script(READ_HIGHLIGHTS).await
+            })
             .await;
     }
 
-    let (change_times, highlights) = read_changes("21").await;
-    assert!(
-        change_times.len() >= 5 && highlights < change_times.len(),
-        "{highlights} highlights of {change_times:?}"
-    );
-    assert!(
-        (1..=expected_highlights(&change_times)).contains(&highlights),
-        "{highlights} highlights of {change_times:?}"
-    );
-
-    put().await;
-    let (_, total) = read_changes("22").await;
-    assert_eq!(
-        total,
-        highlights + 1,
-        "a change after a pause is highlighted"
-    );
     browser.close().await;
 }
 
 #[tokio::test]
 async fn busy_list_is_reordered_once_a_second() {
-    let fixture = Fixture::start().await;
+    // The order must not depend on how long the test takes.
+    let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
+    let fixture = Fixture::start_with(zookeeper::options(), thresholds).await;
     let browser = start_animated_browser().await;
+    let holder = fixture.client().await;
     let client = fixture.client().await;
+
     for lock in 0..LOCKS {
         zookeeper::put(&client, &lock_path(lock), b"").await;
-        create_contender(&client, lock, lock).await;
+        create_contender(&holder, lock, lock).await;
     }
+    fixture.console.wait_for_holder(&lock_path(LOCKS - 1)).await;
 
     // Without a filter, the locks would be one row.
-    open_screen(&browser, &fixture.console, "locks?q=/busy/").await;
+    open_screen(&browser, &fixture.console, "locks?q=/busy/&sort=waiting").await;
     browser.find(&row_selector("lock", &lock_path(0))).await;
     browser.script(RECORD_ROWS).await;
+    browser.script(PAUSE_CLOCK).await;
 
-    // In each round, different locks get a waiter, so that other rows move to the top.
-    let started = Instant::now();
-    let mut waiting: Vec<String> = Vec::new();
-    for round in 0.. {
-        let creations = (0..LOCKS)
-            .filter(|lock| (lock + round) % 3 == 0)
-            .map(|lock| create_contender(&client, lock, LOCKS + round));
+    // The first reordering does not wait.
+    let mut waiting = vec![create_contender(&client, 1, LOCKS).await];
+    browser
+        .wait_for_attribute("[data-testid=lock-row]", "data-path", &lock_path(1))
+        .await;
+    let order = browser.script(READ_FIRST_PATHS).await;
+
+    // In each round, different locks get a waiter, so that other rows belong at the top.
+    for round in 0..3 {
+        advance_clock(&browser, 300).await;
+
+        let creations = (round..LOCKS)
+            .step_by(3)
+            .map(|lock| create_contender(&client, lock, LOCKS + 1 + round));
         let created = join_all(creations).await;
         let deletions = waiting.iter().map(|waiter| client.delete(waiter, None));
         assert!(
             join_all(deletions).await.iter().all(Result::is_ok),
             "waiters are deleted"
         );
-
         waiting = created;
-        if started.elapsed() > CHANGE_TIME {
-            break;
-        }
-        tokio::time::sleep(CHANGE_INTERVAL).await;
+
+        let row = row_selector("lock", &lock_path(3 + round));
+        browser
+            .wait_for_exact_text(&format!("{row} [data-testid=waiter-count]"), "1")
+            .await;
+        assert_eq!(
+            browser.script(READ_FIRST_PATHS).await,
+            order,
+            "the rows keep their order for a second"
+        );
     }
 
-    let took = started.elapsed();
+    advance_clock(&browser, 100).await;
+    browser
+        .wait_for("the rows move after a second", async || {
+            let shown = browser.script(READ_FIRST_PATHS).await;
+            if shown == order { Err(shown) } else { Ok(()) }
+        })
+        .await;
+
+    browser.script(RESUME_CLOCK).await;
     browser
         .wait_for("locks with waiters are first", async || {
             let numbers: Vec<u64> = browser.script_as(READ_WAITERS).await;
@@ -189,24 +204,10 @@ async fn busy_list_is_reordered_once_a_second() {
         })
         .await;
 
-    let reorder_times: Vec<f64> = browser.script_as("return window.busy.reorderTimes").await;
     let max_new: u64 = browser.script_as("return window.busy.max_new").await;
     assert!(
         (1..=MAX_NEW_ROWS_PER_FRAME).contains(&max_new),
         "{max_new} new rows in one frame"
-    );
-
-    // Count changes within half a second as one.
-    let reorderings = 1 + reorder_times
-        .windows(2)
-        .filter(|pair| pair[1] - pair[0] > 500.0)
-        .count();
-
-    // A late frame splits one reordering into two, and a slow browser is still at work after the last change.
-    let browser_seconds = (reorder_times[reorder_times.len() - 1] - reorder_times[0]) / 1_000.0;
-    assert!(
-        (2..=2 * took.as_secs_f64().max(browser_seconds) as usize).contains(&reorderings),
-        "{reorderings} reorderings in {took:?}: {reorder_times:?}"
     );
     browser.close().await;
 }
