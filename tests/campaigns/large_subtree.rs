@@ -18,9 +18,9 @@ const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);
 async fn large_subtree_is_deleted_and_restored() {
     let znodes = env_count("ZOOSCOPE_SUBTREE", 20_000) as usize;
 
-    let fixture = Fixture::start().await;
+    let fixture = Fixture::start_with(zookeeper::long_session_options(), "").await;
     let console = &fixture.console;
-    let client = fixture.client().await;
+    let client = zookeeper::long_session_client(&fixture.zookeeper.connect()).await;
     let all = console.cluster_info().await.info.znodes + znodes as u64;
     zookeeper::create_children(&client, "/huge", "n", znodes - 1, b"data").await;
     wait_for_znodes(console, all, JOB_TIMEOUT).await;
@@ -28,20 +28,22 @@ async fn large_subtree_is_deleted_and_restored() {
     let before = read_tree(&client, "/huge").await;
     let request = job_deletion(console.wait_for_target("/huge").await);
 
+    // Unlike elapsed time, the console's processor time stands still while other processes have the cores.
+    let cpu_time = || console.cpu_time().expect("the console is running");
     let is_planned = Cell::new(false);
     let planning = async {
-        let start = Instant::now();
+        let start = cpu_time();
         let plan = console.plan_job(&request).await.unwrap();
         is_planned.set(true);
-        (plan, start.elapsed())
+        (plan, cpu_time() - start)
     };
 
     let other_requests = async {
         let mut latencies = Vec::new();
         while !is_planned.get() {
-            let start = Instant::now();
+            let start = cpu_time();
             console.children("/").await;
-            latencies.push(start.elapsed());
+            latencies.push(cpu_time() - start);
         }
         Quantiles::of(latencies)
     };
@@ -67,11 +69,11 @@ async fn large_subtree_is_deleted_and_restored() {
 
     let [median, longest] = [50.0, 100.0].map(|percent| latencies.percentile(percent));
     print_line(&format!(
-        "{znodes} znodes: planned in {planned:?}, deleted in {deleted:?}, restored in {restored:?}; \
-         requests during the plan: p50 {median:?}, worst {longest:?}"
+        "{znodes} znodes: deleted in {deleted:?}, restored in {restored:?}; \
+         processor time: {planned:?} for the plan, and during each other request p50 {median:?}, worst {longest:?}"
     ));
 
-    // A blocked request would take as long as the plan.
+    // A blocked request would wait for all the work of the plan.
     assert!(
         longest < planned / 2 + Duration::from_millis(500),
         "{longest:?} of {planned:?}"

@@ -10,6 +10,9 @@ use zooscope_protocol::{Action, Finding, FindingCode};
 
 const ELECTION: &str = "/cleaner";
 const LATCH: &str = "_c_00000000-0cf9-4763-bb37-1e94d0ab7deb-latch-";
+/// For a quick start: Java compiles the server first.
+const JAVA_FLAGS: &str =
+    "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.forceSync=no";
 
 #[tokio::test]
 async fn leader_without_a_session_is_found_and_fixed() {
@@ -17,7 +20,7 @@ async fn leader_without_a_session_is_found_and_fixed() {
     let source = std::fs::read_to_string(package_file("peers/ForgetfulServer.java")).unwrap();
     let jars = zookeeper_home().join("lib/*");
     let command = format!(
-        "java -Xmx128m -Dzookeeper.4lw.commands.whitelist=* -cp {} ForgetfulServer.java {port} {ELECTION} {LATCH}",
+        "java {JAVA_FLAGS} -Dzookeeper.4lw.commands.whitelist=* -cp {} ForgetfulServer.java {port} {ELECTION} {LATCH}",
         jars.display()
     );
     let server = Service::start(&command, &[("ForgetfulServer.java", &source)]);

@@ -5,13 +5,17 @@ use std::net::Ipv4Addr;
 use std::path::Path;
 use std::process::Stdio;
 use std::sync::atomic::{AtomicU16, Ordering};
+use std::time::Duration;
 
 use tempfile::TempDir;
 use tokio::net::{TcpSocket, TcpStream};
 use zooscope_demo::child::Child;
 
+use crate::eventually;
 use crate::requirements::{binary, require_program};
-use crate::{TIMEOUT, eventually};
+
+/// The same as for a ZooKeeper server.
+const START_TIMEOUT: Duration = Duration::from_secs(60);
 
 /// Killed on drop; its folder is removed.
 #[derive(Debug)]
@@ -69,9 +73,11 @@ impl Service {
                 .ok_or(log)
         };
 
-        eventually(&format!("the program prints {text}"), TIMEOUT, async || {
-            find(self.log())
-        })
+        eventually(
+            &format!("the program prints {text}"),
+            START_TIMEOUT,
+            async || find(self.log()),
+        )
         .await
     }
 
@@ -81,7 +87,7 @@ impl Service {
                 .await
                 .map_err(|_| self.log())
         };
-        eventually("the program listens", TIMEOUT, connect).await;
+        eventually("the program listens", START_TIMEOUT, connect).await;
     }
 }
 

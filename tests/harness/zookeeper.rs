@@ -85,8 +85,17 @@ pub fn with_read_only_mode(mut options: Options) -> Options {
 }
 
 pub async fn client(connect: &str) -> Client {
+    open_session(connect, SESSION_TIMEOUT).await
+}
+
+/// For large requests. The server needs [`long_session_options`].
+pub async fn long_session_client(connect: &str) -> Client {
+    open_session(connect, LONG_SESSION_TIMEOUT).await
+}
+
+async fn open_session(connect: &str, timeout: Duration) -> Client {
     Client::connector()
-        .with_session_timeout(SESSION_TIMEOUT)
+        .with_session_timeout(timeout)
         .connect(connect)
         .await
         .expect("a client connects to the test's ZooKeeper")

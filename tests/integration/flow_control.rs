@@ -2,6 +2,7 @@
 
 use harness::stream::StreamClient;
 use harness::{Fixture, TIMEOUT, zookeeper};
+use tokio::time::timeout;
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::{ChildRange, ClientFrame, Content, ServerFrame, View, ZnodePath};
 
@@ -13,27 +14,23 @@ fn has_children(count: u32) -> impl Fn(&Content) -> bool {
     move |content| matches!(content, Content::Children(list) if list.total == count)
 }
 
-async fn wait_for_age(stream: &mut StreamClient, is_expected: impl Fn(u64) -> bool) {
-    let heartbeats = async {
-        loop {
-            if let FrameOutcome::Other(ServerFrame::Heartbeat { clusters, .. }) =
-                stream.next().await
-                && clusters[0].stale_ms.is_some_and(&is_expected)
-            {
-                return;
-            }
-        }
-    };
+/// Reads one frame. Returns the age of the data if it is a heartbeat.
+async fn next_age_ms(stream: &mut StreamClient) -> Option<u64> {
+    match stream.next().await {
+        FrameOutcome::Other(ServerFrame::Heartbeat { clusters, .. }) => clusters[0].stale_ms,
+        _ => None,
+    }
+}
 
-    tokio::time::timeout(TIMEOUT, heartbeats)
-        .await
-        .expect("a heartbeat has the age");
+async fn acknowledge_all(stream: &mut StreamClient) {
+    let frames = (stream.counts.snapshots + stream.counts.deltas) as u64;
+    stream.send(&ClientFrame::Drawn { frames }).await;
 }
 
 #[tokio::test]
 async fn slow_client_gets_the_newest_state_and_its_age() {
-    let fixture = Fixture::start().await;
-    let client = fixture.client().await;
+    let fixture = Fixture::start_with(zookeeper::long_session_options(), "").await;
+    let client = zookeeper::long_session_client(&fixture.zookeeper.connect()).await;
     let view = View::Children(ChildRange::first(
         "/flow".parse::<ZnodePath>().unwrap(),
         100,
@@ -50,7 +47,7 @@ async fn slow_client_gets_the_newest_state_and_its_age() {
     assert_eq!(fast.counts.snapshots, 1, "abandoned views are not sent");
 
     let mut slow = StreamClient::open(&fixture.console).await;
-    slow.send(&ClientFrame::Drawn { frames: 0 }).await;
+    acknowledge_all(&mut slow).await;
     let slow_id = slow.load(view).await;
 
     // A client that never acknowledges gets each state.
@@ -60,14 +57,28 @@ async fn slow_client_gets_the_newest_state_and_its_age() {
             .await;
     }
 
-    wait_for_age(&mut slow, |age_ms| age_ms >= HELD_BACK_MS).await;
+    let falls_behind = async { while next_age_ms(&mut slow).await < Some(HELD_BACK_MS) {} };
+    timeout(TIMEOUT, falls_behind)
+        .await
+        .expect("a heartbeat has the age of the unsent change");
     assert_eq!(slow.counts.deltas, 0, "the snapshot was not drawn yet");
 
-    slow.send(&ClientFrame::Drawn { frames: 1 }).await;
+    acknowledge_all(&mut slow).await;
     slow.wait_for(slow_id, "all children", has_children(CHILDREN))
         .await;
     assert_eq!(slow.counts.deltas, 1);
 
-    slow.send(&ClientFrame::Drawn { frames: 2 }).await;
-    wait_for_age(&mut slow, |age_ms| age_ms < HELD_BACK_MS).await;
+    // The mirror may read the directory's stat later than its children, so more deltas can follow.
+    let catches_up = async {
+        loop {
+            acknowledge_all(&mut slow).await;
+            let age_ms = next_age_ms(&mut slow).await;
+            if age_ms.is_some_and(|age_ms| age_ms < HELD_BACK_MS) {
+                break;
+            }
+        }
+    };
+    timeout(TIMEOUT, catches_up)
+        .await
+        .expect("a heartbeat has the age of the mirror");
 }

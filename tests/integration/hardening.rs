@@ -11,7 +11,8 @@ use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
 use zooscope_protocol::codec::Codec;
-use zooscope_protocol::{RefusalCode, Role, View};
+use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::{RefusalCode, Role, ServerFrame, View};
 
 use crate::auth::start_without_zookeeper;
 use crate::connection_limits::read_until_closed;
@@ -474,12 +475,10 @@ async fn streams_per_user_are_limited() {
 
     let mut reopened = eventually("a closed stream makes room", TIMEOUT, async || {
         let mut reopened = ann.stream(Codec::Json).await;
-        // If the limit is still reached, the console closes the stream.
-        let closed =
-            tokio::time::timeout(Duration::from_secs(2), reopened.wait_until_closed(TIMEOUT));
-        match closed.await {
-            Err(_) => Ok(reopened),
-            Ok(reported) => Err(reported),
+        // If the limit is still reached, the first frame is a goodbye.
+        match tokio::time::timeout(TIMEOUT, reopened.next()).await {
+            Ok(FrameOutcome::Other(ServerFrame::Hello { .. })) => Ok(reopened),
+            other => Err(other),
         }
     })
     .await;

@@ -1,5 +1,7 @@
 //! The mirror contains the same znodes as ZooKeeper.
 
+use std::time::Duration;
+
 use harness::stream::StreamClient;
 use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
@@ -8,13 +10,17 @@ use zooscope_protocol::{ChildRange, Content, EventKind, View, ZnodePath};
 
 #[tokio::test]
 async fn directory_of_100k_children_is_mirrored() {
-    let server = zookeeper::start(zookeeper::options()).await;
+    const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
+
+    let server = zookeeper::start(zookeeper::long_session_options()).await;
     let connect = server.connect();
-    let client = zookeeper::client(&server.connect()).await;
+    let client = zookeeper::long_session_client(&connect).await;
     let prefix = "a-child-with-a-name-as-long-as-that-of-a-lock-contender-";
     zookeeper::create_children(&client, "/huge", prefix, 100_000, b"").await;
 
-    let console = Console::start_live(&connect).await;
+    let console = Console::start(&connect).await;
+    console.wait_until_live(SCAN_TIMEOUT).await;
+
     let rows = console.children("/huge").await;
     assert_eq!(rows.len(), 100_000);
     assert!(

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 
 use harness::proxy::Proxy;
 use harness::stream::StreamClient;
+use harness::transaction_log::open_sessions;
 use harness::tree::assert_matches_tree;
 use harness::zookeeper::{self, PERSISTENT};
 use harness::{Console, Fixture, TIMEOUT, eventually, wait};
@@ -174,8 +175,16 @@ async fn new_session_streams_only_differences() {
     client.delete("/kept/n000007", None).await.unwrap();
     zookeeper::put(&client, "/kept/and-another", b"").await;
 
-    // Longer than the session timeout.
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    let session = before.info.session.unwrap();
+    eventually("the mirror's session expires", TIMEOUT, async || {
+        let open = open_sessions(server.directory());
+        if open.contains(&session.0) {
+            Err(open)
+        } else {
+            Ok(())
+        }
+    })
+    .await;
     proxy.heal();
 
     let after = console.wait_until_live(TIMEOUT).await;

@@ -1,7 +1,5 @@
 //! Earlier values of changed znodes.
 
-use std::time::Duration;
-
 use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
 use zooscope_protocol::EventKind;
 use zooscope_protocol::api::{JournalPage, ZnodeValue};
@@ -70,12 +68,11 @@ async fn event_identifies_its_change_among_the_values() {
             .await
             .unwrap();
         // The console misses some versions, and sees others.
-        if version % 10 == 0 {
-            tokio::time::sleep(Duration::from_millis(20)).await;
+        if version % 30 == 0 {
+            console.wait_for_version("/busy", version).await;
         }
     }
 
-    console.wait_for_version("/busy", CHANGES).await;
     let current = console.node("/busy").await.unwrap().stat;
     let earlier = earlier_values(console, "/busy").await;
     let earlier = earlier

@@ -995,7 +995,7 @@ mod tests {
         let limiter = RateLimiter::default();
         let limits = BTreeSet::from([RateLimit {
             max_actions: 2,
-            period: Duration::from_millis(100),
+            period: Duration::from_secs(60),
             rule: "r".into(),
         }]);
         assert!(
@@ -1007,7 +1007,10 @@ mod tests {
             RefusalCode::TooMany
         );
         assert!(limiter.count_action("b", &limits).is_ok());
-        std::thread::sleep(Duration::from_millis(120));
+
+        for time in limiter.actions.lock().values_mut().flatten() {
+            *time -= Duration::from_secs(60);
+        }
         assert!(limiter.count_action("a", &limits).is_ok());
     }
 }

@@ -350,13 +350,21 @@ mod tests {
         Sessions::open(idle, absolute, Path::new("/nowhere"), |_| String::new())
     }
 
+    fn pass_seconds(sessions: &Sessions, seconds: u64) {
+        for session in sessions.sessions.lock().values_mut() {
+            session.started_at -= Duration::from_secs(seconds);
+            session.last_used_at -= Duration::from_secs(seconds);
+        }
+    }
+
     #[test]
     fn session_ends_by_timeout_or_logout() {
         let ann = principal("ann", Role::Admin);
-        let sessions = open(Duration::from_millis(60), Duration::from_millis(200));
+        let sessions = open(Duration::from_secs(60), Duration::from_secs(200));
         let id = sessions.start(ann.clone(), "", None);
         let found = sessions.find(&id, LOCALHOST).unwrap();
-        assert!(found.authenticated_within(Duration::from_secs(1)));
+        assert_eq!(found.authenticated_at, ann.authenticated_at);
+        assert!(found.authenticated_within(Duration::from_secs(60)));
         assert!(sessions.find(&format!("{id}0"), LOCALHOST).is_none());
 
         let key = found.session.unwrap();
@@ -365,15 +373,15 @@ mod tests {
         assert!(sessions.find(&id, LOCALHOST).is_none() && !sessions.is_valid(&key));
 
         let id = sessions.start(ann.clone(), "", None);
-        std::thread::sleep(Duration::from_millis(80));
+        pass_seconds(&sessions, 80);
         assert!(sessions.find(&id, LOCALHOST).is_none(), "it was not used");
 
         let id = sessions.start(ann, "", None);
         let used = (0..12).take_while(|_| {
-            std::thread::sleep(Duration::from_millis(20));
+            pass_seconds(&sessions, 20);
             sessions.find(&id, LOCALHOST).is_some()
         });
-        assert!(used.count() < 12, "use does not extend the absolute time");
+        assert_eq!(used.count(), 9, "use extends only the idle time");
     }
 
     #[test]
@@ -403,7 +411,7 @@ mod tests {
         );
 
         let remote = IpAddr::from([192, 0, 2, 7]);
-        std::thread::sleep(Duration::from_millis(5));
+        pass_seconds(&sessions, 5);
         let ann = sessions.find(&ids[1], remote).unwrap();
         let listed = sessions.list_for(&ann);
         assert_eq!(listed.len(), 3);

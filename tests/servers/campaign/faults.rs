@@ -5,10 +5,11 @@ use std::time::Duration;
 
 use harness::ensemble::Ensemble;
 use harness::random::Random;
-use harness::{print_line, zookeeper};
-use zookeeper_client::{Acls, Error};
+use harness::zookeeper::SESSION_TIMEOUT;
+use harness::{eventually, print_line};
+use zookeeper_client::{Acls, Client, Error};
 
-use super::{LOCKS, LOGIN};
+use super::{LOCKS, LOGIN, RECOVERY_TIMEOUT};
 
 /// The longer faults outlast the clients' sessions of ten seconds.
 const DURATION_MS: Range<usize> = 5_000..20_000;
@@ -102,7 +103,10 @@ impl Fault {
                 }
             }
             Self::AclsTightened => {
-                let count = hide_members(&ensemble.servers[leader].connect()).await;
+                // The client gives up its connection if the server stalls for four seconds.
+                let connect = ensemble.servers[leader].connect();
+                let hide = async || hide_members(&connect).await;
+                let count = eventually("the members are private", RECOVERY_TIMEOUT, hide).await;
                 last(format!("{count} holders and waiters")).await;
             }
         }
@@ -112,23 +116,26 @@ impl Fault {
 }
 
 /// Makes the current members of all locks private. Returns their number.
-async fn hide_members(connect: &str) -> usize {
-    let client = zookeeper::client(connect).await;
-    client.auth("digest", LOGIN.as_bytes()).await.unwrap();
+async fn hide_members(connect: &str) -> Result<usize, Error> {
+    let client = Client::connector()
+        .with_session_timeout(SESSION_TIMEOUT)
+        .connect(connect)
+        .await?;
+    client.auth("digest", LOGIN.as_bytes()).await?;
 
     let mut count = 0;
     for lock in &LOCKS {
-        for name in client.list_children(lock.path).await.unwrap() {
+        for name in client.list_children(lock.path).await? {
             match client
                 .set_acl(&format!("{}/{name}", lock.path), &Acls::creator_all(), None)
                 .await
             {
                 Ok(_) => count += 1,
                 Err(Error::NoNode) => {}
-                Err(error) => panic!("{name}: {error}"),
+                Err(error) => return Err(error),
             }
         }
     }
 
-    count
+    Ok(count)
 }
