@@ -1,16 +1,20 @@
-//! `make test-actions`: plans, approvals, jobs, undo and the audit log, with one ZooKeeper server and kazoo.
+//! `make test-actions`: plans, approvals, jobs, undo, the audit log and the command line, with one ZooKeeper server and kazoo.
 
 mod acls;
 mod actions;
 mod audit;
 mod backups;
+mod bad_input;
+mod command_line;
 mod compare;
+mod config_reload;
 mod damaged_audit_log;
 mod export;
 mod item_actions;
 mod job;
 mod job_approvals;
 mod job_reviews;
+mod laptop;
 mod left_out;
 mod masked_plans;
 mod moves;

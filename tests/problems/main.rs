@@ -1,17 +1,24 @@
-//! `make test-problems`: findings, incidents, alerts, the recording and the demo, with ZooKeeper and kazoo. These tests wait for thresholds.
+//! `make test-problems`: recognition, findings, incidents, alerts, the past and the demo, with ZooKeeper and kazoo. These tests wait for thresholds.
 
+mod applications;
 mod claim_places;
 mod damaged_files;
+mod deadlocks;
+mod declared_recipes;
 mod demo;
 mod families;
 mod files;
+mod files_masks;
 mod findings;
 mod handovers;
 mod history;
 mod hold_ends;
 mod incidents;
+mod open_files;
+mod private_znodes;
 mod problems;
 mod queue_states;
+mod recognition;
 mod recordings;
 mod unwatched;
 mod verdicts;

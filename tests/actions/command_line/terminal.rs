@@ -93,6 +93,7 @@ pub(super) async fn check_listings(fixture: &Fixture) {
     let url = fixture.console.url("");
     let history = format!("history {LOCK}");
     super::expect(&history, &[("ZOOSCOPE_URL", &url)], 0, "eve").await;
+    super::expect("problems --explain", &[("ZOOSCOPE_URL", &url)], 0, "Fix:").await;
 
     let data = fixture.zookeeper.directory().join("data");
     let log = format!("log {LOCK} --from {}", data.display());

@@ -202,20 +202,19 @@ async fn new_deny_rule_applies_to_open_streams() {
             before - first
         );
 
-        for _ in 0..20 {
-            tokio::time::timeout(limit, stream.next())
-                .await
-                .expect("the stream is active");
-        }
+        tokio::time::timeout(limit, stream.next())
+            .await
+            .expect("the stream is active");
         before = newest().await.as_u64().unwrap();
     }
 
     for id in [journal, children, top] {
-        let content = content_json(&stream, id);
-        assert!(
-            content.contains("canary") || content.contains("secretive"),
-            "{content}"
-        );
+        stream
+            .wait_for(id, "the view shows the directory", |content| {
+                let json = serde_json::to_string(content).unwrap();
+                json.contains("canary") || json.contains("secretive")
+            })
+            .await;
     }
 
     let denied = "[[policy]]\npath = '/secretive/**'\ndeny = { viewer = ['view'] }\n";
@@ -247,7 +246,11 @@ async fn new_deny_rule_applies_to_open_streams() {
         );
     }
 
-    assert!(newest().await.as_u64().unwrap() > before, "events continue");
+    eventually("events continue", TIMEOUT, async || {
+        let after = newest().await.as_u64().unwrap();
+        if after > before { Ok(()) } else { Err(after) }
+    })
+    .await;
     assert_routes_hide_canaries(&vic).await;
 
     load.abort();

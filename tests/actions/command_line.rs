@@ -46,12 +46,13 @@ async fn reading_works_directly_and_through_console() {
         .await
         .unwrap();
     create_items(&clients[0], "/app/queue", "item", 3).await;
-    zookeeper::create_children(&clients[0], "/many", "n", 10_001, b"").await;
+    zookeeper::put(&clients[0], "/many", b"").await;
     zookeeper::put(&clients[0], "/app/a&b", b"one\r\ntwo").await;
 
     let connect = fixture.zookeeper.connect();
     let url = fixture.console.url("");
-    for source in [("ZOOSCOPE_ZOOKEEPER", &*connect), ("ZOOSCOPE_URL", &url)] {
+    let sources = [("ZOOSCOPE_ZOOKEEPER", &*connect), ("ZOOSCOPE_URL", &*url)];
+    for source in sources {
         let variables = &[source, ("ZOOSCOPE__THRESHOLDS__WAITING_S", "[1, 1, 3600]")];
         let locks = expect("locks", variables, 0, "/app/lock  mutex*  ann").await;
         assert!(locks.contains("\n* A mutex or an election"), "{locks}");
@@ -68,12 +69,6 @@ async fn reading_works_directly_and_through_console() {
 
         let data = expect("get /app/a&b", variables, 0, "").await;
         assert_eq!(data, "one\r\ntwo", "the exact bytes");
-
-        let page: Value = serde_json::from_str(
-            &expect("tree /many --json", variables, 0, "\"total\":10001").await,
-        )
-        .unwrap();
-        assert_eq!(page["items"].as_array().unwrap().len(), 10_001);
 
         let problems = expect("problems --fail-on warning", variables, 3, "/app/lock").await;
         assert!(
@@ -130,6 +125,16 @@ async fn reading_works_directly_and_through_console() {
     watch.wait_for_word("bob", 0).await;
 
     terminal::check_listings(&fixture).await;
+    drop(watch);
+
+    // This comes last, because each direct command scans the tree.
+    let writer = fixture.client().await;
+    zookeeper::create_children(&writer, "/many", "n", 10_001, b"").await;
+    for source in sources {
+        let output = expect("tree /many --json", &[source], 0, "\"total\":10001").await;
+        let page: Value = serde_json::from_str(&output).unwrap();
+        assert_eq!(page["items"].as_array().unwrap().len(), 10_001);
+    }
 }
 
 #[tokio::test]
