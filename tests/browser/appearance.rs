@@ -145,7 +145,8 @@ pub(crate) async fn check_appearance(browser: &Browser, name: &str) {
             "light"
         };
 
-        for scheme in ["dark", "light"] {
+        let is_needed = |scheme: &&str| *scheme == axe_scheme || Browser::takes_screenshots();
+        for scheme in ["dark", "light"].into_iter().filter(is_needed) {
             browser.set_color_scheme(scheme).await;
             browser
                 .screenshot(&format!("{name}-{width}-{scheme}"))

@@ -364,9 +364,13 @@ impl Browser {
         self.async_script(script).await;
     }
 
+    pub fn takes_screenshots() -> bool {
+        std::env::var_os("ZOOSCOPE_SHOTS").is_some()
+    }
+
     /// Saves `NAME.png` if `ZOOSCOPE_SHOTS` is set. Screenshots are slow, and only people look at them.
     pub async fn screenshot(&self, name: &str) {
-        if std::env::var_os("ZOOSCOPE_SHOTS").is_some() {
+        if Self::takes_screenshots() {
             self.finish_animations().await;
             self.save_screenshot(name).await;
         }

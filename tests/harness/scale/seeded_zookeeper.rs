@@ -52,19 +52,19 @@ impl TreeSize {
     }
 }
 
-/// Uses Java's default compiler and garbage collector, like a production server.
+/// Uses Java's default garbage collector, like a production server. Only the benchmarks, which are release builds, also get its
+/// optimising compiler: a test ends before that pays.
 pub fn server_options(heap_mib: u32) -> Options {
-    let java = [
-        "-XX:-UseSerialGC",
-        "-XX:+UseG1GC",
-        "-XX:TieredStopAtLevel=4",
-    ];
+    let mut java = vec!["-XX:-UseSerialGC", "-XX:+UseG1GC"];
+    if !cfg!(debug_assertions) {
+        java.push("-XX:TieredStopAtLevel=4");
+    }
 
     Options {
         heap_mib,
         // Sessions of up to one minute, so that they survive on a busy machine.
         tick_ms: 3_000,
-        java: java.map(str::to_owned).to_vec(),
+        java: java.into_iter().map(str::to_owned).collect(),
         // Avoid snapshots during a measurement.
         extra: ["snapCount=100000000", "preAllocSize=65536"]
             .map(str::to_owned)
