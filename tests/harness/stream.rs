@@ -6,8 +6,9 @@ use futures::{SinkExt as _, StreamExt as _};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::client::IntoClientRequest as _;
 use tokio_tungstenite::tungstenite::http::HeaderValue;
+use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
-use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async};
+use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async_with_config};
 use zooscope_protocol::codec::{self, Codec};
 use zooscope_protocol::replica::FrameOutcome;
 use zooscope_protocol::{
@@ -57,7 +58,9 @@ impl ApiClient {
             request.headers_mut().insert("origin", value(origin));
         }
 
-        let (socket, response) = connect_async(request).await?;
+        // The library clears this buffer before each read. Its default has 128 KiB.
+        let config = WebSocketConfig::default().read_buffer_size(32 * 1024);
+        let (socket, response) = connect_async_with_config(request, Some(config), false).await?;
         assert_eq!(
             response.headers()["sec-websocket-protocol"],
             codec.subprotocol()

@@ -1,11 +1,12 @@
 //! Many browsers watch the list of locks while the locks change hands. One of them never reads.
 
-use std::collections::{BTreeMap, HashMap, HashSet};
+use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use tokio::sync::watch;
+use tokio::runtime::Handle;
+use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use zookeeper_client::Client;
@@ -54,7 +55,10 @@ pub async fn measure(
     rate: usize,
     span: Duration,
 ) -> BrowserLoad {
-    let locks = ContendedLocks::create(connect).await;
+    let (load_thread, _keep_running) = start_load_thread();
+    let connect = connect.to_owned();
+    let creating = load_thread.spawn(async move { ContendedLocks::create(&connect).await });
+    let mut locks = creating.await.expect("the locks are created");
     wait_for_locks(console).await;
 
     let before = console.resident_kib();
@@ -104,13 +108,13 @@ pub async fn measure(
     let mut stalled = StreamClient::open(console).await;
     stalled.subscribe(view()).await;
 
-    let changing = spawn_handovers(locks, rate, span, committed.clone());
+    let changing = load_thread.spawn(async move {
+        let changes = locks.hand_over_locks(rate, span, &committed).await;
+        (locks, changes)
+    });
 
     let start = (Instant::now(), console.cpu_time());
-    let changed = tokio::task::spawn_blocking(move || changing.join())
-        .await
-        .expect("a thread");
-    let (locks, changes) = changed.expect("the locks change hands");
+    let (locks, changes) = changing.await.expect("the locks change hands");
     let ended = Instant::now();
     let took = start.0.elapsed().as_secs_f64();
     let cores = match (start.1, console.cpu_time()) {
@@ -144,24 +148,17 @@ pub async fn measure(
     }
 }
 
-/// Uses a separate thread, so that the browsers don't slow down the changes. It returns the locks and the number of handovers.
-fn spawn_handovers(
-    mut locks: ContendedLocks,
-    rate: usize,
-    span: Duration,
-    committed: CommitTimes,
-) -> std::thread::JoinHandle<(ContendedLocks, usize)> {
-    let runtime = tokio::runtime::Handle::current();
-    std::thread::spawn(move || {
-        let thread_runtime = tokio::runtime::Builder::new_current_thread()
-            .enable_all()
-            .build()
-            .expect("a runtime");
-        // The sessions belong to the outer runtime.
-        let _entered = runtime.enter();
-        let changes = thread_runtime.block_on(locks.hand_over_locks(rate, span, &committed));
-        (locks, changes)
-    })
+/// Runs the handovers and their sessions on a thread of their own. Otherwise each reply would wait behind all browsers.
+fn start_load_thread() -> (Handle, oneshot::Sender<()>) {
+    let runtime = tokio::runtime::Builder::new_current_thread()
+        .enable_all()
+        .build()
+        .expect("a runtime");
+    let handle = runtime.handle().clone();
+
+    let (keep_running, dropped) = oneshot::channel();
+    std::thread::spawn(move || runtime.block_on(dropped));
+    (handle, keep_running)
 }
 
 async fn wait_for_locks(console: &Console) {
@@ -203,7 +200,8 @@ type SharedFrames = Arc<Mutex<FrameCache>>;
 
 #[derive(Debug, Default)]
 struct FrameCache {
-    frames: HashSet<Arc<[u8]>>,
+    /// Frames differ in their first bytes, so comparing them is cheaper than hashing them.
+    frames: BTreeSet<Arc<[u8]>>,
     /// The holders after a sequence of frames. The key consists of the frames' pointers.
     shown: HashMap<Vec<usize>, Holders>,
 }
@@ -227,8 +225,11 @@ async fn collect_frames(
                 last = Instant::now();
                 let mut cache = cache.lock();
                 let known = cache.frames.get(bytes.as_slice()).cloned();
-                let frame = known.unwrap_or_else(|| Arc::from(bytes.as_slice()));
-                cache.frames.insert(frame.clone());
+                let frame = known.unwrap_or_else(|| {
+                    let frame: Arc<[u8]> = Arc::from(bytes.as_slice());
+                    cache.frames.insert(frame.clone());
+                    frame
+                });
                 received_frames.push(frame);
             }
             _ => drop(stream.decode(&message).await),
