@@ -44,7 +44,6 @@ pub(crate) const ROWS: &[&str] = &[
     "fleet",
     "fleet-quiet",
     "fleet-3.8",
-    "fleet-speed",
     "oversize",
     "scan",
     "rescan",
@@ -84,7 +83,6 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("fleet", fleet::rows().boxed_local()),
         ("fleet-quiet", fleet::quiet().boxed_local()),
         ("fleet-3.8", fleet::previous_version().boxed_local()),
-        ("fleet-speed", fleet::speed().boxed_local()),
         ("oversize", oversize::rows().boxed_local()),
     ];
     measurements.retain(|(name, _)| is_selected(name));

@@ -2,11 +2,10 @@
 
 use std::time::Duration;
 
-use harness::console::binary;
 use harness::requirements::{require, zookeeper_home};
 use harness::scale::fleet::{self, Fleet};
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
-use harness::scale::{Quantiles, caches, many_browsers, memory, rescan, scan};
+use harness::scale::{caches, many_browsers, memory, rescan, scan};
 use harness::wait::{env_count, env_seconds};
 use harness::zookeeper::long_session_options;
 use harness::{Fixture, TIMEOUT, eventually, print_line};
@@ -122,7 +121,7 @@ async fn console_reports_the_traffic_of_its_server() {
     live_through_a_day(server, env_seconds("ZOOSCOPE_BENCH_SECONDS", 1)).await;
 
     let before = server.sent_bytes().unwrap();
-    let console = fleet::start_console(&binary(), server).await;
+    let console = fleet::start_console(server).await;
     let scanned = server.sent_bytes().unwrap() - before;
     assert!(scanned > 200 * znodes as u64, "{scanned}");
 
@@ -138,7 +137,7 @@ async fn console_reports_the_traffic_of_its_server() {
 
 /// Fails if a client's request does not go as planned.
 async fn live_through_a_day(server: &fleet::Server, span: Duration) {
-    let console = &fleet::start_console(&binary(), server).await;
+    let console = &fleet::start_console(server).await;
     let fleet = Fleet {
         server,
         console,
@@ -146,9 +145,7 @@ async fn live_through_a_day(server: &fleet::Server, span: Duration) {
     };
 
     let idle = fleet.measure_idle(span).await.unwrap();
-    let waiters = fleet::time_waiters(server, console, span / 15).await;
-    let waiters = Quantiles::of(waiters.unwrap()).percentile(50.0);
-    print_line(&format!("idle: {idle:.1?}; a new waiter: {waiters:?}"));
+    print_line(&format!("idle: {idle:.1?}"));
 
     let (busy, load) = fleet.measure_busy(span * 3).await.unwrap();
     let churn = fleet.measure_churn(&load).await.unwrap();

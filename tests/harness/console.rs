@@ -62,12 +62,6 @@ impl Console {
         Self::start_with_client(serve_arguments(&[], &[]), config, HTTP.clone()).await
     }
 
-    /// Like [`Self::start`], with another build of the console.
-    pub async fn start_binary(binary: &Path, connect: &str) -> Self {
-        let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
-        Self::launch(arguments, "", HTTP.clone(), |_| crate::command(binary)).await
-    }
-
     /// Starts `zooscope open`, whose cluster is named [`FILES_CLUSTER`]. Waits until all files are read.
     pub async fn open_files(folders: &[&Path]) -> Self {
         Self::open_files_with_config(folders, "").await

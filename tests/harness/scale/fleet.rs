@@ -1,10 +1,8 @@
-//! Measures what a console costs beside a production ZooKeeper in small. It expects little of the API, so that older builds can be
-//! measured, too.
+//! Measures what a console costs beside a production ZooKeeper in small.
 
 mod load;
 mod server;
 mod session;
-mod waiters;
 
 use std::error::Error;
 use std::path::Path;
@@ -18,11 +16,10 @@ use self::load::JOBS_PER_SECOND;
 use self::session::Session;
 use super::memory::read_peak_kib;
 use crate::console::{CLUSTER, cpu_time};
-use crate::{Console, eventually, print_line};
+use crate::{Console, print_line};
 
 pub use self::load::Load;
 pub use self::server::Server;
-pub use self::waiters::time_waiters;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 const VISIT_INTERVAL: Duration = Duration::from_secs(10);
@@ -74,9 +71,9 @@ struct Counters {
 }
 
 /// Waits until the mirror is live.
-pub async fn start_console(binary: &Path, server: &Server) -> Console {
-    let console = Console::start_binary(binary, &server.connect()).await;
-    wait_until_live(&console).await;
+pub async fn start_console(server: &Server) -> Console {
+    let console = Console::start(&server.connect()).await;
+    console.wait_until_live(SCAN_TIMEOUT).await;
     console
 }
 
@@ -166,7 +163,7 @@ impl Fleet<'_> {
         let before = Counters::read(self.server, self.console).await?;
         sleep(period).await;
         let after = Counters::read(self.server, self.console).await?;
-        let live = timeout(LIVE_TIMEOUT, wait_until_live(self.console)).await;
+        let live = timeout(LIVE_TIMEOUT, self.console.wait_until_live(SCAN_TIMEOUT)).await;
 
         let seconds = (after.at - before.at).as_secs_f64();
         let kib_per_second =
@@ -187,17 +184,6 @@ impl Fleet<'_> {
             is_live: live.is_ok(),
         })
     }
-}
-
-async fn wait_until_live(console: &Console) {
-    eventually("the mirror is live", SCAN_TIMEOUT, async || {
-        let clusters: Value = console.get_json("/clusters").await;
-        match clusters[0]["status"].as_str() {
-            Some("live") => Ok(()),
-            _ => Err(clusters),
-        }
-    })
-    .await;
 }
 
 impl Counters {
