@@ -23,7 +23,6 @@ const HEAP_MIB: u32 = 3_072;
 pub(super) const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 /// The fastest scan counts, for the console and for the reference.
 pub(super) const SCANS: usize = 3;
-/// A cache is measured once, because it takes a minute.
 const SCANS_PER_CACHE: usize = 5;
 pub(super) const BYTES_PER_ZNODE: usize = 64;
 
@@ -36,8 +35,9 @@ pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
         data_bytes: BYTES_PER_ZNODE,
     };
     let whole = SeededZooKeeper::start(size, 1_024).await?;
+    // Only once, because it takes a minute.
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
-    let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", kazoo, 200.0).await];
+    let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", &[kazoo], 200.0).await];
     drop(whole);
 
     let directories = (caches::CURATOR_MAX_ZNODES / each).clamp(1, 100);
@@ -47,26 +47,39 @@ pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
         data_bytes: BYTES_PER_ZNODE,
     };
     let part = SeededZooKeeper::start(size, 1_024).await?;
-    let curator = caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?;
-    rows.push(compare_with_cache(&part, "Curator's CuratorCache", curator, 40.0).await);
+    let mut curator = Vec::new();
+    for _ in 0..SCANS_PER_CACHE {
+        curator.push(caches::time_curator_cache(&part.zookeeper.connect(), ROOT).await?);
+    }
+
+    rows.push(compare_with_cache(&part, "Curator's CuratorCache", &curator, 40.0).await);
     Ok(rows)
 }
 
+/// Compares medians, because the fastest run would favour the side with more runs.
 async fn compare_with_cache(
     seeded: &SeededZooKeeper,
     name: &str,
-    cache: caches::CacheTiming,
+    loads: &[caches::CacheTiming],
     min_speedup: f64,
 ) -> Row {
     let TreeSize { directories, .. } = seeded.size;
     let leaves = seeded.size.leaf_count();
-    let mut took = Duration::MAX;
-    let mut started = Duration::MAX;
+    let mut scans = Vec::new();
+    let mut starts = Vec::new();
     for _ in 0..SCANS_PER_CACHE {
         let scanned = scan::measure(seeded, Budget::Default, SCAN_TIMEOUT).await;
-        took = took.min(scanned.scan_duration);
-        started = started.min(scanned.since_start);
+        scans.push(scanned.scan_duration);
+        starts.push(scanned.since_start);
     }
+
+    let median = |times: Vec<Duration>| Quantiles::of(times).percentile(50.0);
+    let took = median(scans);
+    let started = median(starts);
+    let cache = caches::CacheTiming {
+        took: median(loads.iter().map(|load| load.took).collect()),
+        znodes: loads.iter().map(|load| load.znodes).min().unwrap_or(0),
+    };
 
     let ratio = cache.took.as_secs_f64() / took.as_secs_f64();
     let count = leaves + directories + 1;
