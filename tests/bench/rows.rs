@@ -5,6 +5,7 @@ mod change;
 mod demo;
 mod files;
 mod fleet;
+mod health;
 mod large_files;
 mod oversize;
 mod screens;
@@ -25,6 +26,7 @@ use crate::table::Row;
 /// In the order in which they are measured.
 pub(crate) const ROWS: &[&str] = &[
     "demo",
+    "health",
     "first-screen",
     "screens",
     "busy",
@@ -62,8 +64,9 @@ type Outcome = Result<Vec<Row>, Box<dyn Error>>;
 /// Measures the selected rows, or all, and prints each when it is ready.
 pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     let is_selected = |name: &str| selected.is_empty() || selected.iter().any(|row| row == name);
-    let mut measurements: Vec<(&str, LocalBoxFuture<'_, Outcome>)> = vec![
+    let mut measurements: Vec<(&'static str, LocalBoxFuture<'_, Outcome>)> = vec![
         ("demo", demo::rows().map(Ok).boxed_local()),
+        ("health", health::rows().map(Ok).boxed_local()),
         ("first-screen", screens::first_screen().boxed_local()),
         ("screens", screens::rows().boxed_local()),
         ("busy", busy_pages::rows().boxed_local()),
