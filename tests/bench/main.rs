@@ -46,13 +46,28 @@ fn main() -> ExitCode {
     let rows = runtime.block_on(rows::measure(&selected));
     print!("\n{}", table::plain(&rows));
 
-    let markdown = table::markdown(&rows, &machine);
+    let introduction = if selected.is_empty() {
+        format!("Measured on {machine}.")
+    } else {
+        format!(
+            "A separate run measured `{}` on {machine}.",
+            selected.join("`, `")
+        )
+    };
+    let mut tables = table::Tables::new(&rows, introduction);
+
     let target =
         std::env::var_os("CARGO_TARGET_DIR").map_or_else(|| PathBuf::from("target"), PathBuf::from);
-    let mut written = std::fs::write(target.join("bench.md"), &markdown);
+    let mut written = std::fs::write(target.join("bench.md"), tables.markdown());
     if update_readme {
         let readme = Path::new(env!("CARGO_MANIFEST_DIR")).join("bench/README.md");
-        written = written.and_then(|()| table::replace_between_markers(&readme, &markdown));
+        let replace = |earlier: &str| {
+            if !selected.is_empty() {
+                tables.merge(earlier, &selected, rows::ROWS);
+            }
+            tables.markdown()
+        };
+        written = written.and_then(|()| table::replace_between_markers(&readme, replace));
     }
 
     if let Err(error) = written {

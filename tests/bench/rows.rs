@@ -90,11 +90,10 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     ];
     measurements.retain(|(name, _)| is_selected(name));
 
-    if ["scan", "rescan", "search", "compare", "impact", "memory"]
-        .into_iter()
-        .any(is_selected)
-    {
-        measurements.push(("large tree", tree::large_tree(is_selected).boxed_local()));
+    // If their shared tree cannot be created, the first of them reports the failure.
+    let tree_rows = ["scan", "rescan", "search", "compare", "impact", "memory"];
+    if let Some(first) = tree_rows.into_iter().find(|&name| is_selected(name)) {
+        measurements.push((first, tree::large_tree(is_selected).boxed_local()));
     }
 
     let mut rows = Vec::new();
@@ -110,15 +109,23 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
 }
 
 /// An error or a panic becomes a missed row, so that the other measurements still run.
-async fn rows_or_failure(name: &str, measurement: impl Future<Output = Outcome>) -> Vec<Row> {
+async fn rows_or_failure(
+    name: &'static str,
+    measurement: impl Future<Output = Outcome>,
+) -> Vec<Row> {
     match AssertUnwindSafe(measurement).catch_unwind().await {
-        Ok(Ok(rows)) => return rows,
+        Ok(Ok(rows)) => {
+            return rows
+                .into_iter()
+                .map(|row| row.with_argument(name))
+                .collect();
+        }
         Ok(Err(error)) => eprintln!("`{name}` failed: {error}"),
         // The panic has printed its message.
         Err(_) => {}
     }
 
-    vec![Row::new(name, "failed".to_owned(), "a result", false)]
+    vec![Row::new(name, "failed".to_owned(), "a result", false).with_argument(name)]
 }
 
 fn znode_count() -> usize {

@@ -6,10 +6,15 @@ use std::{fs, io};
 
 /// The table goes between these lines of a Markdown file.
 const MARKERS: (&str, &str) = ("<!-- bench: begin -->", "<!-- bench: end -->");
+const GOALS_HEADING: &str = "### Goals";
+const LIMITS_HEADING: &str = "### Limits that only guard against regressions";
+const MISSED: &str = "MISSED";
 const COLUMNS: [&str; 6] = ["what", "measured", "reference", "ratio", "target", ""];
 
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
+    /// The argument that repeats it, such as `fleet`.
+    argument: Option<&'static str>,
     name: String,
     measured: String,
     /// From the same run.
@@ -39,6 +44,7 @@ impl Row {
         let name = name.into();
         let target = target.into();
         Self {
+            argument: None,
             name,
             measured,
             reference: String::new(),
@@ -46,6 +52,14 @@ impl Row {
             target,
             kind: TargetKind::Goal,
             met,
+        }
+    }
+
+    /// Keeps an argument that is already set.
+    pub(crate) fn with_argument(self, argument: &'static str) -> Self {
+        Self {
+            argument: self.argument.or(Some(argument)),
+            ..self
         }
     }
 
@@ -84,7 +98,7 @@ impl Row {
         });
         let verdict = match (&self.kind, self.met) {
             (TargetKind::Goal, true) => "reached",
-            (TargetKind::Goal, false) => "MISSED",
+            (TargetKind::Goal, false) => MISSED,
             (TargetKind::Limit { .. }, true) => "within",
             (TargetKind::Limit { .. }, false) => "EXCEEDED",
         };
@@ -100,34 +114,74 @@ impl Row {
     }
 }
 
-/// One table for the goals, and one for the limits. Both keep the order of the rows, because a name may refer to the row above.
-pub(crate) fn markdown(rows: &[Row], machine: &str) -> String {
-    let columns = COLUMNS.join(" | ");
-    let rule = "---|".repeat(COLUMNS.len());
-    let mut goals = format!("| {columns} |\n|{rule}\n");
-    let mut limits = format!("| {columns} | origin of the limit |\n|{rule}---|\n");
+/// One table for the goals, and one for the limits, as lines of Markdown.
+pub(crate) struct Tables {
+    introduction: String,
+    goals: Vec<String>,
+    limits: Vec<String>,
+}
 
-    let mut reached = 0;
-    let mut missed = 0;
-    for row in rows {
-        let cells = row.cells().join(" | ");
-        match &row.kind {
-            TargetKind::Goal => {
-                reached += usize::from(row.met);
-                missed += usize::from(!row.met);
-                let _ = writeln!(goals, "| {cells} |");
+impl Tables {
+    pub(crate) fn new(rows: &[Row], introduction: String) -> Self {
+        let mut goals = Vec::new();
+        let mut limits = Vec::new();
+        for row in rows {
+            let argument = row.argument.unwrap_or_default();
+            let line = format!("| `{argument}` | {} |", row.cells().join(" | "));
+            match &row.kind {
+                TargetKind::Goal => goals.push(line),
+                TargetKind::Limit { origin } => limits.push(format!("{line} {origin} |")),
             }
-            TargetKind::Limit { origin } => {
-                let _ = writeln!(limits, "| {cells} | {origin} |");
-            }
+        }
+
+        Self {
+            introduction,
+            goals,
+            limits,
         }
     }
 
-    format!(
-        "Measured on {machine}.\n\n\
-         ### Goals: {reached} reached, {missed} missed\n\n{goals}\n\
-         ### Limits that only guard against regressions\n\n{limits}"
-    )
+    /// Adds the lines of an earlier [`Self::markdown`] whose arguments are not `selected`. `order` has all arguments.
+    pub(crate) fn merge(&mut self, earlier: &str, selected: &[String], order: &[&str]) {
+        let (introduction, tables) = earlier.split_once(GOALS_HEADING).unwrap_or_default();
+        let (goals, limits) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
+        self.introduction = format!("{}\n\n{}", introduction.trim(), self.introduction);
+
+        for (lines, table) in [(&mut self.goals, goals), (&mut self.limits, limits)] {
+            let kept = table.lines().filter(|line| {
+                argument_of(line)
+                    .is_some_and(|argument| selected.iter().all(|name| name != argument))
+            });
+            lines.extend(kept.map(str::to_owned));
+
+            // The sort must be stable, because a name may refer to the row above.
+            lines.sort_by_key(|line| {
+                order
+                    .iter()
+                    .position(|name| argument_of(line) == Some(*name))
+            });
+        }
+    }
+
+    pub(crate) fn markdown(&self) -> String {
+        let columns = COLUMNS.join(" | ");
+        let rule = "---|".repeat(COLUMNS.len() + 1);
+        let goals = self.goals.join("\n");
+        let limits = self.limits.join("\n");
+
+        let missed = goals.matches(MISSED).count();
+        let reached = self.goals.len() - missed;
+        format!(
+            "{}\n\n\
+             {GOALS_HEADING}: {reached} reached, {missed} missed\n\n| row | {columns} |\n|{rule}\n{goals}\n\n\
+             {LIMITS_HEADING}\n\n| row | {columns} | origin of the limit |\n|{rule}---|\n{limits}\n",
+            self.introduction
+        )
+    }
+}
+
+fn argument_of(line: &str) -> Option<&str> {
+    line.strip_prefix("| `")?.split('`').next()
 }
 
 pub(crate) fn plain(rows: &[Row]) -> String {
@@ -154,15 +208,22 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     })
 }
 
-pub(crate) fn replace_between_markers(file: &Path, table: &str) -> io::Result<()> {
+/// `replace` gets the present text between them.
+pub(crate) fn replace_between_markers(
+    file: &Path,
+    replace: impl FnOnce(&str) -> String,
+) -> io::Result<()> {
     let text = fs::read_to_string(file)?;
     let begin = text.find(MARKERS.0).map(|at| at + MARKERS.0.len());
     let end = text.find(MARKERS.1);
     match begin.zip(end) {
-        Some((begin, end)) if begin <= end => fs::write(
-            file,
-            format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]),
-        ),
+        Some((begin, end)) if begin <= end => {
+            let table = replace(&text[begin..end]);
+            fs::write(
+                file,
+                format!("{}\n\n{table}\n{}", &text[..begin], &text[end..]),
+            )
+        }
         _ => Err(io::Error::other(format!(
             "{} has no markers for the table: add the lines `{}` and `{}`",
             file.display(),
