@@ -13,7 +13,7 @@ for root in tar deb; do
     grep -q "^$part" $root/usr/share/doc/zooscope/THIRD-PARTY-NOTICES
   done
   # The links of the documents also work where they are installed.
-  grep -roP '\]\(\K[^)#:]+(?=[)#])' $root/usr/share/doc/zooscope/docs | while IFS=: read -r page link; do
+  grep -roP --include='*.md' '\]\(\K[^)#:]+(?=[)#])' $root/usr/share/doc/zooscope/docs | while IFS=: read -r page link; do
     ls "$(dirname "$page")/$link" >/dev/null
   done
   cp --parents $libraries /etc/hosts $root

@@ -1,4 +1,4 @@
-//! `make pictures`: runs the demo for three minutes, and replaces the pictures of the README in `assets`.
+//! `make pictures`: runs the demo for three minutes, and replaces the pictures in `server/docs/pictures`.
 
 use harness::browser::Browser;
 use harness::demo::{
@@ -45,7 +45,8 @@ async fn main() {
 
     wait_for_problem(&console, DEMO, DEADLOCK, has_incident).await;
     let deadlock = format!("problem?key={DEADLOCK}");
-    take("deadlock", &deadlock, "[data-testid=problem-page] h2").await;
+    let arrow = "[data-testid=problem-cycle] .wait-edge";
+    take("deadlock", &deadlock, arrow).await;
 
     browser.close().await;
 }
@@ -71,7 +72,7 @@ async fn save_picture(browser: &Browser, name: &str) {
     browser.finish_animations().await;
 
     let png = browser.client().screenshot().await.expect("a screenshot");
-    let path = package_file(&format!("../assets/{name}.png"));
+    let path = package_file(&format!("../server/docs/pictures/{name}.png"));
     std::fs::write(path, png).expect("the picture is saved");
-    print_line(&format!("saved assets/{name}.png"));
+    print_line(&format!("saved server/docs/pictures/{name}.png"));
 }
