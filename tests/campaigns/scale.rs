@@ -56,7 +56,11 @@ async fn rescan_streams_only_differences() {
 
 #[tokio::test]
 async fn memory_is_freed_when_tree_shrinks() {
-    let seeded = start_seeded_zookeeper(60, 2_500).await;
+    /// After many deletions, a console keeps 25 to 40 MiB, almost whatever the size of the tree. Half of the tree must be well above
+    /// that: with this one, the console takes about 110 MiB.
+    const DIRECTORIES: u64 = 140;
+
+    let seeded = start_seeded_zookeeper(DIRECTORIES as usize, 2_500).await;
     let console = seeded.console(Budget::Default).await;
     let empty = console
         .heap_kib()
@@ -68,7 +72,8 @@ async fn memory_is_freed_when_tree_shrinks() {
     seeded.delete_all_but(10).await;
 
     // Includes the directories, their parent, the root and ZooKeeper's own znodes.
-    memory::wait_for_znodes(&console, 60 * 10 + 60 + 1 + 4, SCAN_TIMEOUT).await;
+    let remaining = DIRECTORIES * 10 + DIRECTORIES + 1 + 4;
+    memory::wait_for_znodes(&console, remaining, SCAN_TIMEOUT).await;
     eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
         let now = console.heap_kib().unwrap();
         if now <= full - full.saturating_sub(empty) / 2 {
