@@ -25,6 +25,7 @@ use crate::app::{App, ClusterContext, VisibleCluster};
 const MAX_BODY_BYTES: usize = 64 * 1024;
 /// For bodies that name thousands of znodes or contain the data of one.
 pub(super) const MAX_LONG_BODY_BYTES: usize = 24 * 1024 * 1024;
+/// Counted from the limit of the body.
 const MAX_DRAINED_BYTES: usize = 8 * 1024 * 1024;
 
 /// The parameters that name a znode. An invalid value has a code of its own.
@@ -177,7 +178,7 @@ async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8
         length = length.saturating_add(chunk.len());
         if length <= max_bytes {
             read.extend_from_slice(&chunk);
-        } else if length > MAX_DRAINED_BYTES {
+        } else if length - max_bytes > MAX_DRAINED_BYTES {
             break;
         }
     }
@@ -206,6 +207,32 @@ impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, M
                 error: Verbatim::new(rejection.body_text()),
             }
             .into()),
+        }
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+    use std::sync::atomic::{AtomicUsize, Ordering};
+
+    use super::*;
+
+    const MIB: usize = 1024 * 1024;
+
+    #[tokio::test]
+    async fn eight_mib_are_drained_beyond_any_limit() {
+        for (max_mib, sent_mib, expected_mib) in [(1, 9, 9), (24, 32, 32), (24, 100, 33)] {
+            let read_mib = Arc::new(AtomicUsize::new(0));
+            let counter = read_mib.clone();
+            let chunks = futures::stream::iter(0..sent_mib).map(move |_| {
+                counter.fetch_add(1, Ordering::Relaxed);
+                std::io::Result::Ok(vec![0_u8; MIB])
+            });
+
+            let body = axum::body::Body::from_stream(chunks);
+            assert!(read_limited(body, max_mib * MIB).await.is_none());
+            assert_eq!(read_mib.load(Ordering::Relaxed), expected_mib);
         }
     }
 }
