@@ -482,7 +482,8 @@ fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
 
 #[tokio::test]
 async fn invalid_parameters_are_refused() {
-    let Fixture { console, .. } = FIXTURE.get().await;
+    // The large bodies of other tests would count in the memory of a shared console.
+    let Fixture { console, .. } = &Fixture::start().await;
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
 
