@@ -10,7 +10,7 @@ use harness::console::CLUSTER;
 use harness::history::wait_for_recording;
 use harness::peers::workload_options;
 use harness::requirements::require;
-use harness::scale::many_browsers::ContendedLocks;
+use harness::scale::many_browsers::{ContendedLocks, wait_for_locks};
 use harness::scale::seeded_zookeeper;
 use harness::wait::{env_count, env_seconds};
 use harness::{Console, Fixture, print_line};
@@ -167,6 +167,8 @@ async fn every_contender_is_recorded_under_load() {
     let Fixture { console, zookeeper } = require(seeded_zookeeper::start_empty().await);
     let before = wait_for_recording(&console).await;
     let mut locks = ContendedLocks::create(&zookeeper.connect()).await;
+    wait_for_locks(&console).await;
+
     let from = clock::now();
     let changes = locks.hand_over_locks(rate, span, &Arc::default()).await;
     let to = clock::now();

@@ -161,9 +161,14 @@ fn start_load_thread() -> (Handle, oneshot::Sender<()>) {
     (handle, keep_running)
 }
 
-async fn wait_for_locks(console: &Console) {
+/// Waits until the console shows all contenders of [`ContendedLocks::create`].
+pub async fn wait_for_locks(console: &Console) {
     crate::eventually("the locks are recognised", TIMEOUT, async || {
-        let found = console.locks().await.len();
+        let locks = console.locks().await;
+        let found = locks
+            .iter()
+            .filter(|body| body.lock.holders.len() + body.lock.waiters.len() == CONTENDERS_PER_LOCK)
+            .count();
         if found >= LOCKS { Ok(()) } else { Err(found) }
     })
     .await;
