@@ -1,5 +1,6 @@
 //! Actions on a queue while consumers take its items.
 
+use std::cell::Cell;
 use std::collections::BTreeSet;
 use std::time::Duration;
 
@@ -12,13 +13,13 @@ use zooscope_protocol::job::JobAction;
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// Consumes items until the queue is empty, and returns their data. `work_time` is the time for each item.
+/// Consumes items until the queue is empty, and returns their data. `work` runs for each item, with the number taken so far.
 async fn consume_all(
     fixture: &Fixture,
     kazoo: &Peer,
     queue: &str,
     name: &str,
-    work_time: Duration,
+    work: impl AsyncFn(usize),
 ) -> Vec<String> {
     let client = fixture.client().await;
     kazoo
@@ -30,7 +31,7 @@ async fn consume_all(
         match kazoo.take(name).await.as_str() {
             Some(data) => {
                 consumed.push(data.to_owned());
-                tokio::time::sleep(work_time).await;
+                work(consumed.len()).await;
                 assert!(kazoo.finish(name).await, "{data}");
             }
             None if child_names(&client, &format!("{queue}/entries"))
@@ -74,7 +75,7 @@ async fn job_skips_items_taken_by_consumers() {
         .await
         .unwrap();
 
-    let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, Duration::ZERO);
+    let consume = |name| consume_all(&fixture, &kazoo, "/busy/queue", name, async |_| {});
     console
         .start_job(&plan.digest, &confirmation("300", "busy"))
         .await
@@ -123,23 +124,30 @@ async fn requeues_beside_consumers_lose_no_items() {
     zookeeper::put(&client, "/total/queue/taken", b"").await;
     console.wait_for_items("/total/queue", 80).await;
 
-    let consume = |name| {
-        consume_all(
-            &fixture,
-            &kazoo,
-            "/total/queue",
-            name,
-            Duration::from_millis(150),
-        )
+    let moved = Cell::new(0);
+    let work = async |taken: usize| {
+        tokio::time::sleep(Duration::from_millis(150)).await;
+
+        // On a busy machine, the consumers could finish before the first requeues.
+        if taken == 15 {
+            eventually("four items are moved", JOB_TIMEOUT, async || {
+                if moved.get() > 3 {
+                    Ok(())
+                } else {
+                    Err(moved.get())
+                }
+            })
+            .await;
+        }
     };
+    let consume = |name| consume_all(&fixture, &kazoo, "/total/queue", name, &work);
 
     let requeue = async {
-        let mut moved = 0;
         let mut round = 0;
         loop {
             let mut items = console.items("/total/queue").await;
             if items.is_empty() {
-                break moved;
+                break;
             }
 
             round += 1;
@@ -154,11 +162,13 @@ async fn requeues_beside_consumers_lose_no_items() {
                 continue;
             };
             let executed = console.execute_plan(&plan, &format!("total-{round}")).await;
-            moved += usize::from(executed.is_ok_and(|executed| executed.outcome == Outcome::Done));
+            if executed.is_ok_and(|executed| executed.outcome == Outcome::Done) {
+                moved.set(moved.get() + 1);
+            }
         }
     };
-    let (moved, first, second, third) =
+    let ((), first, second, third) =
         tokio::join!(requeue, consume("a"), consume("b"), consume("c"));
-    assert!(moved > 3, "{moved} items were moved");
+    assert!(moved.get() > 3, "{} items were moved", moved.get());
     assert_consumed_once([first, second, third], 80);
 }
