@@ -22,8 +22,9 @@ use zooscope_protocol::history::IncidentPage;
 use zooscope_protocol::{FindingCode, Severity};
 
 use crate::health::{ONLY_SRVR, REPORT, start_console};
+use crate::routes::SOURCES_TIMEOUT;
 use crate::sessions::{admin_url, wait_for_admin_server};
-use crate::sickness::{LIMIT, LONG_SESSION, NO_ADMIN, options, wait_for, wait_for_health};
+use crate::sickness::{LONG_SESSION, NO_ADMIN, options, wait_for, wait_for_health};
 
 const CLIENTS: &str = "/clusters/test/ensemble/clients";
 
@@ -51,7 +52,7 @@ async fn clients_are_summed_up_by_host() {
             NO_ADMIN.to_owned()
         };
         let console = start_console(&connect, &admin).await;
-        let clients = eventually("the reads are attributed", LIMIT, async || {
+        let clients = eventually("the reads are attributed", SOURCES_TIMEOUT, async || {
             join_all((0..50).map(|_| client.get_data("/"))).await;
             let clients: ClientHosts = console.get_json(&format!("{CLIENTS}?sort=requests")).await;
             match clients.hosts.first() {
@@ -284,6 +285,9 @@ async fn load_and_a_rolling_restart_raise_no_false_alarm() {
         ..options(&["maxClientCnxns=60", sync])
     };
     let mut ensemble = Ensemble::start(options).await;
+
+    // The first answers of a new server can be late enough for an incident, so another console gets them.
+    wait_for_health(&start_console(&ensemble.connect(), NO_ADMIN).await).await;
     let console = start_console(&ensemble.connect(), NO_ADMIN).await;
     wait_for_health(&console).await;
 

@@ -42,7 +42,7 @@ pub(crate) async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     let connect = zookeeper.connect();
     let (host, _) = connect.rsplit_once(':').expect("a host and a port");
     let base = admin_url(zookeeper).replace("{host}", host);
-    for command in ["connections", "dump", "monitor"] {
+    for command in ["configuration", "connections", "dump", "monitor"] {
         let address = format!("{base}/{command}");
         eventually(
             "the AdminServer answers promptly",
@@ -252,7 +252,7 @@ async fn lost_client_expires_when_predicted() {
 
     let console = start_console(&zookeeper.connect(), &admin_url(&zookeeper)).await;
     // The console has to measure the clock difference first.
-    eventually("the AdminServer is used", TIMEOUT, async || {
+    eventually("the AdminServer is used", SOURCES_TIMEOUT, async || {
         let found = get_sources(&console).await;
         let all = found
             .iter()
@@ -388,12 +388,14 @@ async fn admin_server_of_another_server_is_ignored() {
     let connect = format!("{},{}", zookeeper.connect(), other.connect());
     let console = start_console(&connect, &admin_url(&other)).await;
 
-    let sources = eventually("both servers have replied", TIMEOUT, async || {
+    let sources = eventually("both servers have replied", SOURCES_TIMEOUT, async || {
         let sources = get_sources(&console).await;
         if sources
             .iter()
             .all(|source| source.by != SourceKind::Nothing)
-            && !sources.is_empty()
+            && sources
+                .iter()
+                .any(|source| source.by == SourceKind::AdminServer)
         {
             Ok(sources)
         } else {

@@ -495,9 +495,10 @@ async fn shortage_of_file_descriptors_is_reported() {
     assert!(limit.unwrap().success());
 
     let console = start_console(&server.connect(), NO_ADMIN).await;
-    let open_files = wait_for_health(&console).await.servers[0]
-        .open_files
-        .unwrap();
+    wait_for_health(&console).await;
+    let has_count = |report: &Report| report.servers[0].open_files.is_some();
+    let report = wait_for(&console, "the open files are counted", has_count).await;
+    let open_files = report.servers[0].open_files.unwrap();
 
     let mut sessions = Vec::new();
     for _ in open_files..285 {
