@@ -2,7 +2,7 @@
 
 use fantoccini::key::Key;
 use harness::browser::Browser;
-use harness::zookeeper;
+use harness::{Fixture, zookeeper};
 
 use crate::FIXTURE;
 use crate::appearance::check_appearance;
@@ -65,7 +65,7 @@ async fn acl_is_replaced_by_keyboard() {
 
 #[tokio::test]
 async fn acl_is_set_for_a_subtree() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     for path in ["/access-tree/a", "/access-tree/b"] {

@@ -5,7 +5,6 @@ use harness::{Fixture, confirmation, zookeeper};
 use serde_json::json;
 use zookeeper_client::Client;
 
-use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{
     NEWEST_TOAST, PLAN_DIALOG, click_in_row, open_screen, row_paths, row_selector, wait_for_focus,
@@ -18,7 +17,7 @@ const PROGRESS: &str = "[data-testid=job-progress]";
 
 #[tokio::test]
 async fn marked_items_are_dead_lettered_and_replayed() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
     let observer = fixture.client().await;

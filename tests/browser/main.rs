@@ -53,4 +53,5 @@ mod waits;
 mod znodes;
 
 /// Shared by tests that only use a directory of their own.
+/// Not for tests that run a job: each page that loads meanwhile would get its toast.
 static FIXTURE: SharedFixture = SharedFixture::new();

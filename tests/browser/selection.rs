@@ -3,10 +3,9 @@
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::tree::read_tree;
-use harness::zookeeper;
+use harness::{Fixture, zookeeper};
 use serde_json::json;
 
-use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{open_screen, row_selector, run_job, undo_job};
 
@@ -31,7 +30,7 @@ async fn dispatch(browser: &Browser, selector: &str, event: &str) {
 
 #[tokio::test]
 async fn selection_is_exported_deleted_and_restored() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     for name in ["a", "b", "c", "d"] {

@@ -18,7 +18,7 @@ const DIFFERENCE: &str = "[data-testid=difference]";
 
 #[tokio::test]
 async fn comparison_shows_diffs_and_leads_to_a_copy() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     for (path, data) in [
@@ -110,7 +110,7 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
 
 #[tokio::test]
 async fn export_is_imported_and_the_import_undone() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/import/target/kept", b"kept").await;
@@ -168,7 +168,7 @@ async fn export_is_imported_and_the_import_undone() {
 
 #[tokio::test]
 async fn folder_is_imported() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
     zookeeper::put(&client, "/folders", b"").await;

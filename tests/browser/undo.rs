@@ -2,7 +2,7 @@
 
 use harness::browser::Browser;
 use harness::tree::read_tree;
-use harness::zookeeper;
+use harness::{Fixture, zookeeper};
 use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_cluster::zookeeper::{ConnectOptions, ConnectString, SessionHandle, TrafficCounter};
 use zooscope_protocol::ZnodePath;
@@ -14,7 +14,7 @@ use crate::znodes::MENU_BUTTON;
 
 #[tokio::test]
 async fn large_subtree_is_deleted_and_restored_as_a_job() {
-    let fixture = FIXTURE.get().await;
+    let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
 
