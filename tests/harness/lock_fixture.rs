@@ -27,7 +27,13 @@ impl LockFixture {
         peer: impl AsyncFnOnce(&str) -> Peer,
     ) -> &'static Self {
         let start = async || {
-            let fixture = Fixture::start().await;
+            // The tests look at idle locks, whose empty containers the server would delete once a minute.
+            let mut options = zookeeper::options();
+            options
+                .java
+                .push("-Dznode.container.checkIntervalMs=86400000".to_owned());
+
+            let fixture = Fixture::start_with(options, "").await;
             let peer = peer(&fixture.zookeeper.connect()).await;
             Self {
                 base: fixture,
