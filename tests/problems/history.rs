@@ -71,6 +71,23 @@ async fn hand_over(
     }
 }
 
+/// An idle recorder saves the end of its period only every five seconds, and the API shows the one in memory.
+async fn wait_until_saved(console: &Console, moment: Timestamp) {
+    let file = console.data_dir().join("history/test/000001.db");
+    eventually("the moment is saved", TIMEOUT, async || {
+        let until = rusqlite::Connection::open(&file).and_then(|database| {
+            database.query_row("SELECT until FROM period", [], |row| {
+                row.get(0).map(Timestamp)
+            })
+        });
+        match until {
+            Ok(until) if until > moment => Ok(()),
+            other => Err(other),
+        }
+    })
+    .await;
+}
+
 #[tokio::test]
 async fn past_matches_clients_even_after_crash() {
     let mut fixture = Fixture::start().await;
@@ -138,8 +155,7 @@ async fn past_matches_clients_even_after_crash() {
 
     assert_stream_shows_past(&fixture.console, &moments[3]).await;
 
-    // Changes of the last second are lost.
-    tokio::time::sleep(Duration::from_millis(2_500)).await;
+    wait_until_saved(&fixture.console, moments[9].at).await;
     fixture.console.kill();
 
     let missed = hand_over(None, &kazoo, &observer, &mut clients).await;
