@@ -156,7 +156,9 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
     );
 
     block_lock(&clients, "/after").await;
-    console.wait_for_holder("/after").await;
+    console
+        .wait_for_lock("/after", |lock| lock.held_by == 1 && lock.waiter_count == 1)
+        .await;
     let moment = clock::now();
     assert_eq!(holders_at(console, "/after", moment).await, 1);
 

@@ -249,6 +249,7 @@ async fn item_with_lock_is_in_flight() {
     // A failed item is added again as a new one.
     assert_eq!(fixture.take_items("locked consumer", 1).await, ["poison"]);
 
+    fixture.wait_for_depth(path, 1, Some(1)).await;
     let before = fixture.console().items(path).await[0].sequence;
     peer.command(json!({"do": "give_back", "object": "locked consumer"}))
         .await;

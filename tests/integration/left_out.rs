@@ -108,6 +108,7 @@ async fn check_changes(console: &Console, client: &Client) {
     zookeeper::put(client, "/tables/b/blocks/first/part", b"").await;
 
     wait_for_count(console, "/tables/a", 2 * BLOCK_COUNT + 1).await;
+    console.wait_for_znode("/tables/b").await;
     wait_for_count(console, "/tables/b", 1).await;
     assert!(console.cluster_info().await.info.znodes < 20);
     assert!(console.locks().await.is_empty());

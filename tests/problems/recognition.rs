@@ -30,7 +30,8 @@ async fn unknown_lock_is_found_by_its_watches() {
     }
 
     // Listing the locks makes the console query watches. Until two reports agree, the contenders are a group.
-    let lock = eventually("the lock is listed", TIMEOUT, async || {
+    // A query just before the last watch was set delays the next one by 30 seconds.
+    let lock = eventually("the lock is listed", TIMEOUT * 3, async || {
         let locks = console.locks().await;
         locks
             .into_iter()
