@@ -173,24 +173,25 @@ async fn every_contender_is_recorded_under_load() {
     let changes = locks.hand_over_locks(rate, span, &Arc::default()).await;
     let to = clock::now();
 
-    let recorded =
-        harness::eventually("each contender is recorded", harness::TIMEOUT, async || {
-            let mut recorded = 0;
-            let mut created = changes / 2;
-            for LockBody { lock, .. } in console.locks().await {
-                let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
-                let timeline: LockTimeline = console.get_json(&url).await;
-                recorded += timeline.contenders.len() + timeline.left_out as usize;
-                created += lock.holders.len() + lock.waiters.len();
-            }
+    // One attempt reads 100 timelines, which can take half a minute on a busy machine.
+    let limit = harness::TIMEOUT * 6;
+    let recorded = harness::eventually("each contender is recorded", limit, async || {
+        let mut recorded = 0;
+        let mut created = changes / 2;
+        for LockBody { lock, .. } in console.locks().await {
+            let url = format!("/clusters/test/history/lock?path={}&limit=1", lock.path);
+            let timeline: LockTimeline = console.get_json(&url).await;
+            recorded += timeline.contenders.len() + timeline.left_out as usize;
+            created += lock.holders.len() + lock.waiters.len();
+        }
 
-            if recorded == created {
-                Ok(recorded)
-            } else {
-                Err((recorded, created))
-            }
-        })
-        .await;
+        if recorded == created {
+            Ok(recorded)
+        } else {
+            Err((recorded, created))
+        }
+    })
+    .await;
 
     let after = wait_for_recording(&console).await;
     assert_eq!((after.dropped, after.gaps), (0, Vec::new()));
