@@ -49,9 +49,8 @@ use zooscope_protocol::problem::ProblemDetail;
 use zooscope_protocol::request::{self, Request as _};
 
 pub use error::HttpError;
-pub use openapi::Method;
 
-use self::openapi::Routes;
+use self::openapi::{Method, Routes};
 use crate::Console;
 use crate::access::Principal;
 use crate::app::App;
@@ -86,29 +85,6 @@ impl RouteGroups {
             probes: probe_routes(),
         }
     }
-}
-
-/// The method and the path of each route of [`router`]. The test `routes_enforce_roles` needs a role for each.
-pub fn routes() -> Vec<(Method, String)> {
-    let RouteGroups {
-        protected,
-        public,
-        oidc,
-        metrics,
-        probes,
-    } = RouteGroups::new();
-    let groups = [
-        (API, protected),
-        (API, public),
-        ("", oidc),
-        ("", metrics),
-        ("", probes),
-    ];
-
-    groups
-        .iter()
-        .flat_map(|(prefix, routes)| routes.list(prefix))
-        .collect()
 }
 
 fn protected_routes() -> Routes {

@@ -241,7 +241,11 @@ async fn second_start_opens_only_the_same_console() {
 
     let description = laptop.data_dir().join("console-instance");
     let text = fs::read_to_string(&description).unwrap();
-    fs::write(&description, text.replace(zooscope::VERSION, "0.0.9")).unwrap();
+    fs::write(
+        &description,
+        text.replace(env!("CARGO_PKG_VERSION"), "0.0.9"),
+    )
+    .unwrap();
     assert_refused(laptop.start(SERVE), "it has version 0.0.9").await;
 
     console.interrupt().await;

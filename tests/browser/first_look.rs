@@ -5,9 +5,8 @@ use harness::console::run_with_config;
 use harness::laptop::Laptop;
 use harness::service::Service;
 use harness::tls_server::CertificateAuthority;
-use harness::user::PASSWORD;
+use harness::user::PASSWORD_HASH;
 use harness::zookeeper;
-use zooscope::access::password::Phc;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{press, wait_until_live};
@@ -42,7 +41,7 @@ async fn link_opens_console_with_warning_and_next_steps() {
     let authority = CertificateAuthority::generate();
     let files = authority.issue_certificate("127.0.0.1");
     let lines = lines
-        .replace("HASH", Phc::hash(PASSWORD).unwrap().as_str())
+        .replace("HASH", PASSWORD_HASH)
         .replace("/etc/zooscope/tls.crt", files.certificate.to_str().unwrap())
         .replace("/etc/zooscope/tls.key", files.key.to_str().unwrap());
     let (code, output) =

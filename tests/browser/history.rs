@@ -164,7 +164,7 @@ async fn timeline_names_who_released_a_lock() {
     let lock = format!("lock?path={}", encode_query(LOCK));
     open_as(&browser, &fixture.console, "ann", &lock).await;
     browser.click_selector(RELEASE_BUTTON).await;
-    let moment = zooscope::clock::now();
+    let moment = harness::clock::now();
     confirm_plan(&browser, "the worker hangs", "billing").await;
 
     open_screen(&browser, &fixture.console, &format!("{lock}&as=table")).await;

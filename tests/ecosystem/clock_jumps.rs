@@ -7,10 +7,9 @@ use harness::history::{
 };
 use harness::requirements::require_file;
 use harness::zookeeper;
-use harness::{Console, Fixture, TIMEOUT};
+use harness::{Console, Fixture, TIMEOUT, clock};
 use serde_json::Value;
 use zookeeper_client::Client;
-use zooscope::clock;
 use zooscope_protocol::api::LockBody;
 use zooscope_protocol::history::{ContentionMap, LockTimeline, RecordedPeriod};
 use zooscope_protocol::{Action, Timestamp};

@@ -137,7 +137,7 @@ async fn priority_queue_is_shown_in_consumption_order() {
 async fn delay_queue_keeps_items_until_due() {
     let fixture = fixture().await;
     let path = "/curator/queues/delay";
-    let now = zooscope::clock::now().0;
+    let now = harness::clock::now().0;
     let times = [
         ("later", 3_600_000),
         ("second", -1_000),

@@ -15,12 +15,12 @@ use harness::zookeeper::{EPHEMERAL, kazoo_contender, options};
 use harness::{Console, Fixture, HTTP, TIMEOUT, encode_query, eventually, zookeeper};
 use serde_json::{Value, json};
 use strum::IntoEnumIterator as _;
-use zooscope::metrics::Metric;
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::Workload;
 use zooscope_protocol::Severity;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::problem::{ProblemList, ProblemState};
+use zooscope_protocol::prometheus::Metric;
 use zooscope_protocol::view::Deadlock;
 
 use crate::alertmanager::{ALERT_TIMEOUT, Alertmanager, Pager};

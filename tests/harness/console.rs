@@ -19,7 +19,7 @@ pub use crate::requirements::binary;
 pub use process::{cpu_time, run_command, run_command_with_env, run_with_config};
 
 /// The cluster of `zooscope open`.
-pub const FILES_CLUSTER: &str = zooscope::open::CLUSTER;
+pub const FILES_CLUSTER: &str = "files";
 /// An address without a server, for tests that need no znodes.
 pub const NO_ZOOKEEPER: &str = "127.0.0.1:1";
 

@@ -124,7 +124,7 @@ impl IdentityProvider {
 
     /// The claims of a valid id token.
     pub fn claims(&self, request: &AuthorizationRequest, subject: &str, groups: &[&str]) -> Value {
-        let now = zooscope::clock::now().0 / 1_000;
+        let now = crate::clock::now().0 / 1_000;
         json!({
             "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "nonce": request.get("nonce"), "iat": now, "exp": now + 300,
             "auth_time": now, "groups": groups, "preferred_username": subject,
@@ -153,7 +153,7 @@ impl IdentityProvider {
 
     /// The claims of a valid logout token.
     pub fn logout_claims(&self, subject: &str, id: &str) -> Value {
-        let now = zooscope::clock::now().0 / 1_000;
+        let now = crate::clock::now().0 / 1_000;
         json!({
             "iss": self.issuer, "aud": CLIENT_ID, "sub": subject, "iat": now, "exp": now + 120, "jti": id,
             "events": {"http://schemas.openid.net/event/backchannel-logout": {}},

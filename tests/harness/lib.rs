@@ -11,6 +11,7 @@ use std::time::Duration;
 pub mod alert_receiver;
 pub mod api;
 pub mod browser;
+pub mod clock;
 pub mod console;
 pub mod data_directory;
 pub mod data_folder;

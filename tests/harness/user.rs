@@ -1,10 +1,7 @@
 //! Users and tokens: their configuration, and signing in.
 
-use std::sync::LazyLock;
-
 use serde_json::json;
 use sha2::{Digest as _, Sha256};
-use zooscope::access::password::Phc;
 use zooscope_protocol::{Role, Timestamp};
 
 use crate::{ApiClient, Reply};
@@ -17,15 +14,14 @@ pub const USERS: [(&str, Role, bool); 4] = [
     ("eve", Role::Operator, true),
 ];
 pub const PASSWORD: &str = "correct horse battery";
+/// Argon2id, with the parameters of `zooscope hash-password`.
+pub const PASSWORD_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$qHTFGNmNPBQcGBfsxKMohw$nowtnESX96FzAOLbPcQC9ZPCchVv+2VRNvkpY0WbMII";
 
 /// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an approver.
 pub fn users_config(users: &[(&str, Role, bool)]) -> String {
-    static HASH: LazyLock<Phc> = LazyLock::new(|| Phc::hash(PASSWORD).expect("a hash"));
-
     let user = |(name, role, approver): &(&str, Role, bool)| {
         format!(
-            "[[auth.user]]\nname = '{name}'\npassword = '{}'\nrole = '{role}'\napprover = {approver}\n",
-            HASH.as_str()
+            "[[auth.user]]\nname = '{name}'\npassword = '{PASSWORD_HASH}'\nrole = '{role}'\napprover = {approver}\n"
         )
     };
 
@@ -73,7 +69,7 @@ pub fn hex_sha256(text: &str) -> String {
 
 /// The `[[auth.token]]` table of a viewer named `ci`.
 pub fn token_config(token: &str) -> String {
-    let expires = Timestamp(zooscope::clock::now().0 + 30 * 86_400_000);
+    let expires = Timestamp(crate::clock::now().0 + 30 * 86_400_000);
     let hash = hex_sha256(token);
     format!(
         "[[auth.token]]\nname = 'ci'\nsha256 = '{hash}'\nrole = 'viewer'\nexpires = '{expires}'\n"

@@ -15,7 +15,6 @@ use harness::zookeeper::{self, ProtectedZooKeeper, options};
 use harness::{Console, TIMEOUT};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
-use zooscope::actions::digest_id;
 use zooscope_protocol::api::ClusterBody;
 use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck, ConnectionTest};
 use zooscope_protocol::{Action, ClusterStatus, Content, Outcome, RefusalCode, View};
@@ -202,7 +201,8 @@ async fn hidden_hash_confirms_password_only_if_it_is_needed() {
 
     let reader = Acl::new(
         Permission::READ,
-        AuthId::new("digest", &digest_id("ann", "right")),
+        // The SHA-1 of `ann:right`.
+        AuthId::new("digest", "ann:3ZZvdXw+qERIc7y+sk0imbcNJTU="),
     );
     let everybody = Acl::new(Permission::READ, AuthId::anyone());
     for (path, acl) in [

@@ -6,9 +6,8 @@ use harness::console::{NO_ZOOKEEPER, run_command};
 use harness::history::wait_for_recording;
 use harness::service::Service;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender};
-use harness::{Console, Fixture};
+use harness::{Console, Fixture, clock};
 use serde_json::{Value, json};
-use zooscope::clock;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::{AGE_HEADER, ClusterBody, STATUS_HEADER};
 

@@ -208,7 +208,7 @@ async fn provider_signs_in_its_users() {
 #[tokio::test]
 async fn invalid_tokens_are_refused() {
     let fixture = OidcFixture::start().await;
-    let now = zooscope::clock::now().0 / 1_000;
+    let now = harness::clock::now().0 / 1_000;
 
     for signature in INVALID_SIGNATURES {
         assert_refused(
@@ -395,7 +395,7 @@ async fn step_up_needs_fresh_proof_of_same_user() {
         "step-up needs a session"
     );
 
-    let now = zooscope::clock::now().0 / 1_000;
+    let now = harness::clock::now().0 / 1_000;
     let cookie = session_cookie(&fixture.sign_in(TokenSignature::Rsa, |_| {}).await).unwrap();
     let step_up = async |change: &dyn Fn(&mut Value)| {
         let (request, state_cookie) = fixture
@@ -536,7 +536,7 @@ async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
 
 /// The defect, the claims and the signature of each token.
 fn invalid_logout_tokens(valid: impl Fn() -> Value) -> Vec<(&'static str, Value, TokenSignature)> {
-    let now = zooscope::clock::now().0 / 1_000;
+    let now = harness::clock::now().0 / 1_000;
 
     let mut invalid: Vec<(&str, Value, TokenSignature)> = Vec::new();
     for signature in INVALID_SIGNATURES

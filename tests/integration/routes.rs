@@ -3,18 +3,27 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use harness::queue_fixture::{create_items, dead_letter_action};
+use harness::requirements::package_file;
 use harness::transaction_log::write_counts;
 use harness::{ApiClient, Fixture, TIMEOUT, zookeeper};
 use reqwest::header::HeaderMap;
 use serde_json::{Value, json};
 use zooscope_protocol::{RefusalCode, Role, Target};
 
-/// The routes of the server. GET requests come first, and the freeze last.
+/// The routes of the server, from the snapshots that its unit tests keep current. GET requests come first, and the freeze last.
 pub(crate) fn routes() -> Vec<(String, String)> {
-    let mut routes: Vec<_> = zooscope::http::routes()
-        .into_iter()
-        .map(|(method, path)| (method.name().to_uppercase(), path))
-        .collect();
+    let snapshots = package_file("../server/src/http/openapi/snapshots");
+
+    let mut routes = Vec::new();
+    for (name, prefix) in [("routes.snap", "/api/v1"), ("other_routes.snap", "")] {
+        let snapshot = std::fs::read_to_string(snapshots.join(name)).unwrap();
+        let (_header, lines) = snapshot.rsplit_once("---\n").unwrap();
+
+        for line in lines.lines() {
+            let words: Vec<&str> = line.split(' ').collect();
+            routes.push((words[0].to_owned(), format!("{prefix}{}", words[1])));
+        }
+    }
 
     routes.sort();
     routes.sort_by_key(|(method, path)| (method != "GET", path.ends_with("/freeze")));

@@ -2,9 +2,8 @@
 
 use harness::console::run_command;
 use harness::history::wait_for_recording;
-use harness::{Fixture, TIMEOUT, eventually};
+use harness::{Fixture, TIMEOUT, clock, eventually};
 use serde_json::{Value, json};
-use zooscope::clock;
 use zooscope_protocol::LockFamily;
 use zooscope_protocol::api::{LockBody, Page};
 

@@ -11,10 +11,9 @@ use harness::queue_fixture::create_items;
 use harness::scale::seeded_zookeeper;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, EPHEMERAL, kazoo_contender, wait_for_children};
-use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually};
+use harness::{Console, Fixture, ObjectState, Peer, TIMEOUT, clock, eventually};
 use serde_json::json;
 use zookeeper_client::Client;
-use zooscope::clock;
 use zooscope_protocol::api::{LockBody, STATUS_HEADER};
 use zooscope_protocol::history::{
     FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges, QueueHistory, RecordedPeriod,

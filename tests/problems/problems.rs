@@ -64,7 +64,7 @@ async fn stream_follows_problems_through_an_outage() {
     stream
         .wait_for(row, "the row names the holder", names_holder)
         .await;
-    let stuck_at = zooscope::clock::now();
+    let stuck_at = harness::clock::now();
 
     proxy.cut();
     let is_down = list_where(|list| {

@@ -242,7 +242,7 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
     wait_for(&console, "it is no member", is_healthy).await;
 
     drop(unrelated);
-    let ended = zooscope::clock::now();
+    let ended = harness::clock::now();
     let is_later = |report: &Report| report.at > Some(ended);
     let report = wait_for(&console, "the servers are asked again", is_later).await;
     assert!(is_balanced(&report), "{report:?}");

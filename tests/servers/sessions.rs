@@ -289,7 +289,7 @@ async fn lost_client_expires_when_predicted() {
         );
 
         match get_session(&console, &dead).await {
-            Some(found) if found.session.ephemerals == 0 => break zooscope::clock::now(),
+            Some(found) if found.session.ephemerals == 0 => break harness::clock::now(),
             Some(found) if found.session.client_info.connected == Some(false) => {
                 assert_eq!(found.session.client_info.client, None);
                 let now = found.session.expires_in_ms.expect("the expiry is known");
@@ -313,7 +313,7 @@ async fn lost_client_expires_when_predicted() {
                 }
             }
             Some(_) => {}
-            None => break zooscope::clock::now(),
+            None => break harness::clock::now(),
         }
 
         tokio::time::sleep(Duration::from_millis(50)).await;

@@ -21,6 +21,7 @@ use zooscope_model::views::{Statistics, StatisticsQuery};
 use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::problem::ProblemState;
+use zooscope_protocol::prometheus::Metric;
 use zooscope_protocol::queue::{Queue, QueueSort};
 use zooscope_protocol::view::{
     DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, ProblemFilter, SeveritiesQuery,
@@ -35,7 +36,7 @@ use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
 use crate::alerts::problem_labels;
 use crate::app::{App, VisibleCluster};
-use crate::metrics::{Labels, Metric};
+use crate::metrics::Labels;
 use crate::{COMMIT, VERSION};
 
 /// The maximum number of locks with series of their own, and of queues, in each cluster. `[[metric]]` can add as many again.

@@ -28,7 +28,7 @@ const JSON: &str = "application/json";
 
 /// The methods that routes have. `GET` also answers `HEAD`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub enum Method {
+pub(super) enum Method {
     Get,
     Post,
     Put,
@@ -37,7 +37,7 @@ pub enum Method {
 
 impl Method {
     /// In lower case, as OpenAPI writes it.
-    pub fn name(self) -> &'static str {
+    fn name(self) -> &'static str {
         match self {
             Self::Get => "get",
             Self::Post => "post",
@@ -211,12 +211,6 @@ impl Routes {
         let layer = TimeoutLayer::with_status_code(StatusCode::SERVICE_UNAVAILABLE, timeout);
         self.router = self.router.layer(layer);
         self
-    }
-
-    pub(super) fn list(&self, prefix: &str) -> impl Iterator<Item = (Method, String)> {
-        self.routes
-            .iter()
-            .map(move |route| (route.method, format!("{prefix}{}", route.path)))
     }
 
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.

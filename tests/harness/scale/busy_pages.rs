@@ -134,7 +134,7 @@ async fn visit_pages(
 
 async fn throttled_lag(browser: &Browser, committed: &CommitTimes, span: Duration) -> Duration {
     let start = Instant::now();
-    let start_ms = zooscope::clock::now().0;
+    let start_ms = crate::clock::now().0;
 
     browser.throttle_processor(SLOWDOWN).await;
     browser.script(RECORD_HOLDERS).await;

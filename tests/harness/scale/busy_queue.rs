@@ -162,7 +162,7 @@ async fn cores_during(console: &Console, span: Duration) -> f64 {
 /// The load must still run: a later item shows that the recorder has caught up.
 async fn count_recorded(console: &Console, finished: &[FinishedItem]) -> usize {
     let url = |limit: u32| format!("/clusters/{CLUSTER}/history/items?path={QUEUE}&limit={limit}");
-    let now = zooscope::clock::now();
+    let now = crate::clock::now();
     let has_caught_up = |left: &LeftItems| left.items.iter().any(|item| item.added > now);
     console.wait_for_json(&url(1), has_caught_up).await;
 

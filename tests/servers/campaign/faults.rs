@@ -59,7 +59,7 @@ impl Fault {
         let last = async |target: String| {
             print_line(&format!(
                 "{} {self:?} for {duration:?}: {target}",
-                zooscope::clock::now()
+                harness::clock::now()
             ));
             tokio::time::sleep(duration).await;
         };

@@ -4,10 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::Duration;
 
 use futures::future::join_all;
-use harness::{Console, HTTP};
+use harness::{Console, HTTP, clock};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use zooscope::clock;
 use zooscope_protocol::ensemble::{Ensemble as Report, EnsembleHealth, ServerCount};
 use zooscope_protocol::{FindingFact, Timestamp};
 

@@ -39,6 +39,7 @@ pub mod operation;
 pub mod path;
 pub mod path_pattern;
 pub mod problem;
+pub mod prometheus;
 pub mod protection;
 pub mod protobuf;
 pub mod queue;

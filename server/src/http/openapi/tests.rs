@@ -10,7 +10,7 @@ use zooscope_protocol::remedy::AdviceCode;
 use zooscope_protocol::{FindingCode, Permission, RefusalCode};
 
 use super::*;
-use crate::http::{protected_routes, public_routes};
+use crate::http::{RouteGroups, protected_routes, public_routes};
 
 fn whole_document() -> Value {
     document(&protected_routes(), &public_routes(), "", "zooscope-ID")
@@ -208,6 +208,23 @@ fn routes_match_snapshot() {
         }
     }
     assert_snapshot("routes", &lines);
+}
+
+/// The test `routes_enforce_roles` needs a role for each line of this snapshot and of `routes`.
+#[test]
+fn routes_outside_the_api_match_snapshot() {
+    let RouteGroups {
+        protected: _,
+        public: _,
+        oidc,
+        metrics,
+        probes,
+    } = RouteGroups::new();
+
+    let routes = oidc.merge(metrics).merge(probes).routes;
+    let line = |route: &Route| format!("{} {}", route.method.name().to_uppercase(), route.path);
+    let lines: Vec<String> = routes.iter().map(line).collect();
+    assert_snapshot("other_routes", &lines);
 }
 
 #[test]

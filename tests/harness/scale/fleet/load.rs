@@ -6,11 +6,11 @@ use std::time::Duration;
 
 use parking_lot::Mutex;
 use tokio::task::JoinSet;
-use zooscope::clock;
 use zooscope_protocol::Timestamp;
 
 use super::server::{DIRECTORIES, Server, hex, service_member, uuid};
 use super::session::{ANY_VERSION, Error, Mode, Session};
+use crate::clock;
 use crate::random::Random;
 
 const HOLDS_PER_SECOND: usize = 150;

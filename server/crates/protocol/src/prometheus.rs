@@ -1,0 +1,151 @@
+//! The names, labels and help texts of the metrics at `/metrics`.
+
+use strum::EnumMessage as _;
+
+/// The doc comments are the help texts, and the source of `docs/reference/metrics.md`.
+#[derive(
+    Debug,
+    Clone,
+    Copy,
+    PartialEq,
+    Eq,
+    PartialOrd,
+    Ord,
+    strum::EnumIter,
+    strum::EnumMessage,
+    strum::IntoStaticStr,
+)]
+#[strum(serialize_all = "snake_case")]
+pub enum Metric {
+    /// The ID of an open incident that is not muted
+    Incident,
+    /// Open incidents, including muted ones
+    OpenIncidents,
+    /// Incidents beyond the limit of series
+    IncidentsLeftOut,
+    /// Groups of sessions that wait for each other
+    Deadlocks,
+    /// Open problems and their symptoms, by type
+    Problems,
+    /// Locks that are contended, held or free
+    Locks,
+    /// Clients that wait for a lock
+    Waiters,
+    /// The longest current wait for a lock
+    LockLongestWaitSeconds,
+    /// Queues
+    Queues,
+    /// Items in all queues
+    QueueItems,
+    /// Clients that wait for this lock
+    LockWaiters,
+    /// How long the first holder has held this lock
+    LockHeldSeconds,
+    /// Items in this queue
+    QueueDepth,
+    /// The age of the oldest item in this queue
+    QueueOldestSeconds,
+    /// Locks and queues beyond the limit of series
+    SeriesLeftOut,
+    /// Whether the mirror follows every change
+    Live,
+    /// Whether the console is reading the whole tree
+    Scanning,
+    /// How long ago ZooKeeper last answered
+    StaleSeconds,
+    /// How long the last read of the whole tree took
+    ScanSeconds,
+    /// The newest revision of the mirror
+    Revision,
+    /// Znodes in the mirror
+    Znodes,
+    /// The version of the console
+    BuildInfo,
+    /// The address of the console, for links in alerts
+    ConsoleInfo,
+    /// Executed actions
+    Actions,
+    /// Delivered alerts
+    AlertsDelivered,
+    /// Failed attempts to deliver an alert
+    AlertsFailed,
+    /// Whether the audit log is damaged, which disables all actions
+    AuditLogDamaged,
+    /// Failed writes to the audit log
+    AuditWriteFailures,
+    /// Queries for session details
+    SessionListRequests,
+    /// Failed queries for session details
+    SessionListFailures,
+    /// Browsers connected to the stream
+    StreamClients,
+    /// Frames sent to browsers
+    StreamFrames,
+    /// Browsers disconnected because they did not read
+    StreamStalled,
+}
+
+impl Metric {
+    /// Without `zooscope_` and `_total`.
+    pub fn name(self) -> &'static str {
+        self.into()
+    }
+
+    pub fn help(self) -> &'static str {
+        self.get_documentation().unwrap_or_default().trim()
+    }
+
+    /// All others are gauges.
+    pub fn is_counter(self) -> bool {
+        matches!(
+            self,
+            Self::Actions
+                | Self::AlertsDelivered
+                | Self::AlertsFailed
+                | Self::AuditWriteFailures
+                | Self::SessionListRequests
+                | Self::SessionListFailures
+                | Self::StreamFrames
+                | Self::StreamStalled
+        )
+    }
+
+    /// The labels that all its series have.
+    pub fn labels(self) -> &'static [&'static str] {
+        match self {
+            Self::Incident => &["cluster", "problem", "severity", "type", "state"],
+            Self::OpenIncidents
+            | Self::IncidentsLeftOut
+            | Self::Deadlocks
+            | Self::Waiters
+            | Self::LockLongestWaitSeconds
+            | Self::Queues
+            | Self::QueueItems
+            | Self::SeriesLeftOut
+            | Self::Live
+            | Self::Scanning
+            | Self::StaleSeconds
+            | Self::ScanSeconds
+            | Self::Revision
+            | Self::Znodes => &["cluster"],
+            Self::Problems => &["cluster", "type", "severity"],
+            Self::Locks => &["cluster", "kind", "state"],
+            Self::LockWaiters
+            | Self::LockHeldSeconds
+            | Self::QueueDepth
+            | Self::QueueOldestSeconds => &["cluster", "path"],
+            Self::BuildInfo => &["version", "commit"],
+            Self::ConsoleInfo => &["url"],
+            Self::Actions => &["cluster", "kind", "outcome"],
+            Self::AlertsDelivered
+            | Self::AlertsFailed
+            | Self::AuditLogDamaged
+            | Self::AuditWriteFailures
+            | Self::SessionListRequests
+            | Self::SessionListFailures
+            | Self::StreamClients
+            | Self::StreamFrames
+            | Self::StreamStalled => &[],
+        }
+    }
+}
