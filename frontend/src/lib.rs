@@ -1,4 +1,4 @@
-#![doc = include_str!("../README.md")]
+#![cfg_attr(doc, doc = include_str!("../README.md"))]
 // The component macro makes component properties public.
 #![cfg_attr(target_arch = "wasm32", allow(unreachable_pub))]
 

@@ -44,6 +44,12 @@ pub fn require_file(path: &Path) {
     );
 }
 
+/// The text of a page of `server/docs`. It is read at run time, so that an edit of the page compiles nothing.
+#[track_caller]
+pub fn read_document(name: &str) -> String {
+    std::fs::read_to_string(package_file("../server/docs").join(name)).expect(name)
+}
+
 /// Finds a program in `PATH`, unless an environment variable names it.
 pub fn find_program(
     variable: &str,

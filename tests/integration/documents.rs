@@ -115,12 +115,9 @@ fn pages_named_in_packages_exist() {
 fn every_page_with_commands_is_run() {
     let runners = RUNNERS.map(|runner| read(&package_file(runner))).concat();
     let calls = runners.lines().filter(|line| {
-        line.trim_start().starts_with("documented ") || line.contains("include_str!")
+        line.trim_start().starts_with("documented ") || line.contains("read_document(")
     });
-    let arguments: Vec<&str> = calls
-        .flat_map(|line| line.split([' ', '"']))
-        .map(|word| word.trim_start_matches("../../server/docs/"))
-        .collect();
+    let arguments: Vec<&str> = calls.flat_map(|line| line.split([' ', '"'])).collect();
 
     let docs = package_file("../server/docs");
     for page in pages_below(&docs) {

@@ -4,13 +4,12 @@ use std::path::Path;
 
 use harness::console::{binary, run_command};
 use harness::exact_tree::TreeClient;
+use harness::requirements::read_document;
 use harness::zookeeper::{put, wait_for_children, walk};
 use harness::{Fixture, data_directory};
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 
-const AFTER_AN_INCIDENT: &str = include_str!("../../server/docs/runbooks/after-an-incident.md");
-const DELETED_SUBTREE: &str = include_str!("../../server/docs/runbooks/deleted-subtree.md");
 /// The middle of a hold of `/shop/locks/billing`, from `truth.json` of `incident-3.8`.
 const HELD: Timestamp = Timestamp(1_798_247_067_850);
 
@@ -142,7 +141,7 @@ async fn run_shell(script: &str, folder: &Path, console_url: &str) -> String {
 async fn documented_commands_explain_an_incident() {
     let incident = data_directory("incident-3.8");
     let data_dir = incident.path().join("server");
-    let page = AFTER_AN_INCIDENT
+    let page = read_document("runbooks/after-an-incident.md")
         .replace("/var/lib/zookeeper", data_dir.to_str().unwrap())
         .replace(" /app", " /shop")
         .replace("03:12", &HELD.to_string())
@@ -186,7 +185,8 @@ async fn documented_recipe_brings_back_deleted_queue() {
     let folder = tempfile::tempdir().unwrap();
     let url = fixture.console.url("");
     let shell = async |script: &str| run_shell(script, folder.path(), &url).await;
-    let [copy, find, import] = shell_blocks(DELETED_SUBTREE).try_into().unwrap();
+    let page = read_document("runbooks/deleted-subtree.md");
+    let [copy, find, import] = shell_blocks(&page).try_into().unwrap();
 
     let data_dir = fixture.zookeeper.directory().join("data");
     shell(&copy.replace("/var/lib/zookeeper", data_dir.to_str().unwrap())).await;

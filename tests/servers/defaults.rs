@@ -4,6 +4,7 @@ use std::fs;
 
 use futures::future::join_all;
 use harness::ensemble::Ensemble;
+use harness::requirements::read_document;
 use harness::zookeeper::{self, Options, PrivateZooKeeper};
 use harness::{Console, TIMEOUT, eventually};
 use zooscope_protocol::ensemble::{Ensemble as Report, EnsembleServer};
@@ -14,7 +15,6 @@ use crate::routes::{SOURCES_TIMEOUT, assert_releases_lock};
 use crate::sessions::{admin_url, assert_client_matches_socket, wait_for_admin_server};
 use crate::sickness::{wait_for, wait_for_health};
 
-const GUIDE: &str = include_str!("../../server/docs/install/zookeeper.md");
 const SOURCES: &str = "/clusters/test/sources";
 const ENABLE_ADMIN_SERVER: &str = "admin.enableServer=true";
 /// Addresses, ports, and the settings that have no default.
@@ -67,7 +67,8 @@ async fn wait_for_advice(console: &Console, line: &str) {
     })
     .await;
 
-    assert!(GUIDE.contains(line), "the guide lacks {line}");
+    let guide = read_document("install/zookeeper.md");
+    assert!(guide.contains(line), "the guide lacks {line}");
 }
 
 fn values_beyond_srvr(server: &EnsembleServer) -> [Option<u64>; 3] {

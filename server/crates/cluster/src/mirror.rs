@@ -1,4 +1,4 @@
-#![doc = include_str!("mirror/README.md")]
+#![cfg_attr(doc, doc = include_str!("mirror/README.md"))]
 
 mod batch;
 mod callers;
