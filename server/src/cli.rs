@@ -31,7 +31,6 @@ use std::time::Duration;
 
 use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
-use zooscope::config;
 use zooscope_host::error_chain;
 use zooscope_host::signals;
 use zooscope_protocol::action::refusal::Reason;
@@ -50,6 +49,7 @@ use self::source::Source;
 use self::terminal::{Stream, one_line};
 use self::trees::{CopyFlags, DiffFlags, ExportFlags, ImportFlags};
 use self::views::{Content, Output};
+use crate::config;
 
 const WATCH_INTERVAL: Duration = Duration::from_secs(1);
 
@@ -323,8 +323,8 @@ impl From<config::Error> for Failure {
     }
 }
 
-impl From<zooscope::Error> for Failure {
-    fn from(error: zooscope::Error) -> Self {
+impl From<crate::Error> for Failure {
+    fn from(error: crate::Error) -> Self {
         Self::usage(error_chain(&error))
     }
 }

@@ -1,10 +1,18 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
+/// Prints a line on the standard error. Unlike `eprintln!`, it does not panic if that is closed or full.
+macro_rules! note {
+    ($($arguments:tt)*) => {
+        $crate::cli::terminal::note(&format!($($arguments)*))
+    };
+}
+
 pub mod access;
 pub mod actions;
 pub mod alerts;
 pub mod app;
 pub mod audit;
+mod cli;
 pub mod clock;
 pub mod clusters;
 pub mod compare;
@@ -18,6 +26,7 @@ pub mod locations;
 pub mod metrics;
 pub mod open;
 mod opening;
+pub mod program;
 pub mod quota;
 pub mod recipes;
 pub mod reload;

@@ -3,12 +3,12 @@
 use std::path::Path;
 use std::time::{Duration, Instant};
 
-use zooscope::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
-use zooscope::{config, data_dir};
 use zooscope_host::private;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry};
 
 use super::{Failure, say};
+use crate::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};
+use crate::{config, data_dir};
 
 /// A running console looks for a request once a second.
 const SET_ASIDE_TIMEOUT: Duration = Duration::from_secs(10);

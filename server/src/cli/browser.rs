@@ -8,14 +8,14 @@ use std::process::Child;
 use anyhow::Context as _;
 use clap::Args;
 use clap::builder::FalseyValueParser;
-use zooscope::access::{access_key, sign_in_page};
-use zooscope::app::App;
-use zooscope::config::Config;
 use zooscope_host::desktop;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::AuthMode;
 
 use super::{print, terminal};
+use crate::access::{access_key, sign_in_page};
+use crate::app::App;
+use crate::config::Config;
 
 #[derive(Debug, Clone, Copy, Args)]
 pub(crate) struct BrowserFlag {

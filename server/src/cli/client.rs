@@ -15,10 +15,6 @@ use reqwest::{RequestBuilder, StatusCode, Url};
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tower::ServiceExt as _;
-use zooscope::access::access_key::SavedAccess;
-use zooscope::config::{self, Config};
-use zooscope::http::server::Peer;
-use zooscope::{clock, http_client};
 use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
 use zooscope_host::shell_word;
@@ -32,6 +28,10 @@ use zooscope_protocol::{ClusterStatus, Role, Timestamp};
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
+use crate::access::access_key::SavedAccess;
+use crate::config::{self, Config};
+use crate::http::server::Peer;
+use crate::{clock, http_client};
 
 const DEFAULT_URL: &str = "http://127.0.0.1:9180";
 /// The `data_dir` of the Debian package.
@@ -279,14 +279,14 @@ impl Client {
         if flags.config.is_some() {
             config.policy = Config::load_policy_for_files(&source)?;
             // An application may have been deleted in part before the first transaction that is replayed.
-            config.policy.mask_possible_secrets(zooscope::open::CLUSTER);
+            config.policy.mask_possible_secrets(crate::open::CLUSTER);
             config.auth.loopback_role = Role::Viewer;
             note!(
                 "This is what the configuration lets a viewer see, without the data at paths where known applications keep secrets. Without --config, nothing is hidden or masked."
             );
         }
 
-        Self::start_console(config, Some(files), zooscope::open::CLUSTER, None).await
+        Self::start_console(config, Some(files), crate::open::CLUSTER, None).await
     }
 
     async fn start_console(
@@ -295,15 +295,15 @@ impl Client {
         cluster: &str,
         source_cluster: Option<&str>,
     ) -> Result<Self, Failure> {
-        let data_dir = zooscope::open::create_data_dir()?;
+        let data_dir = crate::open::create_data_dir()?;
         config.data_dir = data_dir.path().to_owned();
 
         let address = config.listen.address;
         let console = match files {
-            Some(files) => zooscope::start_files(config, address, files).await?,
-            None => zooscope::start(config, address).await?,
+            Some(files) => crate::start_files(config, address, files).await?,
+            None => crate::start(config, address).await?,
         };
-        let router = zooscope::http::router(console);
+        let router = crate::http::router(console);
         let transport = Transport::InProcess {
             router,
             _data_dir: data_dir,

@@ -4,9 +4,6 @@ use std::path::{Path, PathBuf};
 
 use anyhow::Context as _;
 use clap::Args;
-use zooscope::access::Visibility;
-use zooscope::config::{self, Config};
-use zooscope::open;
 use zooscope_cluster::Files;
 use zooscope_protocol::Role;
 use zooscope_protocol::files::{Certainty, LogMoment};
@@ -19,6 +16,9 @@ use zooscope_replay::{
 use super::Failure;
 use super::moment::Moment;
 use super::terminal::warn;
+use crate::access::Visibility;
+use crate::config::{self, Config};
+use crate::open;
 
 #[derive(Debug, Args)]
 pub(super) struct FilesFlags {

@@ -3,9 +3,10 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
-use zooscope::tree_file::MAX_FILE_BYTES;
 use zooscope_protocol::compare::FolderUpload;
 use zooscope_protocol::{Bytes, ZnodePath};
+
+use crate::tree_file::MAX_FILE_BYTES;
 
 /// The top znode is a child of the root, with the name of the folder. Links to files are followed, as in a mounted ConfigMap,
 /// whose own entries start with `..` and are skipped.

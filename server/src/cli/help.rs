@@ -176,7 +176,7 @@ mod tests {
 
     use super::super::terminal::{STANDARD_WIDTH, unpainted, width, wrap};
     use super::*;
-    use crate::Cli;
+    use crate::program::Cli;
 
     fn parse(words: &[&str]) -> Result<clap::ArgMatches, clap::Error> {
         with_pages(Cli::command()).try_get_matches_from(words)

@@ -4,11 +4,11 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use zooscope::invitations::socket::{self, Answer, Request};
 use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
 
 use super::table::table;
 use super::{Failure, one_line, print};
+use crate::invitations::socket::{self, Answer, Request};
 
 #[derive(Debug, Args)]
 pub(crate) struct InviteFlags {

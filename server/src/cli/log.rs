@@ -9,13 +9,13 @@ mod reports;
 use std::path::PathBuf;
 
 use clap::{Args, ValueEnum};
-use zooscope::access::Visibility;
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use self::line::Kind;
 use super::Failure;
 use super::files::viewer_visibility;
 use super::moment::Moment;
+use crate::access::Visibility;
 
 #[derive(Debug, Args)]
 pub(crate) struct LogFlags {

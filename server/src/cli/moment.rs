@@ -1,9 +1,9 @@
 //! A time or a zxid on the command line.
 
-use zooscope::clock;
 use zooscope_protocol::{Timestamp, Zxid};
 
 use super::Failure;
+use crate::clock;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Moment {

@@ -3,28 +3,28 @@
 use std::io::IsTerminal as _;
 use std::path::Path;
 
-use zooscope::access::access_key::{self, SavedAccess};
-use zooscope::config::Config;
-use zooscope::data_dir;
-use zooscope::instance::{self, Mismatch};
 use zooscope_host::storage;
 use zooscope_protocol::AuthMode;
 
 use super::browser::BrowserFlag;
 use super::{Failure, print};
+use crate::access::access_key::{self, SavedAccess};
+use crate::config::Config;
+use crate::data_dir;
+use crate::instance::{self, Mismatch};
 
 const MAX_KEYS_SHOWN: usize = 4;
 const START_ANOTHER: &str = "start this one with another --data-dir and --listen";
 
 /// Passes on any other error. Without a terminal it passes on all, because a service manager must not count this as a start.
 pub(crate) fn open_running(
-    error: zooscope::Error,
+    error: crate::Error,
     config: &Config,
     browser: BrowserFlag,
 ) -> Result<(), Failure> {
     let is_locked = matches!(
         error,
-        zooscope::Error::DataDir(data_dir::Error::Storage(storage::Error::InUse(_)))
+        crate::Error::DataDir(data_dir::Error::Storage(storage::Error::InUse(_)))
     );
     if !is_locked || !std::io::stdout().is_terminal() {
         return Err(error.into());

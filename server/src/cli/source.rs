@@ -2,7 +2,6 @@
 
 use serde::Serialize;
 use serde_json::{Value, json};
-use zooscope::clock;
 use zooscope_protocol::api::{DataStatus, Freshness};
 use zooscope_protocol::duration::format_duration;
 use zooscope_protocol::files::Certainty;
@@ -10,6 +9,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, Zxid, notice};
 
 use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};
+use crate::clock;
 
 /// Replaces the mirror's own error, which points to a page of a running console.
 const TOO_LARGE_FOR_COMMAND: &str = "The tree does not fit into the memory of this command. Add a chroot to the address, set \

@@ -7,7 +7,6 @@ use anyhow::Context as _;
 use axum::body::Bytes;
 use clap::Args;
 use serde_json::json;
-use zooscope::tree_file::{MAX_FILE_BYTES, Trailer};
 use zooscope_host::private;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 use zooscope_protocol::compare::{Comparison, DifferenceKind, TreeSource, Upload};
@@ -25,6 +24,7 @@ use super::plans::{difference_line, summary};
 use super::source::Source;
 use super::terminal::{Stream, wrap};
 use super::{Failure, folder, one_line, print};
+use crate::tree_file::{MAX_FILE_BYTES, Trailer};
 
 /// The changed lines of each znode cost a request.
 const MAX_DETAILED_ZNODES: u64 = 100;

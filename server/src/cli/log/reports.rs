@@ -6,7 +6,6 @@ use std::sync::Arc;
 use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::json;
-use zooscope::open;
 use zooscope_host::shell_word;
 use zooscope_protocol::files::{Certainty, Deletion};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
@@ -20,6 +19,7 @@ use crate::cli::files::{resolve, warn_of_shortages};
 use crate::cli::table::table;
 use crate::cli::terminal::{Tone, paragraph, visible_json};
 use crate::cli::{Failure, one_line, print};
+use crate::open;
 
 const DEFAULT_DEPTH: usize = 2;
 
