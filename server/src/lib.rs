@@ -74,6 +74,9 @@ pub const COMMIT: &str = env!("BUILD_COMMIT");
 /// How long the server waits for open requests, and then for its tasks, when it stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);
 
+/// Gets the address on which the console listens. With a generic closure, each caller would compile [`run`] again.
+type OnReady<'a> = Box<dyn FnOnce(&App, SocketAddr) + 'a>;
+
 /// The parts of a console that has started.
 #[derive(Debug)]
 pub struct Console {
@@ -151,10 +154,10 @@ fn authorizer(config: &Config) -> Result<Authorizer, storage::FileError> {
 
 /// Runs the server until an [interrupt](signals::interrupted) or the end of its terminal. Calls `ready` when it listens.
 /// With `files`, it shows them instead of a running cluster.
-pub async fn run(
+async fn run(
     config: Config,
     files: Option<DirectoryListing>,
-    ready: impl FnOnce(&App, SocketAddr),
+    ready: OnReady<'_>,
 ) -> Result<(), Error> {
     let _lock = data_dir::open(&config.data_dir)?;
     instance::remove(&config.data_dir);
@@ -279,16 +282,12 @@ async fn stop_on_signal(app: App, terminal_closed: impl Future<Output = ()>) {
 }
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
-pub async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
+async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
     start_with(config, address, Source::Servers).await
 }
 
 /// Like [`start`], for a configuration from [`Config::into_files`]. It returns when the files are replayed.
-pub async fn start_files(
-    config: Config,
-    address: SocketAddr,
-    files: Files,
-) -> Result<Console, Error> {
+async fn start_files(config: Config, address: SocketAddr, files: Files) -> Result<Console, Error> {
     start_with(config, address, Source::Files(files)).await
 }
 

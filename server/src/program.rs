@@ -11,6 +11,7 @@ use std::time::{Duration, Instant};
 
 use anyhow::Context;
 use clap::{Args, CommandFactory as _, FromArgMatches as _, Parser, Subcommand};
+use futures::{FutureExt as _, TryFutureExt as _};
 use tokio::sync::oneshot;
 use tokio_util::sync::CancellationToken;
 use zooscope_demo::ensemble::PrivateEnsemble;
@@ -34,7 +35,7 @@ use crate::cli::{self, Failure, help, print, say};
 use crate::clusters::{self, KnownClusters};
 use crate::config::{self, Config, Setting};
 use crate::recipes::Recipes;
-use crate::{data_dir, invitations, telemetry};
+use crate::{OnReady, data_dir, invitations, telemetry};
 
 /// A web console for the locks and queues in Apache ZooKeeper.
 #[derive(Debug, Parser)]
@@ -503,15 +504,14 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
 }
 
 fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
-    tokio::runtime::Runtime::new()
-        .context("cannot start threads")?
-        .block_on(work)
-        .map_err(Into::into)
+    let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
+    // The box leaves one copy of Tokio's `block_on` for all commands.
+    runtime.block_on(work.err_into().boxed_local())
 }
 
 fn run_client(command: cli::Command) -> Result<(), Failure> {
     let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
-    let result = runtime.block_on(cli::run(command));
+    let result = runtime.block_on(cli::run(command).boxed_local());
     // Don't wait until the mirror is freed znode by znode.
     runtime.shutdown_background();
     result
@@ -520,7 +520,7 @@ fn run_client(command: cli::Command) -> Result<(), Failure> {
 async fn serve(
     config: Config,
     files: Option<DirectoryListing>,
-    ready: impl FnOnce(&App, SocketAddr),
+    ready: OnReady<'_>,
 ) -> Result<(), crate::Error> {
     signals::survive_file_size_limit();
     tokio::spawn(purge_free_memory());
@@ -531,7 +531,7 @@ async fn run_serve(flags: &ServeFlags) -> Result<(), Failure> {
     let config = load_config(&flags.console)?;
     let ready = |app: &App, address| announce(app, address, flags.browser);
 
-    let served = serve(config.clone(), None, ready).await;
+    let served = serve(config.clone(), None, Box::new(ready)).await;
     served.or_else(|error| cli::second_start::open_running(error, &config, flags.browser))
 }
 
@@ -573,7 +573,7 @@ async fn serve_files(
         }
         config.data_dir = folder.insert(created).path().to_owned();
 
-        Ok(serve(config, Some(files), ready).await?)
+        Ok(serve(config, Some(files), Box::new(ready)).await?)
     };
 
     serve_unless_interrupted(&listening, Box::pin(serving)).await
@@ -754,7 +754,7 @@ async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(
         println!("  The clients' log is {}\n", log_path.display());
     };
 
-    let serving = serve(Config::load(&flags)?, None, ready);
+    let serving = serve(Config::load(&flags)?, None, Box::new(ready));
     let mut workload = None;
     let working = async {
         if let Ok(Some(cluster)) = cluster.await {
