@@ -9,8 +9,8 @@ use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::{error_chain, private};
 
 use crate::app::App;
+use crate::build_info::version_with_commit;
 use crate::config::{Config, Fingerprint};
-use crate::{COMMIT, VERSION};
 
 /// It describes one run, so it has no schema and is never upgraded.
 const FILE: &str = "console-instance";
@@ -56,7 +56,7 @@ pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     }
 
     let Instance { url, version, .. } = instance;
-    if version != own_version() {
+    if version != version_with_commit() {
         return Err(Mismatch::Version { url, version });
     }
 
@@ -71,7 +71,7 @@ pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
 pub(crate) fn publish(app: &App, address: SocketAddr) {
     let config = &app.config;
     let instance = Instance {
-        version: own_version(),
+        version: version_with_commit().to_owned(),
         address,
         url: config.browser_url(address),
         fingerprint: config.fingerprint.clone(),
@@ -95,10 +95,6 @@ pub(crate) fn record_reload(folder: &Path, reloaded: &Config) {
 
 pub(crate) fn remove(folder: &Path) {
     std::fs::remove_file(folder.join(FILE)).ok();
-}
-
-fn own_version() -> String {
-    format!("{VERSION} (commit {COMMIT})")
 }
 
 fn read(folder: &Path) -> Option<Instance> {

@@ -12,6 +12,7 @@ pub mod actions;
 pub mod alerts;
 pub mod app;
 pub mod audit;
+pub mod build_info;
 mod cli;
 pub mod clock;
 pub mod clusters;
@@ -67,9 +68,6 @@ use crate::clusters::{ClusterManager, Source};
 use crate::config::Config;
 use crate::http::server::{ConnectionLimits, serve};
 use crate::recipes::Recipes;
-
-pub const VERSION: &str = env!("CARGO_PKG_VERSION");
-pub const COMMIT: &str = env!("BUILD_COMMIT");
 
 /// How long the server waits for open requests, and then for its tasks, when it stops.
 const SHUTDOWN_TIMEOUT: Duration = Duration::from_secs(10);

@@ -29,6 +29,7 @@ use crate::access::password::Phc;
 use crate::alerts::send_test;
 use crate::app::{App, MirroredCluster};
 use crate::audit::ExpectedEntry;
+use crate::build_info::{self, BuildInfo};
 use crate::cli::browser::BrowserFlag;
 use crate::cli::terminal::{self, Stream, Tone};
 use crate::cli::{self, Failure, help, print, say};
@@ -39,7 +40,7 @@ use crate::{OnReady, data_dir, invitations, telemetry};
 
 /// A web console for the locks and queues in Apache ZooKeeper.
 #[derive(Debug, Parser)]
-#[command(name = "zooscope", version = VERSION, args_conflicts_with_subcommands = true)]
+#[command(name = "zooscope", version = build_info::version_with_commit(), args_conflicts_with_subcommands = true)]
 pub(crate) struct Cli {
     #[command(subcommand)]
     command: Option<Command>,
@@ -227,15 +228,9 @@ impl From<PaceFlag> for Pace {
     }
 }
 
-const VERSION: &str = concat!(
-    env!("CARGO_PKG_VERSION"),
-    " (commit ",
-    env!("BUILD_COMMIT"),
-    ")"
-);
-
 /// Runs the command of this process's arguments.
-pub fn main() -> ExitCode {
+pub fn main(build: BuildInfo) -> ExitCode {
+    build_info::init(build);
     terminal::enable_colours();
 
     // Exits with 2 if a flag is wrong.

@@ -128,7 +128,7 @@ pub fn binary() -> PathBuf {
 
     binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
         panic!(
-            "the console is not built: `cargo build --package zooscope` first, or run `make test`"
+            "the console is not built: `cargo build --bin zooscope` first, or run `make test`"
         )
     })
 }

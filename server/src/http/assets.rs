@@ -10,15 +10,9 @@ use axum::http::{HeaderMap, StatusCode, Uri, header};
 use axum::response::{AppendHeaders, Html, IntoResponse, Response};
 use flate2::bufread::GzDecoder;
 use futures::stream;
-use rust_embed::RustEmbed;
 
 use crate::app::App;
-
-/// The output of `make frontend`.
-#[derive(RustEmbed)]
-#[folder = "../target/frontend"]
-#[allow_missing = true]
-struct Frontend;
+use crate::build_info::frontend_file;
 
 const PAGE: &str = "index.html";
 const NO_FRONTEND: &str = "<!doctype html><title>Zooscope</title><p>This build does not contain the frontend. Run <code>make frontend</code>, then build \
@@ -41,7 +35,7 @@ pub(super) async fn asset(State(app): State<App>, uri: Uri, headers: HeaderMap) 
 
 /// The other files refer to each other by relative URLs.
 fn page(base_path: &str) -> String {
-    let Some(page) = Frontend::get(PAGE) else {
+    let Some(page) = frontend_file(PAGE) else {
         return NO_FRONTEND.to_owned();
     };
     String::from_utf8_lossy(&page.data).replace("%BASE_PATH%", base_path)
@@ -53,9 +47,9 @@ fn file(path: &str, headers: &HeaderMap) -> Option<Response> {
     }
 
     // The bundler keeps only the compressed copies of the WebAssembly.
-    let (stored, is_packed) = match Frontend::get(path) {
+    let (stored, is_packed) = match frontend_file(path) {
         Some(plain) => (plain, false),
-        None => (Frontend::get(&format!("{path}.gz"))?, true),
+        None => (frontend_file(&format!("{path}.gz"))?, true),
     };
 
     let etag = format!("\"{}\"", hex::encode(&stored.metadata.sha256_hash()[..16]));
@@ -116,6 +110,6 @@ fn compressed(path: &str, accepted: &str) -> Option<(&'static str, Cow<'static, 
         .into_iter()
         .filter(|(name, _)| accepts(name));
     encodings.find_map(|(name, extension)| {
-        Some((name, Frontend::get(&format!("{path}.{extension}"))?.data))
+        Some((name, frontend_file(&format!("{path}.{extension}"))?.data))
     })
 }

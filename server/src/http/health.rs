@@ -5,9 +5,9 @@ use axum::extract::State;
 use axum::http::StatusCode;
 use zooscope_protocol::api::UserBody;
 
-use crate::VERSION;
 use crate::access::Principal;
 use crate::app::App;
+use crate::build_info::VERSION;
 
 pub(super) async fn healthz() -> &'static str {
     "ok\n"

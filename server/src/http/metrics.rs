@@ -36,8 +36,8 @@ use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
 use crate::alerts::problem_labels;
 use crate::app::{App, VisibleCluster};
+use crate::build_info::{self, VERSION};
 use crate::metrics::Labels;
-use crate::{COMMIT, VERSION};
 
 /// The maximum number of locks with series of their own, and of queues, in each cluster. `[[metric]]` can add as many again.
 const MAX_PATHS: usize = 50;
@@ -118,7 +118,7 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
     let mut gauges = Gauges::default();
     let build = vec![
         ("version", VERSION.to_owned()),
-        ("commit", COMMIT.to_owned()),
+        ("commit", build_info::commit().to_owned()),
     ];
     gauges.add(Metric::BuildInfo, build, 1.0);
     let url = vec![("url", app.public_url.clone())];

@@ -18,11 +18,11 @@ use zooscope_protocol::api;
 
 use super::HttpError;
 use super::extractors::{Body, Query};
-use crate::VERSION;
 use crate::access::Principal;
 use crate::actions::{Reviews, Runner};
 use crate::app::read::{ConsoleRead, Read, read_console};
 use crate::app::{App, ClusterContext, VisibleCluster};
+use crate::build_info::VERSION;
 
 const JSON: &str = "application/json";
 

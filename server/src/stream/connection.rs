@@ -36,7 +36,8 @@ use super::views::{UserViews, past_content};
 use super::{Streams, acquire_stream};
 use crate::access::Principal;
 use crate::app::{App, MirroredCluster};
-use crate::{VERSION, clock};
+use crate::build_info::VERSION;
+use crate::clock;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);

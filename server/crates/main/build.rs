@@ -4,7 +4,7 @@ use std::path::Path;
 use std::process::Command;
 
 fn main() {
-    let frontend = "../target/frontend";
+    let frontend = "../../../target/frontend";
     // If this fails, the server has no frontend, and says so.
     let _ = std::fs::create_dir_all(frontend);
 
