@@ -12,7 +12,7 @@ use zooscope_host::secret::random_id;
 use zooscope_protocol::audit::{
     AuditDetail, AuditDetailCode, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPhase,
 };
-use zooscope_protocol::fact::Statement;
+use zooscope_protocol::fact::{Fact as _, Statement};
 use zooscope_protocol::{Role, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::access::Principal;
@@ -210,7 +210,7 @@ pub(super) fn insert_entry(
 /// The column `fact` of an entry.
 pub(super) fn fact_json(fact: &AuditDetail) -> String {
     // Facts can always be serialized.
-    serde_json::to_string(fact).unwrap_or_default()
+    serde_json::to_string(fact.erased()).unwrap_or_default()
 }
 
 pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
@@ -257,7 +257,8 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
 /// The fact, or only the stored sentence if the fact is missing or cannot be decoded.
 fn detail_from_row(row: &Row<'_>) -> rusqlite::Result<Option<Statement<AuditDetail>>> {
     let fact: Option<String> = row.get("fact")?;
-    if let Some(fact) = fact.and_then(|fact| serde_json::from_str::<AuditDetail>(&fact).ok()) {
+    let json = fact.and_then(|fact| serde_json::from_str(&fact).ok());
+    if let Some(fact) = json.and_then(|json| AuditDetail::from_json(&json).ok()) {
         return Ok(Some(fact.into()));
     }
 

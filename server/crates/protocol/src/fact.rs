@@ -17,12 +17,41 @@ pub use statement::Statement;
 pub use values::{Client, Excerpt, FactPath, NameSources, RecipeText, Verbatim};
 
 /// One kind of fact, such as the warnings of plans.
-pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize + DeserializeOwned {
+pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize {
     /// The stable codes of this kind. In JSON they are in lower case with underscores.
     type Code: Debug + Display + Copy + Eq + Hash + Serialize + DeserializeOwned;
 
     fn code(&self) -> Self::Code;
+
+    /// Serializes exactly like the fact itself.
+    #[cfg(feature = "facts")]
+    fn erased(&self) -> &dyn erased_serde::Serialize;
+
+    /// Fails if the JSON is no fact of this kind.
+    #[cfg(feature = "facts")]
+    fn from_json(json: &serde_json::Value) -> serde_json::Result<Self>;
 }
+
+/// Implements [`Fact::erased`] and [`Fact::from_json`].
+///
+/// Facts are large enums, and Serde's generic code for them would be compiled for each format in each crate. Default methods and
+/// inlined ones are also compiled by their callers, so only a macro leaves one copy.
+macro_rules! serde_methods {
+    () => {
+        #[cfg(feature = "facts")]
+        #[inline(never)]
+        fn erased(&self) -> &dyn erased_serde::Serialize {
+            self
+        }
+
+        #[cfg(feature = "facts")]
+        #[inline(never)]
+        fn from_json(json: &serde_json::Value) -> serde_json::Result<Self> {
+            serde::Deserialize::deserialize(json)
+        }
+    };
+}
+pub(crate) use serde_methods;
 
 /// The sentence for a fact. Callers display a [`Statement`] instead.
 pub trait Wording {
@@ -68,6 +97,8 @@ macro_rules! fact {
             fn code(&self) -> $code {
                 match self { $(Self::$variant { .. } => $code::$variant),* }
             }
+
+            $crate::fact::serde_methods!();
         }
     };
     (

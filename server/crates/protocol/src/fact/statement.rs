@@ -3,6 +3,8 @@
 use std::borrow::Cow;
 use std::fmt;
 use std::hash::{Hash, Hasher};
+#[cfg(feature = "facts")]
+use std::sync::Arc;
 
 use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
@@ -26,8 +28,9 @@ pub struct Statement<F: Fact> {
 
 #[derive(Debug, Clone)]
 enum Body<F> {
+    /// Shared, so that the types that contain a statement need no code to clone and drop each variant.
     #[cfg(feature = "facts")]
-    Fact(F),
+    Fact(Arc<F>),
     Sentence(String, std::marker::PhantomData<F>),
 }
 
@@ -75,7 +78,7 @@ impl<F: Fact> From<F> for Statement<F> {
     fn from(fact: F) -> Self {
         Self {
             code: fact.code(),
-            body: Body::Fact(fact),
+            body: Body::Fact(Arc::new(fact)),
         }
     }
 }
@@ -88,7 +91,7 @@ impl<F: Fact> Redact for Statement<F> {
 
         match &mut self.body {
             #[cfg(feature = "facts")]
-            Body::Fact(fact) => fact.redact(reader),
+            Body::Fact(fact) => Arc::make_mut(fact).redact(reader),
             Body::Sentence(sentence, _) => OMITTED.clone_into(sentence),
         }
     }
@@ -132,7 +135,7 @@ impl<F: Fact> Serialize for Statement<F> {
         fields.serialize_field("sentence", &self.sentence())?;
         #[cfg(feature = "facts")]
         if let Some(fact) = fact {
-            fields.serialize_field("fact", fact)?;
+            fields.serialize_field("fact", fact.erased())?;
         }
         fields.end()
     }
@@ -148,12 +151,17 @@ impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
 
         #[cfg(feature = "facts")]
         if deserializer.is_human_readable() {
-            let Full::<F::Code, F> {
+            let Full::<F::Code, serde_json::Value> {
                 code,
                 sentence,
                 fact,
             } = Full::deserialize(deserializer)?;
-            return Ok(fact.map_or_else(|| Self::without_fact(code, sentence), Self::from));
+            let Some(json) = fact else {
+                return Ok(Self::without_fact(code, sentence));
+            };
+            return F::from_json(&json)
+                .map(Self::from)
+                .map_err(serde::de::Error::custom);
         }
 
         let Short { code, sentence } = Short::deserialize(deserializer)?;

@@ -6,7 +6,7 @@ use super::Explanation;
 use super::definition::{FindingType, Names, Past};
 use super::profile::Profile;
 use crate::Timestamp;
-use crate::fact::{Fact, Wording};
+use crate::fact::{Fact, Wording, serde_methods};
 use crate::redact::{Reader, Redact};
 use crate::summary::Summary;
 
@@ -84,6 +84,8 @@ macro_rules! findings {
             fn code(&self) -> FindingCode {
                 match self { $(Self::$name(_) => FindingCode::$name),* }
             }
+
+            serde_methods!();
         }
 
         impl Wording for FindingFact {

@@ -115,10 +115,17 @@ fn assert_survives_encoding<F: Fact>(statement: &Statement<F>) {
     let json = serde_json::to_string(statement).unwrap();
     let from_json: Statement<F> = serde_json::from_str(&json).unwrap();
     assert_eq!(from_json.fact(), statement.fact());
+    assert_fact_keeps_its_bytes(&json, statement.fact().unwrap());
 
     let bytes = postcard::to_stdvec(statement).unwrap();
     let from_postcard: Statement<F> = postcard::from_bytes(&bytes).unwrap();
     assert_eq!(&from_postcard, statement);
+}
+
+/// The audit log saves this JSON, so the fields must keep the order of their declaration.
+fn assert_fact_keeps_its_bytes(json: &str, fact: &impl Fact) {
+    let derived = serde_json::to_string(fact).unwrap();
+    assert!(json.ends_with(&format!("\"fact\":{derived}}}")), "{json}");
 }
 
 /// A finding adds the session to a masked name, which no longer tells clients apart.

@@ -5,7 +5,9 @@
 use std::fmt;
 use std::ops::Deref;
 
-use serde::{Deserialize, Serialize};
+use serde::de::Error as _;
+use serde::{Deserialize, Deserializer, Serialize, Serializer};
+use serde_json::Value;
 
 use super::{Refusal, RefusalCode};
 use crate::fact::{Excerpt, Fact, FactPath, RecipeText, Verbatim, Wording};
@@ -135,9 +137,8 @@ macro_rules! reason_groups {
         /// The exact reason for a refusal. The names of the reasons are unique, so JSON does not name their group.
         ///
         /// Unstable: the names and fields of reasons may change with any version.
-        #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(extend("x-unstable" = true)))]
-        #[serde(untagged)]
+        #[derive(Debug, Clone, PartialEq, Eq, Hash)]
+        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(untagged, extend("x-unstable" = true)))]
         pub enum Reason { $($variant($group)),* }
 
         impl Fact for Reason {
@@ -145,6 +146,17 @@ macro_rules! reason_groups {
 
             fn code(&self) -> RefusalCode {
                 match self { $(Self::$variant(reason) => reason.refusal_code()),* }
+            }
+
+            fn erased(&self) -> &dyn erased_serde::Serialize {
+                match self { $(Self::$variant(reason) => reason.erased()),* }
+            }
+
+            fn from_json(json: &Value) -> serde_json::Result<Self> {
+                $(if let Ok(reason) = $group::from_json(json) {
+                    return Ok(Self::$variant(reason));
+                })*
+                Err(serde_json::Error::custom("unknown reason for a refusal"))
             }
         }
 
@@ -191,3 +203,15 @@ reason_groups!(
     Execution(ExecutionRefusal),
     Transaction(TransactionRefusal)
 );
+
+impl Serialize for Reason {
+    fn serialize<S: Serializer>(&self, serializer: S) -> Result<S::Ok, S::Error> {
+        self.erased().serialize(serializer)
+    }
+}
+
+impl<'de> Deserialize<'de> for Reason {
+    fn deserialize<D: Deserializer<'de>>(deserializer: D) -> Result<Self, D::Error> {
+        Self::from_json(&Value::deserialize(deserializer)?).map_err(D::Error::custom)
+    }
+}

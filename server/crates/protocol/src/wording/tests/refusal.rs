@@ -1,6 +1,6 @@
 use strum::IntoEnumIterator;
 
-use super::{assert_sentences, path, session};
+use super::{assert_fact_keeps_its_bytes, assert_sentences, path, session};
 use crate::fact::{Fact, Verbatim};
 use crate::protection::{MissingRules, Protection, RulePath};
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
@@ -10,7 +10,10 @@ pub(super) fn assert_refusals<F>(kind: &str, examples: Vec<F>)
 where
     F: Fact<Code: IntoEnumIterator> + Into<Refusal>,
 {
-    for refusal in examples.iter().cloned().map(Into::<Refusal>::into) {
+    for reason in &examples {
+        let refusal: Refusal = reason.clone().into();
+        assert_fact_keeps_its_bytes(&serde_json::to_string(&refusal).unwrap(), reason);
+
         let json = serde_json::to_value(&refusal).unwrap();
         assert_eq!(json["code"], refusal.code.to_string());
         assert_eq!(json["detail"], refusal.to_string());
