@@ -35,6 +35,10 @@ const PATH_PARAMETERS: [&str; 3] = ["path", "source", "znode"];
 #[derive(Debug)]
 pub(super) struct Query<T>(pub(super) T);
 
+/// The same parameters as [`Query`], still encoded.
+#[derive(Debug)]
+pub(super) struct Parameters(String);
+
 /// A JSON body.
 #[derive(Debug)]
 pub(super) struct Body<T, const MAX_BYTES: usize = MAX_BODY_BYTES>(pub(super) T);
@@ -136,31 +140,46 @@ impl FromRequestParts<App> for Principal {
 impl<T: DeserializeOwned> FromRequestParts<App> for Query<T> {
     type Rejection = HttpError;
 
-    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
-        let query = all_parameters(parts).await?;
-        let parameters = form_urlencoded::parse(query.as_bytes());
-        let request = serde_path_to_error::deserialize(Deserializer::new(parameters));
-
-        // A `ZnodePath` has checked everything but the length that can be opened.
-        for (name, value) in parameters {
-            let is_suspect = request.is_err() || value.len() > ZnodePath::MAX_OPEN_BYTES;
-            if is_suspect && PATH_PARAMETERS.contains(&&*name) {
-                ZnodePath::parse_openable(&value).map_err(invalid_path)?;
-            }
-        }
-
-        request.map(Self).map_err(|error| invalid_query(&error))
+    async fn from_request_parts(parts: &mut Parts, app: &App) -> Result<Self, HttpError> {
+        let parameters = Parameters::from_request_parts(parts, app).await?;
+        parameters.parse().map(Self)
     }
 }
 
-async fn all_parameters(parts: &mut Parts) -> Result<String, HttpError> {
-    let in_route = parts.extract::<RawPathParams>().await;
-    let in_route = in_route.map_err(|error| invalid_query(&error))?;
-    let in_route = in_route.iter().filter(|(name, _)| *name != "cluster");
+impl Parameters {
+    pub(super) fn parse<T: DeserializeOwned>(&self) -> Result<T, HttpError> {
+        let Self(query) = self;
+        let parameters = form_urlencoded::parse(query.as_bytes());
+        let request = serde_path_to_error::deserialize(Deserializer::new(parameters));
 
-    let query = parts.uri.query().unwrap_or_default().to_owned();
-    let mut query = form_urlencoded::Serializer::for_suffix(query, 0);
-    Ok(query.extend_pairs(in_route).finish())
+        check_paths(query, request.is_ok())?;
+        request.map_err(|error| invalid_query(&error))
+    }
+}
+
+/// If the query `is_parsed`, its `ZnodePath`s have checked everything but the length that can be opened.
+fn check_paths(query: &str, is_parsed: bool) -> Result<(), HttpError> {
+    for (name, value) in form_urlencoded::parse(query.as_bytes()) {
+        let is_suspect = !is_parsed || value.len() > ZnodePath::MAX_OPEN_BYTES;
+        if is_suspect && PATH_PARAMETERS.contains(&&*name) {
+            ZnodePath::parse_openable(&value).map_err(invalid_path)?;
+        }
+    }
+    Ok(())
+}
+
+impl FromRequestParts<App> for Parameters {
+    type Rejection = HttpError;
+
+    async fn from_request_parts(parts: &mut Parts, _: &App) -> Result<Self, HttpError> {
+        let in_route = parts.extract::<RawPathParams>().await;
+        let in_route = in_route.map_err(|error| invalid_query(&error))?;
+        let in_route = in_route.iter().filter(|(name, _)| *name != "cluster");
+
+        let query = parts.uri.query().unwrap_or_default().to_owned();
+        let mut query = form_urlencoded::Serializer::for_suffix(query, 0);
+        Ok(Self(query.extend_pairs(in_route).finish()))
+    }
 }
 
 fn invalid_query(error: &dyn std::error::Error) -> HttpError {
@@ -189,26 +208,32 @@ async fn read_limited(body: axum::body::Body, max_bytes: usize) -> Option<Vec<u8
 impl<T: DeserializeOwned, const MAX_BYTES: usize> FromRequest<App> for Body<T, MAX_BYTES> {
     type Rejection = HttpError;
 
-    async fn from_request(request: Request, app: &App) -> Result<Self, HttpError> {
-        let (head, body) = request.into_parts();
-        let Some(body) = read_limited(body, MAX_BYTES).await else {
-            return Err(RequestRefusal::BodyTooLarge {
-                max_bytes: MAX_BYTES as u64,
-            }
-            .into());
-        };
-
-        match Json::<T>::from_request(Request::from_parts(head, body.into()), app).await {
-            Ok(Json(body)) => Ok(Self(body)),
-            Err(JsonRejection::MissingJsonContentType(_)) => {
-                Err(RequestRefusal::BodyNotJson.into())
-            }
-            Err(rejection) => Err(RequestRefusal::InvalidBody {
-                error: Verbatim::new(rejection.body_text()),
-            }
-            .into()),
-        }
+    async fn from_request(request: Request, _: &App) -> Result<Self, HttpError> {
+        let bytes = read_json(request, MAX_BYTES).await?;
+        let Json(body) = Json::from_bytes(&bytes).map_err(|rejection| invalid_body(&rejection))?;
+        Ok(Self(body))
     }
+}
+
+/// Checks the length and the media type of a body.
+async fn read_json(request: Request, max_bytes: usize) -> Result<Vec<u8>, HttpError> {
+    let (head, body) = request.into_parts();
+    let Some(bytes) = read_limited(body, max_bytes).await else {
+        let max_bytes = max_bytes as u64;
+        return Err(RequestRefusal::BodyTooLarge { max_bytes }.into());
+    };
+
+    // axum offers its check of the media type only as a part of this extractor.
+    let without_body = Request::from_parts(head, axum::body::Body::empty());
+    match Json::<()>::from_request(without_body, &()).await {
+        Err(JsonRejection::MissingJsonContentType(_)) => Err(RequestRefusal::BodyNotJson.into()),
+        _ => Ok(bytes),
+    }
+}
+
+fn invalid_body(rejection: &JsonRejection) -> HttpError {
+    let error = Verbatim::new(rejection.body_text());
+    RequestRefusal::InvalidBody { error }.into()
 }
 
 #[cfg(test)]

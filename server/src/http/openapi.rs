@@ -1,13 +1,15 @@
 //! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers.
 
+use std::sync::Arc;
 use std::time::Duration;
 
 use axum::extract::{Path, Request, State};
 use axum::handler::Handler;
 use axum::http::{HeaderMap, StatusCode};
-use axum::response::Response;
+use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, on};
 use axum::{Extension, Json, Router};
+use futures::future::BoxFuture;
 use schemars::generate::SchemaSettings;
 use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
@@ -17,7 +19,7 @@ use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
 
 use super::HttpError;
-use super::extractors::{Body, Query};
+use super::extractors::{Body, Parameters, Query};
 use crate::access::Principal;
 use crate::actions::{Reviews, Runner};
 use crate::app::read::{ConsoleRead, Read, read_console};
@@ -126,6 +128,20 @@ impl Operation<'_> {
     }
 }
 
+/// axum compiles its services again for each type of handler, so all routes have this one.
+type ErasedHandler = Arc<dyn Fn(Request, App) -> BoxFuture<'static, Response> + Send + Sync>;
+
+fn erase<T>(handler: impl Handler<T, App>) -> ErasedHandler {
+    Arc::new(move |request, app| Box::pin(handler.clone().call(request, app)))
+}
+
+/// The function pointer lets all reads of a cluster share the code that extracts their arguments.
+fn cluster_handler(
+    read: fn(ClusterContext, Parameters) -> BoxFuture<'static, Result<Response, HttpError>>,
+) -> ErasedHandler {
+    erase(read)
+}
+
 macro_rules! method {
     ($name:ident, $method:ident) => {
         pub(super) fn $name<H, T: 'static, Arguments: 'static>(
@@ -137,7 +153,7 @@ macro_rules! method {
         where
             H: Handler<T, App> + DescribeHandler<Arguments>,
         {
-            self.add(Method::$method, path, handler, summary)
+            self.add(Method::$method, path, erase(handler), summary)
                 .describe_last(Box::new(H::describe))
         }
     };
@@ -155,10 +171,16 @@ impl Routes {
         R: Read + DeserializeOwned + JsonSchema + Send + 'static,
         R::Answer: Serialize + JsonSchema + Send,
     {
-        let handler = |context: ClusterContext, Query(request): Query<R>| async move {
-            Ok::<_, HttpError>(Json(context.read(request).await?))
-        };
-        self.get(R::PATH, handler, summary)
+        let handler = cluster_handler(|context, parameters| {
+            Box::pin(async move {
+                let answer = context.read(parameters.parse::<R>()?).await?;
+                Ok(Json(answer).into_response())
+            })
+        });
+
+        self.add(Method::Get, R::PATH, handler, summary)
+            .describe_last(Box::new(Query::<R>::describe))
+            .returns::<R::Answer>(StatusCode::OK)
     }
 
     /// Adds the route of a request about the whole console.
@@ -180,16 +202,17 @@ impl Routes {
         path: &'static str,
         handler: impl Handler<T, App>,
     ) -> Self {
-        self.add(method, path, handler, "")
+        self.add(method, path, erase(handler), "")
     }
 
-    fn add<T: 'static>(
+    fn add(
         mut self,
         method: Method,
         path: &'static str,
-        handler: impl Handler<T, App>,
+        handler: ErasedHandler,
         summary: &'static str,
     ) -> Self {
+        let handler = move |State(app): State<App>, request: Request| handler(request, app);
         self.router = self.router.route(path, on(method.filter(), handler));
         self.routes.push(Route {
             method,
