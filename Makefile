@@ -11,7 +11,7 @@ endif
 PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
-.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures
+.PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures snapshots
 .PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
 .PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
@@ -59,6 +59,13 @@ test:
 	.ci/install test
 	cargo build --locked --workspace --bin zooscope --tests
 	$(TEST)
+
+## snapshots: renew the snapshots and the generated files
+# The server contains the schemas, so they come first.
+snapshots: export INSTA_UPDATE := always
+snapshots:
+	$(TEST) --lib schema_file_is_current
+	$(MAKE) --no-print-directory test
 
 ## test-browser: test the frontend in Chromium
 ## test-ecosystem: test with client libraries, proxies and Prometheus

@@ -1,4 +1,5 @@
-//! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers.
+//! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers,
+//! and their schemas from a [generated file](zooscope_protocol::schema).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -10,13 +11,13 @@ use axum::response::{IntoResponse as _, Response};
 use axum::routing::{MethodFilter, on};
 use axum::{Extension, Json, Router};
 use futures::future::BoxFuture;
-use schemars::generate::SchemaSettings;
-use schemars::{JsonSchema, SchemaGenerator};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
+use zooscope_protocol::files::Certainty;
+use zooscope_protocol::schema::{BodySchema, QuerySchema};
 
 use super::HttpError;
 use super::extractors::{Body, Parameters, Query};
@@ -26,6 +27,7 @@ use crate::app::read::{ConsoleRead, Read, read_console};
 use crate::app::{App, ClusterContext, VisibleCluster};
 use crate::build_info::VERSION;
 
+const SCHEMAS: &str = include_str!("../../crates/protocol/schemas.json");
 const JSON: &str = "application/json";
 
 /// The methods that routes have. `GET` also answers `HEAD`.
@@ -76,7 +78,7 @@ struct Route {
 
 /// The part of the document about one route.
 pub(super) struct Operation<'a> {
-    schemas: &'a mut SchemaGenerator,
+    schemas: &'a Value,
     parameters: Vec<Value>,
     fields: Value,
 }
@@ -100,7 +102,7 @@ impl Operation<'_> {
                 api::STATUS_HEADER: {
                     "description": "Only `live` promises that the data is up to date.",
                     "required": is_required,
-                    "schema": self.schemas.subschema_for::<api::DataStatus>(),
+                    "schema": self.schemas["bodies"][api::DataStatus::KEY],
                 },
                 api::SCAN_AGE_HEADER: {
                     "description": "Without recursive watches: the age of everything but known locks and queues, in milliseconds.",
@@ -108,7 +110,7 @@ impl Operation<'_> {
                 },
                 api::CERTAINTY_HEADER: {
                     "description": "For a data directory: how sure the tree of the shown moment is.",
-                    "schema": self.schemas.subschema_for::<zooscope_protocol::files::Certainty>(),
+                    "schema": self.schemas["bodies"][Certainty::KEY],
                 },
                 api::ZXID_HEADER: {
                     "description": "For a data directory: the last transaction of the shown moment.",
@@ -122,9 +124,32 @@ impl Operation<'_> {
         }
     }
 
-    fn add_json_response<T: JsonSchema>(&mut self, status: StatusCode) {
-        let schema = self.schemas.subschema_for::<T>();
+    fn add_json_response(&mut self, status: StatusCode, key: &str) {
+        let schema = &self.schemas["bodies"][key];
         self.add_response(status)["content"][JSON] = json!({ "schema": schema });
+    }
+
+    fn add_json_request(&mut self, key: &str) {
+        let schema = &self.schemas["bodies"][key];
+        self.fields["requestBody"] =
+            json!({"required": true, "content": {JSON: {"schema": schema}}});
+    }
+
+    fn add_query(&mut self, key: &str) {
+        let object = &self.schemas["queries"][key];
+        for (name, schema) in object["properties"].as_object().into_iter().flatten() {
+            let is_in_route = |known: &Value| known["name"] == *name;
+            if self.parameters.iter().any(is_in_route) {
+                continue;
+            }
+
+            let required = object["required"]
+                .as_array()
+                .is_some_and(|names| names.contains(&json!(name)));
+            let schema = without_null(schema.clone());
+            self.parameters
+                .push(json!({"name": name, "in": "query", "required": required, "schema": schema}));
+        }
     }
 }
 
@@ -168,8 +193,8 @@ impl Routes {
     /// Adds the route of a request about a cluster.
     pub(super) fn read<R>(self, summary: &'static str) -> Self
     where
-        R: Read + DeserializeOwned + JsonSchema + Send + 'static,
-        R::Answer: Serialize + JsonSchema + Send,
+        R: Read + DeserializeOwned + QuerySchema + Send + 'static,
+        R::Answer: Serialize + BodySchema + Send,
     {
         let handler = cluster_handler(|context, parameters| {
             Box::pin(async move {
@@ -186,8 +211,8 @@ impl Routes {
     /// Adds the route of a request about the whole console.
     pub(super) fn read_console<R>(self, summary: &'static str) -> Self
     where
-        R: ConsoleRead + DeserializeOwned + JsonSchema + Send + 'static,
-        R::Answer: Serialize + JsonSchema + Send,
+        R: ConsoleRead + DeserializeOwned + QuerySchema + Send + 'static,
+        R::Answer: Serialize + BodySchema + Send,
     {
         let handler = |State(app): State<App>, principal: Principal, Query(request): Query<R>| async move {
             Ok::<_, HttpError>(Json(read_console(&app, &principal, request).await?))
@@ -237,9 +262,9 @@ impl Routes {
     }
 
     /// Describes a response of the last route. Needed if its handler returns a plain `Response`.
-    pub(super) fn returns<T: JsonSchema>(self, status: StatusCode) -> Self {
+    pub(super) fn returns<T: BodySchema>(self, status: StatusCode) -> Self {
         self.describe_last(Box::new(move |operation| {
-            operation.add_json_response::<T>(status);
+            operation.add_json_response(status, T::KEY);
         }))
     }
 
@@ -271,7 +296,7 @@ impl Routes {
 }
 
 impl Route {
-    fn operation(&self, schemas: &mut SchemaGenerator) -> Value {
+    fn operation(&self, schemas: &Value) -> Value {
         let Self {
             method,
             path,
@@ -293,7 +318,7 @@ impl Route {
         let name = path
             .trim_start_matches("/clusters/{cluster}")
             .replace(['/', '-', '.'], "_");
-        let problem = json!({"application/problem+json": {"schema": schemas.subschema_for::<api::ErrorResponse>()}});
+        let problem = json!({"application/problem+json": {"schema": schemas["bodies"][api::ErrorResponse::KEY]}});
         let fields = json!({
             "operationId": format!("{}{}", method.name(), name.replace('{', "by_").replace('}', "")),
             "summary": summary,
@@ -323,12 +348,12 @@ pub(super) fn document(
     base_path: &str,
     cookie: &str,
 ) -> Value {
-    let settings = SchemaSettings::draft2020_12()
-        .with(|settings| settings.definitions_path = "/components/schemas".into());
-    let mut schemas = settings.into_generator();
+    // The tests of this module fail unless it is valid.
+    let schemas: Value = serde_json::from_str(SCHEMAS).unwrap_or_default();
+
     let mut paths = json!({});
     for route in protected.routes.iter().chain(&public.routes) {
-        paths[route.path][route.method.name()] = route.operation(&mut schemas);
+        paths[route.path][route.method.name()] = route.operation(&schemas);
     }
 
     for route in &public.routes {
@@ -342,7 +367,7 @@ pub(super) fn document(
         "security": [{"token": []}, {"session": []}],
         "paths": paths,
         "components": {
-            "schemas": schemas.take_definitions(true),
+            "schemas": schemas["definitions"],
             "securitySchemes": {
                 "token": {"type": "http", "scheme": "bearer"},
                 "session": {"type": "apiKey", "in": "cookie", "name": cookie},
@@ -368,23 +393,9 @@ impl Describe for State<App> {}
 impl<T> Describe for Extension<T> {}
 impl<T> Describe for Path<T> {}
 
-impl<T: JsonSchema> Describe for Query<T> {
+impl<T: QuerySchema> Describe for Query<T> {
     fn describe(operation: &mut Operation<'_>) {
-        let object = T::json_schema(operation.schemas).to_value();
-        for (name, schema) in object["properties"].as_object().into_iter().flatten() {
-            let is_in_route = |known: &Value| known["name"] == *name;
-            if operation.parameters.iter().any(is_in_route) {
-                continue;
-            }
-
-            let required = object["required"]
-                .as_array()
-                .is_some_and(|names| names.contains(&json!(name)));
-            let schema = without_null(schema.clone());
-            operation
-                .parameters
-                .push(json!({"name": name, "in": "query", "required": required, "schema": schema}));
-        }
+        operation.add_query(T::KEY);
     }
 }
 
@@ -399,17 +410,15 @@ fn without_null(mut schema: Value) -> Value {
     schema["anyOf"].get(0).cloned().unwrap_or(schema)
 }
 
-impl<T: JsonSchema, const MAX_BYTES: usize> Describe for Body<T, MAX_BYTES> {
+impl<T: BodySchema, const MAX_BYTES: usize> Describe for Body<T, MAX_BYTES> {
     fn describe(operation: &mut Operation<'_>) {
-        let schema = operation.schemas.subschema_for::<T>();
-        operation.fields["requestBody"] =
-            json!({"required": true, "content": {JSON: {"schema": schema}}});
+        operation.add_json_request(T::KEY);
     }
 }
 
-impl<T: JsonSchema> Describe for Json<T> {
+impl<T: BodySchema> Describe for Json<T> {
     fn describe(operation: &mut Operation<'_>) {
-        operation.add_json_response::<T>(StatusCode::OK);
+        operation.add_json_response(StatusCode::OK, T::KEY);
     }
 }
 

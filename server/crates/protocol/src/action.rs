@@ -39,7 +39,7 @@ pub use znodes::{Create, CreateMode, SetAcl, SetData};
 
 /// An operator's request to change znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::EnumDiscriminants)]
 #[serde(tag = "type", rename_all = "snake_case")]
 #[strum_discriminants(
@@ -50,7 +50,7 @@ pub use znodes::{Create, CreateMode, SetAcl, SetData};
     serde(rename_all = "snake_case"),
     strum(serialize_all = "snake_case")
 )]
-#[cfg_attr(feature = "schema", strum_discriminants(derive(schemars::JsonSchema)))]
+#[cfg_attr(test, strum_discriminants(derive(schemars::JsonSchema)))]
 pub enum Action {
     /// Delete the holder's znode, so that the next contender acquires the lock.
     Release(Target),
@@ -94,7 +94,7 @@ pub enum Action {
 
 /// A session whose locks are released.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionTarget {
     pub session: SessionId,
@@ -102,7 +102,7 @@ pub struct SessionTarget {
 
 /// The outcome of an execution.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -117,7 +117,7 @@ pub enum Outcome {
 
 /// The answer to an execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExecutionResult {
     pub outcome: Outcome,
     /// Why it was refused.

@@ -44,7 +44,7 @@ pub struct Freshness {
 
 /// The source of a response: `past`, `thinned`, `files`, or the status of the mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DataStatus {
     /// The recording, because the request has the parameter `at`.
@@ -65,7 +65,7 @@ impl Freshness {
 
 /// An error (RFC 9457).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ErrorResponse {
     /// The HTTP status.
     pub status: u16,
@@ -85,7 +85,7 @@ pub struct ErrorResponse {
 
 /// A cluster in `GET /clusters`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterBody {
     #[serde(flatten)]
     pub info: ClusterInfo,
@@ -95,11 +95,7 @@ pub struct ClusterBody {
 
 /// A page of a list.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "{T}Page")
-)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "{T}Page"))]
 pub struct Page<T> {
     /// The revision from which it was read.
     pub revision: RevisionId,
@@ -118,7 +114,7 @@ impl<T: Redact> Redact for Page<T> {
 
 /// A page of children.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChildrenBody {
     #[serde(flatten)]
     pub page: Page<Child>,
@@ -128,7 +124,7 @@ pub struct ChildrenBody {
 
 /// A znode with the sessions that watch it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NodeBody {
     #[serde(flatten)]
     pub node: Node,
@@ -138,7 +134,7 @@ pub struct NodeBody {
 
 /// A lock with its hold and wait times, by the server's clock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockBody {
     #[serde(flatten)]
     pub lock: Lock,
@@ -159,7 +155,7 @@ pub struct LockBody {
 
 /// A queue with the age of its oldest item.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QueueBody {
     #[serde(flatten)]
     pub queue: Queue,
@@ -172,7 +168,7 @@ pub struct QueueBody {
 
 /// A session in `GET /clusters/C/sessions`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientSessionBody {
     pub session: SessionId,
     /// Client details from the servers.
@@ -198,7 +194,7 @@ pub struct ClientSessionBody {
 pub type ClientSessionDetail = SessionDetail<ClientSessionBody>;
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipesBody {
     /// The built-in recipes.
     pub known: Vec<BuiltInRecipe>,
@@ -210,7 +206,7 @@ pub struct RecipesBody {
 
 /// Answer to `GET /clusters/C/node/deletion`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeletionBody {
     /// `None` if the znode exists, or the console knows of no deletion.
     pub deletion: Option<DeletedZnode>,
@@ -218,7 +214,7 @@ pub struct DeletionBody {
 
 /// The last znode at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeletedZnode {
     /// When the console noticed the deletion.
     pub at: Timestamp,
@@ -234,7 +230,7 @@ pub struct DeletedZnode {
 
 /// An earlier value of a znode, in `GET /clusters/C/node/values`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeValue {
     /// The data version. A missing number is a value that the console has not seen.
     pub version: i32,
@@ -249,7 +245,7 @@ pub struct ZnodeValue {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JournalPage {
     /// The events, the oldest first.
     pub events: Vec<Event>,
@@ -261,7 +257,7 @@ pub struct JournalPage {
 
 /// The body of `POST /clusters/C/plans/ID/execute`.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExecuteRequest {
     /// The reason for the audit log, 3 to 500 characters. May be empty unless the plan requires one.
@@ -279,7 +275,7 @@ pub struct ExecuteRequest {
 
 /// The answer to `GET /clusters/C/may?path=`: the user's permissions at a path.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PermissionsBody {
     pub path: ZnodePath,
     /// All permissions, whether granted or not.
@@ -287,7 +283,7 @@ pub struct PermissionsBody {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PermissionBody {
     pub permission: Permission,
     /// Whether the user has it.
@@ -300,7 +296,7 @@ pub struct PermissionBody {
 
 /// The body of `POST /freeze`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FreezeBody {
     /// Whether all actions are stopped.
@@ -311,7 +307,7 @@ pub struct FreezeBody {
 
 /// The body of `POST /login`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoginRequest {
     pub user: String,
@@ -320,7 +316,7 @@ pub struct LoginRequest {
 
 /// The body of `POST /session/step-up`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct StepUpRequest {
     pub password: String,
@@ -328,7 +324,7 @@ pub struct StepUpRequest {
 
 /// The answer to `GET /login`: how to sign in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoginMethod {
     /// How users are authenticated.
     pub mode: AuthMode,
@@ -338,7 +334,7 @@ pub struct LoginMethod {
 
 /// The current user, in `GET /session`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UserBody {
     /// The display name. Without authentication, the account of the operating system, or else `local user`.
     pub name: String,
@@ -384,7 +380,7 @@ fact!(
 /// A sign-in of the current user, in `GET /sign-ins`. `POST /sign-ins/ID/end` ends it, `POST /sign-ins/end-others` ends all
 /// others.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SignInSession {
     /// Not a secret.
     pub id: String,

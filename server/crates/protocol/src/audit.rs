@@ -17,7 +17,7 @@ use crate::{AclEntry, Bytes, Outcome, Role, SessionId, Stat, Timestamp, ZnodePat
 
 /// An entry of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditEntry {
     /// Its number, from 1.
     pub seq: u64,
@@ -66,7 +66,7 @@ pub struct AuditEntry {
 
 /// Distinguishes a znode from another one with the same path.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditIdentity {
     /// The transaction that created it.
     pub czxid: Zxid,
@@ -78,7 +78,7 @@ pub struct AuditIdentity {
 
 /// When an entry was written.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(Display, EnumIter, EnumString, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -93,7 +93,7 @@ pub enum AuditPhase {
 
 /// How an action or another change ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(Display, EnumIter, EnumString, IntoStaticStr)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -109,7 +109,7 @@ pub enum AuditOutcome {
 
 /// The audit log, newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditPage {
     pub items: Vec<AuditEntry>,
     /// The value of `after` for older entries. `None` on the last page.
@@ -118,7 +118,7 @@ pub struct AuditPage {
 
 /// One action of the audit log.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditAction {
     pub audit_id: String,
     /// Its entries, the oldest first.
@@ -129,7 +129,7 @@ pub struct AuditAction {
 
 /// A znode before it was deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditSnapshot {
     pub path: ZnodePath,
     /// Its data, which may be truncated. Empty if it is masked.

@@ -10,7 +10,7 @@ use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterInfo {
     /// Its name in the configuration.
     pub name: String,
@@ -57,7 +57,7 @@ pub struct ClusterInfo {
 /// What the source of a cluster can do. Pages ask for this, and not for the kind of the source. It does not change with the
 /// connection, the role of the user, or the shown moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Capabilities {
     /// The console can change znodes.
     pub actions: bool,
@@ -106,7 +106,7 @@ impl Default for Capabilities {
 
 /// The mirror works without a recursive watch: it watches the directories of locks and queues, and scans the rest periodically.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fallback {
     pub cause: FallbackCause,
     /// When the last complete scan started, or when the zxid last showed that nothing has been written since. Later changes outside
@@ -116,7 +116,7 @@ pub struct Fallback {
 
 /// Why a recursive watch cannot be used.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FallbackCause {
     /// ZooKeeper before 3.6.
@@ -129,7 +129,7 @@ pub enum FallbackCause {
 
 /// The ensemble has lost transactions that the console had seen, usually because it was restored from a backup.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Rollback {
     /// When the console noticed it.
     pub at: Timestamp,
@@ -157,7 +157,7 @@ impl ClusterInfo {
 
 /// The label of a cluster, from the configuration.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Environment {
     /// A label such as `production`.
     pub label: Option<String>,
@@ -168,7 +168,7 @@ pub struct Environment {
 
 /// The colour of a label.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -189,7 +189,7 @@ pub enum Colour {
 
 /// The state of a mirror.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterStatus {
     /// There is no session yet.

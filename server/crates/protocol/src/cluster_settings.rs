@@ -8,7 +8,7 @@ use crate::{Environment, Refusal};
 
 /// How to reach a cluster. It has no secrets and no paths of files.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields, default)]
 pub struct ClusterSettings {
     /// The name in URLs and in the audit log. It cannot be changed.
@@ -30,7 +30,7 @@ pub struct ClusterSettings {
 
 /// Authentication with a password.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Login {
     pub scheme: PasswordScheme,
@@ -38,7 +38,7 @@ pub struct Login {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PasswordScheme {
     Digest,
@@ -48,7 +48,7 @@ pub enum PasswordScheme {
 
 /// Certificates as PEM text.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Tls {
     /// Those that sign the certificates of the servers.
@@ -60,7 +60,7 @@ pub struct Tls {
 /// The body that adds, changes or tests a cluster. A missing secret stands for the saved one, as long as address, chroot, authentication
 /// and TLS are unchanged.
 #[derive(Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClusterForm {
     pub settings: ClusterSettings,
@@ -71,7 +71,7 @@ pub struct ClusterForm {
 
 /// The answer to `GET /cluster-settings`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterList {
     /// Why clusters cannot be added or changed. A saved one can always be removed.
     pub refusal: Option<Refusal>,
@@ -81,7 +81,7 @@ pub struct ClusterList {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ListedCluster {
     pub origin: ClusterOrigin,
     /// Authentication and TLS are set only for a saved cluster.
@@ -93,7 +93,7 @@ pub struct ListedCluster {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ClusterOrigin {
     /// The file, a variable or a flag.

@@ -8,7 +8,7 @@ use crate::{AclEntry, Bytes, Timestamp, ZnodePath};
 
 /// A subtree of any cluster, or an uploaded export.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged, deny_unknown_fields)]
 #[serde(expecting = "an object with `upload`, or with a valid `path` and optionally `cluster`")]
 pub enum TreeSource {
@@ -26,7 +26,7 @@ pub enum TreeSource {
 
 /// An export that the console has read and checked. It is kept in memory for a while.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Upload {
     pub id: String,
     /// The path of its top znode when it was exported.
@@ -59,7 +59,7 @@ impl FolderUpload {
 
 /// A page of the differences, with the totals of the whole comparison.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Comparison {
     /// The path of the top znode in the source.
     pub source_path: ZnodePath,
@@ -74,7 +74,7 @@ pub struct Comparison {
 
 /// Numbers of persistent znodes that the caller may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ComparisonCounts {
     pub only_in_source: u64,
     pub only_in_target: u64,
@@ -91,7 +91,7 @@ pub struct ComparisonCounts {
 
 /// A znode that is not the same on both sides.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeDifference {
     /// Its path in the target, also if it exists only in the source.
     pub path: ZnodePath,
@@ -100,7 +100,7 @@ pub struct ZnodeDifference {
 
 /// How the two sides of a znode differ.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DifferenceKind {
     OnlyInSource,
@@ -119,7 +119,7 @@ pub enum DifferenceKind {
 
 /// Both sides of one znode. A side is `None` if it has no such persistent znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ComparedZnode {
     pub source: Option<ZnodeContent>,
     pub target: Option<ZnodeContent>,
@@ -127,7 +127,7 @@ pub struct ComparedZnode {
 
 /// One side of a compared znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ZnodeContent {
     pub path: ZnodePath,
     /// `None` if it is masked or unreadable.
@@ -138,7 +138,7 @@ pub struct ZnodeContent {
 
 /// The data of a znode, for a diff or a preview.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ShownData {
     /// `None` for null data. It may be only the start.
     pub bytes: Option<Bytes>,

@@ -7,13 +7,17 @@ use crate::fact::{Statement, Verbatim, fact};
 
 /// The answer to `POST /connection-tests`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConnectionTest {
     pub checks: Vec<CheckResult>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(
+    test,
+    derive(schemars::JsonSchema),
+    schemars(rename = "ConnectionCheckResult")
+)]
 pub struct CheckResult {
     /// `None` if the check has passed. With `critical`, the console cannot show the cluster.
     pub severity: Option<Severity>,

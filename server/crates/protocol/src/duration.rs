@@ -6,7 +6,7 @@ use crate::Timestamp;
 
 /// The duration of a hold, a wait or a problem. It has its start instead of its length, so it does not change every second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Elapsed {
     pub since: Timestamp,
     /// `None` while it lasts.
@@ -16,7 +16,7 @@ pub struct Elapsed {
 
 /// How the true duration relates to the measured one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Bound {
     Exact,

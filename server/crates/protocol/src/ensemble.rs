@@ -18,7 +18,7 @@ pub use watches::{MissingServer, WatchCount, WatchedDirectory, WatchingSession};
 
 /// Answer to `GET /clusters/C/ensemble`. The servers are queried every two seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Ensemble {
     /// When the servers were last queried. `None` before the first answers.
     pub at: Option<Timestamp>,
@@ -41,7 +41,7 @@ pub struct Ensemble {
 ///
 /// They can say more than the roles of the servers: behind a load balancer, the console may know how many serve, but not which.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ServerCount {
     pub serving: u32,
     pub out: u32,
@@ -54,7 +54,7 @@ pub struct ServerCount {
 
 /// The state of an ensemble in one word.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum EnsembleHealth {
     /// The console cannot query any server.
@@ -72,7 +72,7 @@ pub enum EnsembleHealth {
 
 /// One server, whatever addresses it has.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EnsembleServer {
     /// `HOST:PORT`, or `server.ID` if the client address is unknown.
     pub name: String,
@@ -118,7 +118,7 @@ pub struct EnsembleServer {
 
 /// The size of the files after the last purge that the console has seen, or when it began to watch.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DiskLow {
     pub at: Timestamp,
     pub bytes: u64,
@@ -127,7 +127,7 @@ pub struct DiskLow {
 
 /// What a server says about itself, unless the other evidence says more.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ServerRole {
     Leader,
@@ -150,7 +150,7 @@ pub enum ServerRole {
 
 /// Why the console knows less about a server than usual.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum BlindSpot {
     /// The console knows no client address for it that it may use and can reach.
@@ -177,7 +177,7 @@ pub enum BlindSpot {
 
 /// The console's own costs. They are not recorded, so all values of the past are unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConsoleLoad {
     /// The requests of the mirror's session since the previous query.
     pub requests_per_second: Option<u64>,
@@ -194,7 +194,7 @@ pub struct ConsoleLoad {
 /// The console's traffic with all servers of a cluster: sessions, events, four-letter words and the AdminServer, without the overhead
 /// of TLS and TCP.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ConsoleTraffic {
     /// The mean of the last minute.
     pub received_bytes_per_second: u64,
@@ -218,7 +218,7 @@ pub struct CostFigure {
 
 /// An election, an outage or a slow period, for the time axis of a chart.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct EnsembleMark {
     pub kind: MarkKind,
     /// Its start, to about two seconds.
@@ -231,7 +231,7 @@ pub struct EnsembleMark {
 
 /// The event that an [`EnsembleMark`] stands for.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MarkKind {
     /// A new epoch began. All clients had to reconnect.

@@ -9,7 +9,7 @@ use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::{ClusterStatus, LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Event {
     /// Its number, from 1 without gaps. It starts again with the server's process.
     pub seq: u64,
@@ -29,7 +29,7 @@ pub struct Event {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum EventKind {
     /// A znode was created.
@@ -114,7 +114,7 @@ nothing_to_redact!(AuditKind, AuditOutcome, ClusterStatus, ContenderEnd);
 
 /// Why a contender of a lock ended.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ContenderEnd {
     /// It released the lock or stopped waiting.

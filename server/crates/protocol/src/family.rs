@@ -11,7 +11,7 @@ use crate::{Lock, Timestamp, ZnodePath};
 
 /// The locks of a family as one row. Its figures include only the members that the reader may see.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockFamily {
     /// The path of the members with `*` in place of each number or id in their name, such as `/locks/order-*`.
     pub pattern: ZnodePath,

@@ -10,7 +10,7 @@ use crate::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
 /// The moment that a revision of a data directory shows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesInfo {
     /// The first moment that the console shows.
     pub from: Timestamp,
@@ -29,7 +29,7 @@ pub struct FilesInfo {
 
 /// How far the console has read a data directory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Opening {
     pub stage: OpeningStage,
     /// Of this stage.
@@ -42,7 +42,7 @@ pub struct Opening {
 
 /// The work that is being done, in its order.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum OpeningStage {
     /// The newest snapshot and its logs are read. There is no tree yet.
@@ -66,7 +66,7 @@ impl From<OpeningStage> for Opening {
 
 /// Whether a replayed tree is the one that clients saw.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display, strum::EnumIter)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -87,7 +87,7 @@ pub enum Certainty {
 
 /// One transaction on the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LogMoment {
     pub zxid: Zxid,
     /// The highest time of the leader's clock up to this transaction.
@@ -96,7 +96,7 @@ pub struct LogMoment {
 
 /// The contents of the opened folders.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesSummary {
     /// The folders with snapshots or logs, on the console's machine.
     pub folders: Vec<String>,
@@ -257,7 +257,7 @@ fn sum_up(mut similar: impl Iterator<Item = FilesNote>) -> Vec<FilesNote> {
 
 /// Moments with the same reason for doubt. Both ends are included; for a gap they are the transactions around it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncertainRange {
     pub certainty: Certainty,
     pub from: LogMoment,
@@ -266,7 +266,7 @@ pub struct UncertainRange {
 
 /// Transactions that a former leader logged, and that the next epoch began without. They are in no tree, list or total.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct UncommittedRange {
     pub first: Zxid,
     pub last: Zxid,
@@ -274,7 +274,7 @@ pub struct UncommittedRange {
 
 /// A place from which a file cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Damage {
     pub file: String,
     /// In bytes. For a compressed snapshot, in its unpacked bytes.
@@ -284,7 +284,7 @@ pub struct Damage {
 
 /// What is wrong with a file.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DamageKind {
     /// It ends inside a record or before its seal, as a copy from a running server can.
@@ -298,7 +298,7 @@ pub enum DamageKind {
 
 /// The leader's clock went back.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClockStep {
     /// The first transaction with the earlier time.
     pub zxid: Zxid,
@@ -308,7 +308,7 @@ pub struct ClockStep {
 
 /// What a transaction did to one znode.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ChangeKind {
     Created,
@@ -326,7 +326,7 @@ pub enum ChangeKind {
 
 /// A change of one znode. A multi or the end of a session makes several with the same zxid.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoggedChange {
     pub zxid: Zxid,
     pub time: Timestamp,
@@ -346,7 +346,7 @@ pub struct LoggedChange {
 
 /// Changes, the newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangePage {
     pub items: Vec<LoggedChange>,
     /// The parameter `before` of the next page. A page never ends inside a transaction.
@@ -355,7 +355,7 @@ pub struct ChangePage {
 
 /// How changes are summed up.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum TotalsBy {
     #[default]
@@ -367,7 +367,7 @@ pub enum TotalsBy {
 
 /// The sum of the changes with one path, session or error.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Total {
     pub path: Option<ZnodePath>,
     pub session: Option<SessionId>,
@@ -385,7 +385,7 @@ pub struct Total {
 
 /// The deletion of a znode with everything below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Deletion {
     pub path: ZnodePath,
     /// The session that deleted the znode itself.
@@ -408,7 +408,7 @@ pub struct Deletion {
 
 /// The last moment at which a subtree had the most persistent znodes.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubtreePeak {
     /// The transaction to export.
     pub zxid: Zxid,
@@ -420,7 +420,7 @@ pub struct SubtreePeak {
 
 /// An overview of all logged changes. Each list has at most 50 rows, the largest first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesActivity {
     /// The start of the first bar.
     pub from: Timestamp,
@@ -439,7 +439,7 @@ pub struct FilesActivity {
 /// How much a subtree has grown, including its top. That is a child of the root, or a grandchild if a few of those have nearly all of
 /// the growth. Rows don't overlap.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Growth {
     pub path: ZnodePath,
     pub znodes: i64,

@@ -56,11 +56,7 @@ pub struct Finding {
 
 /// A problem that the console has detected.
 #[derive(Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "Finding")
-)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Finding"))]
 struct FlatFinding {
     #[serde(flatten)]
     statement: Statement<FindingFact>,
@@ -74,7 +70,7 @@ struct FlatFinding {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FindingScope {
     Lock(ZnodePath),
@@ -91,7 +87,7 @@ pub enum FindingScope {
 
 /// The number of findings of one code.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FindingCount {
     pub code: FindingCode,
     /// The highest severity among them.
@@ -101,7 +97,7 @@ pub struct FindingCount {
 
 /// The documentation of a finding's code, for people. Hints on how to configure have their keys between backticks.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Explanation {
     /// When the finding is reported, and what follows from it.
     pub meaning: String,
@@ -261,7 +257,7 @@ impl<'de> Deserialize<'de> for Finding {
     }
 }
 
-#[cfg(feature = "schema")]
+#[cfg(test)]
 impl schemars::JsonSchema for Finding {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         FlatFinding::schema_name()
@@ -301,7 +297,7 @@ impl fmt::Display for FindingScope {
 
 /// How urgent a problem is.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]

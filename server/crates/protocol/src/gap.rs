@@ -46,7 +46,7 @@ fact!(
 
 /// The holds that remain in a thinned period, each with the clients that waited meanwhile. Members of groups do not remain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KeptHolds {
     /// Holds and waits of at least ten seconds, and those that an action or an expired session has ended.

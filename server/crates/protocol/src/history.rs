@@ -13,7 +13,7 @@ use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
 /// In which direction the nearest change is searched.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Direction {
     Next,
@@ -22,7 +22,7 @@ pub enum Direction {
 
 /// The time that the recording covers.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordedPeriod {
     /// The start of the recording, including times that were lost in an upgrade. `None` before anything was recorded.
     pub since: Option<Timestamp>,
@@ -42,7 +42,7 @@ pub struct RecordedPeriod {
 
 /// The time that the recording will cover, at its growth rate of the last 24 hours, or since the console started if that is later.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordingForecast {
     /// Before anything is thinned out.
     pub bytes_per_day: u64,
@@ -56,7 +56,7 @@ pub struct RecordingForecast {
 
 /// A time from which short holds were removed to save space. A lock without a recorded holder may have been held.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ThinnedPeriod {
     pub since: Timestamp,
     pub until: Timestamp,
@@ -72,7 +72,7 @@ impl ThinnedPeriod {
 
 /// A time without a recording.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordingGap {
     /// Its start: when ZooKeeper last answered.
     pub since: Timestamp,
@@ -96,7 +96,7 @@ impl RecordingGap {
 
 /// The bounds of the time of a change that happened in a gap.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TimeBounds {
     pub after: Timestamp,
     /// `None` if the gap continues.
@@ -127,7 +127,7 @@ impl TimeBounds {
 
 /// Where a step through the recording ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HistoryStep {
     /// The time of the next or previous change. `None` if there is no other change.
     pub at: Option<Timestamp>,
@@ -135,7 +135,7 @@ pub struct HistoryStep {
 
 /// The changes of locks that are nearest to a moment.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NearbyChanges {
     /// Up to and including the moment, the oldest first.
     pub before: Vec<LockChange>,
@@ -145,7 +145,7 @@ pub struct NearbyChanges {
 
 /// A client began or ceased to wait for a lock, or to hold it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockChange {
     pub at: Timestamp,
     /// Set if it happened in a gap. `at` is then when the console noticed it.
@@ -160,7 +160,7 @@ pub struct LockChange {
 /// show it. Changed queues are sampled every second in the console's first five minutes and then every ten, at most 50 at a time, so a
 /// shorter peak may be missing.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct QueueHistory {
     /// The start of the first column.
     pub from: Timestamp,
@@ -182,7 +182,7 @@ pub struct QueueHistory {
 
 /// The holders and waiters of a lock, or the consumers of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockTimeline {
     pub path: ZnodePath,
     /// Whether the contenders are the claims of a queue. Their names contain those of their items.
@@ -212,7 +212,7 @@ pub struct LockTimeline {
 
 /// A contender of a lock, from its arrival to its end.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordedContender {
     /// The name of its znode.
     pub name: String,
@@ -274,7 +274,7 @@ impl RecordedContender {
 
 /// The acquisitions of a lock in about 120 columns of time.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockThroughput {
     /// The start of the first column. It is a multiple of `column_ms`, so it may be before the range.
     pub from: Timestamp,
@@ -290,7 +290,7 @@ pub struct LockThroughput {
 /// How long a lock was held and awaited. Every hold and wait that overlaps the range counts. One that still lasts at the end of the
 /// range, or whose start or end the console did not see, counts with the time for which it is known to have lasted.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockDurations {
     /// The acquisitions that were recorded.
     pub acquisitions: u64,
@@ -316,7 +316,7 @@ pub struct LockDurations {
 ///
 /// A hold or wait counts when it ends, if the console saw its start. Percentiles are within 4 % of the true value, and maxima are exact.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FamilyStatistics {
     /// The pattern of the family, or the path of a lock whose name has no number or id.
     pub pattern: ZnodePath,
@@ -348,7 +348,7 @@ pub fn histogram_position(millis: u64) -> f64 {
 
 /// Percentiles of durations, in milliseconds.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Percentiles {
     /// The median.
     pub p50_ms: u64,
@@ -364,7 +364,7 @@ pub struct Percentiles {
 
 /// The grouping of the rows in a [`ContentionMap`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -381,7 +381,7 @@ pub enum ContentionBy {
 /// Columns are between a second and an hour wide. Each names up to 100 locks with the longest waits. If there are more, it names at
 /// most 20 of one family. The others count only for their family and the totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionMap {
     /// The start of the first column.
     pub from: Timestamp,
@@ -435,7 +435,7 @@ impl ContentionMap {
 
 /// One lock, family, client or session of a [`ContentionMap`].
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionRow {
     /// The path of the lock, the pattern of the family, the address of the client, or the id of the session.
     pub name: String,
@@ -452,7 +452,7 @@ pub struct ContentionRow {
 
 /// One occurrence of a problem that lasted longer than its threshold.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Incident {
     /// Its number in the cluster.
     pub id: u64,
@@ -476,7 +476,7 @@ pub struct Incident {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct IncidentPage {
     /// The number of open incidents.
     pub open: u32,
@@ -487,7 +487,7 @@ pub struct IncidentPage {
 
 /// Body of `POST /clusters/C/incidents/ID/mute`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct MuteRequest {
     /// For how many minutes, at most 10,080 (a week). 0 ends the mute.

@@ -11,7 +11,7 @@ pub const KEY_FRAGMENT: &str = "#invitation=";
 
 /// The body of `POST /invitations`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NewInvitation {
     /// The name of the guest in the audit log, 1 to 64 characters.
@@ -22,7 +22,7 @@ pub struct NewInvitation {
 
 /// An invitation that is open, or whose guest may still be signed in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Invitation {
     /// It is not a credential.
     pub id: String,
@@ -36,7 +36,7 @@ pub struct Invitation {
 
 /// The answer to `POST /invitations`. The console keeps only a hash of the key, so it cannot show the link again.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InvitationLink {
     pub invitation: Invitation,
     pub link: String,
@@ -44,7 +44,7 @@ pub struct InvitationLink {
 
 /// The body of `POST /login/invitation`.
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct InvitationKey {
     pub key: String,

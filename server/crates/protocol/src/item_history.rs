@@ -8,7 +8,7 @@ use crate::{ActionKind, SessionId, Timestamp};
 
 /// The items that left a queue last.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftItems {
     /// The newest first.
     pub items: Vec<LeftItem>,
@@ -21,7 +21,7 @@ pub struct LeftItems {
 
 /// An item whose znode was deleted. That does not show whether it was processed.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftItem {
     /// The name of its znode.
     pub name: String,
@@ -52,8 +52,8 @@ impl LeftItem {
 
 /// A time in which a consumer had an item.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
-#[cfg_attr(feature = "schema", schemars(rename = "LeftItemClaim"))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[cfg_attr(test, schemars(rename = "LeftItemClaim"))]
 pub struct ItemClaim {
     pub session: Option<SessionId>,
     /// The consumer's name, or else its address.
@@ -69,7 +69,7 @@ pub struct ItemClaim {
 
 /// An action of a user of this console.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemAction {
     pub kind: ActionKind,
     /// `None` while authentication is off.
@@ -78,7 +78,7 @@ pub struct ItemAction {
 
 /// The waits of the items that left a queue in a range. Items that a user removed, or that left in a gap, are only in `count`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemWaits {
     /// All values begin at this time. It is after the start of the range if older items are not recorded, thinned out, or too many.
     /// `None` if nothing is recorded, as for the queue of a known application.
@@ -96,7 +96,7 @@ pub struct ItemWaits {
 
 /// The part of a [`LeftItem`] that a chart shows.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemDot {
     pub name: String,
     pub left: Timestamp,

@@ -14,7 +14,7 @@ pub use crate::action::{
 
 /// A page of the changes of a job on trees, in the order of their execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedChanges {
     pub items: Vec<PlannedChange>,
     /// The value of `after` for the next page. `None` on the last page.
@@ -23,7 +23,7 @@ pub struct PlannedChanges {
 
 /// One write of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PlannedChange {
     /// Its position in the job, from 0.
     pub index: u32,
@@ -33,7 +33,7 @@ pub struct PlannedChange {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum WriteKind {
     Create,
@@ -44,7 +44,7 @@ pub enum WriteKind {
 
 /// A znode as it is now, and as a job will write it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ChangeContent {
     /// `None` if the znode does not exist.
     pub before: Option<ZnodeContent>,
@@ -56,7 +56,7 @@ pub struct ChangeContent {
 
 /// The progress of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JobProgress {
     pub state: JobState,
     /// Why it ended before all items were processed.
@@ -85,7 +85,7 @@ pub struct JobProgress {
 
 /// The state of a job.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -124,7 +124,7 @@ fact!(
 
 /// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct JobResult {
     /// The item.
     pub path: ZnodePath,
@@ -141,7 +141,7 @@ pub struct JobResult {
 
 /// Whether the action on an item succeeded.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum JobOutcome {
     Done,

@@ -48,8 +48,7 @@ pub mod redact;
 pub mod remedy;
 pub mod replica;
 pub mod request;
-#[cfg(feature = "schema")]
-mod schema;
+pub mod schema;
 pub mod search;
 pub mod session;
 pub mod size;

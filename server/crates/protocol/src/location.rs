@@ -11,7 +11,7 @@ use crate::redact::Reader;
 
 /// The name behind the address of a session. It has no name if later evidence has contradicted the first.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Location {
     pub address: IpAddr,
     pub source: AddressSource,
@@ -25,7 +25,7 @@ pub struct Location {
 
 /// How the console knows the address of a client.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AddressSource {
     /// The client has written it into its znode, as Curator does.
@@ -36,7 +36,7 @@ pub enum AddressSource {
 
 /// A pod of Kubernetes. Its names come from the API server, and each [is a DNS name](is_dns_name).
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Pod {
     pub name: String,
     pub namespace: String,

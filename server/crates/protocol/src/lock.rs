@@ -16,7 +16,7 @@ use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Lock {
     /// The directory by which clients know the lock.
     pub path: ZnodePath,
@@ -71,7 +71,7 @@ pub struct Lock {
 
 /// The evidence that tells a lock from an election, the strongest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum KindEvidence {
     /// The configuration or an operator has declared it.
@@ -97,7 +97,7 @@ pub enum KindEvidence {
 
 /// One contender of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Member {
     /// The path of its znode.
     pub path: ZnodePath,
@@ -157,7 +157,7 @@ impl From<&Member> for Target {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockMode {
     /// As the only holder.
@@ -178,7 +178,7 @@ pub enum LockMode {
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Default, Serialize, Deserialize,
 )]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum MemberState {
     Holding,
@@ -192,7 +192,7 @@ pub enum MemberState {
 
 /// How a list of locks is sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LockSort {
     /// Those with a problem first, the worst first, then all others by path. A lock keeps its place when it changes hands.

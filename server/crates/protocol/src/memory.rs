@@ -7,7 +7,7 @@ use crate::{Timestamp, ZnodePath};
 
 /// The memory of the whole console, with all its clusters.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemoryUse {
     /// The resident set. `None` if the system does not report it.
     pub used_bytes: Option<u64>,
@@ -17,14 +17,14 @@ pub struct MemoryUse {
 
 /// The lowest of the limits that the console knows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MemoryLimit {
     pub bytes: u64,
     pub source: LimitSource,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum LimitSource {
     /// `limits.memory_mib`.
@@ -37,7 +37,7 @@ pub enum LimitSource {
 
 /// What the console knows about a tree that does not fit into its memory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "state", rename_all = "snake_case")]
 pub enum Oversize {
     /// The console reads the tree once more, and keeps only its sizes.
@@ -54,7 +54,7 @@ pub enum Oversize {
 
 /// The result of a measurement. Subtrees that are left out already are not included.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TreeSizes {
     pub measured_at: Timestamp,
     pub limit: MemoryLimit,
@@ -71,7 +71,7 @@ pub struct TreeSizes {
 
 /// Totals of the znodes below one or more directories.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SubtreeSize {
     pub znodes: u64,
     /// An estimate of their memory in the console.
@@ -85,14 +85,14 @@ pub struct SubtreeSize {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LargeSubtree {
     pub path: ZnodePath,
     pub size: SubtreeSize,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SuggestedPattern {
     /// As in `leave_out`.
     pub pattern: String,
@@ -106,7 +106,7 @@ pub struct SuggestedPattern {
 
 /// The body that accepts a suggestion.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AcceptedPatterns {
     /// All patterns of the suggestion, in its order.

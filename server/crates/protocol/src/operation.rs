@@ -11,7 +11,7 @@ use crate::{Action, ActionKind, Timestamp, ZnodePath};
 
 /// The body of `POST /clusters/C/plans`: an action and a selection.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum PlanRequest {
     /// An action that names its own target. It is one transaction, and is refused if its plan changes.
@@ -22,7 +22,7 @@ pub enum PlanRequest {
 
 /// The query of `POST /clusters/C/plans`.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlanOptions {
     /// For a form that plans while the user types. The plan cannot be executed, and a denial of `create` or `set_acl` is not audited.
@@ -37,7 +37,7 @@ pub type OperationPlanBody = PlanWithRequirements<OperationPlan>;
 ///
 /// Only its owner and the approvers who see all of its paths get `reason`, `ticket`, `decided_by` and `decided_why`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Operation {
     /// Random. Requests for the same plan with different reasons have different IDs.
     pub id: String,
@@ -69,7 +69,7 @@ pub struct Operation {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -88,7 +88,7 @@ pub enum OperationState {
 
 /// The answer to `GET /clusters/C/plans/ID`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OperationBody {
     #[serde(flatten)]
     pub operation: Operation,
@@ -102,7 +102,7 @@ pub struct OperationBody {
 
 /// The answer (200) to `POST /clusters/C/plans/ID/execute`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum ExecutionBody {
     /// A single action has ended.
@@ -113,14 +113,14 @@ pub enum ExecutionBody {
 
 /// The answer (202) to an execution that needs approval. Repeat the request after the approval.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ApprovalRequired {
     pub approval: OperationBody,
 }
 
 /// The body of `POST /clusters/C/plans/ID/approve` and `…/reject`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApprovalDecision {
     /// The digest of the plan that the approver has read.
@@ -132,7 +132,7 @@ pub struct ApprovalDecision {
 
 /// The requirements for an action at a path.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Requirements {
     /// Whether a reason is required.
     pub reason: bool,
@@ -153,7 +153,7 @@ pub struct Requirements {
 /// A plan with the requirements of the policy.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(
-    feature = "schema",
+    test,
     derive(schemars::JsonSchema),
     schemars(rename = "{P}WithRequirements")
 )]

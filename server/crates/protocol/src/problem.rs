@@ -22,7 +22,7 @@ use crate::{
 
 /// Identifies a problem each time it comes back. Treat it as opaque text; it may contain paths.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemKey(pub String);
 
 /// The causes of a revision, the worst first.
@@ -52,7 +52,7 @@ pub struct Cause {
 
 /// A holder that kept other clients waiting, or a consumer that kept an item for too long.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Blocker {
     pub client: ProblemClient,
     /// The transaction that created its znode.
@@ -72,7 +72,7 @@ pub struct Blocker {
 
 /// How a hold ended.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HoldEnd {
     /// It outlasted the problem, or ended while the console had no live data.
@@ -90,7 +90,7 @@ pub enum HoldEnd {
 
 /// The item of a queue that causes a problem.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemItem {
     /// Its last znode.
     pub znode: ZnodePath,
@@ -102,7 +102,7 @@ pub struct ProblemItem {
 
 /// A client that causes a problem or is blocked by it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemClient {
     /// The znode by which it is known.
     pub znode: ZnodePath,
@@ -122,7 +122,7 @@ pub struct ProblemClient {
 
 /// One session in the cycle of a deadlock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CycleWait {
     pub session: SessionId,
     /// The client's name, or else its address. `None` if both are unknown, or the name is masked.
@@ -133,7 +133,7 @@ pub struct CycleWait {
 
 /// The action that ends a problem. It can be planned, but the caller may lack the permission.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Fix {
     pub kind: FixKind,
     /// The lock or queue.
@@ -166,7 +166,7 @@ impl Fix {
 
 /// Body of `POST /clusters/C/problems/dismiss`. It ends the finding `released_holder_alive` for all released holders of a lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DismissRequest {
     /// The lock.
@@ -175,7 +175,7 @@ pub struct DismissRequest {
 
 /// Whether a problem exists at the moment.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -190,7 +190,7 @@ pub enum ProblemState {
 
 /// A cause with all its incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemRow {
     pub key: ProblemKey,
     pub state: ProblemState,
@@ -250,7 +250,7 @@ pub struct ProblemRow {
 
 /// Answer to `GET /clusters/C/problems`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemList {
     /// The number of open problems, regardless of the filters.
     pub open: u32,
@@ -265,7 +265,7 @@ pub struct ProblemList {
 
 /// Why a problem may be missing although the data is live. Both are false for the past and for a data directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Caveats {
     /// Whether the last query for watches has failed. Before the first one, whether a server refuses other queries.
     pub watches_unknown: bool,
@@ -304,7 +304,7 @@ pub struct CaveatsQuery {
 
 /// Answer to `GET /clusters/C/problems/at?key=`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemDetail {
     pub problem: ProblemRow,
     /// Of its cause.
@@ -317,7 +317,7 @@ pub struct ProblemDetail {
 
 /// A moment in the course of a problem.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ProblemStep {
     pub at: Timestamp,
     /// Set if it happened while the console had no live data: between this time and `at`.
@@ -331,7 +331,7 @@ pub struct ProblemStep {
 
 /// The part that a step plays in a problem.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum StepKind {
     Began,

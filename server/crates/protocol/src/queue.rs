@@ -17,7 +17,7 @@ use crate::{
 };
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Queue {
     /// The directory by which producers and consumers know the queue.
     pub path: ZnodePath,
@@ -60,7 +60,7 @@ pub struct Queue {
 
 /// How a queue is doing, the worst first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueState {
     /// A consumer keeps an item for too long, or the first item stays while others leave.
@@ -105,7 +105,7 @@ impl QueueState {
 
 /// One item of a queue.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Item {
     /// The path of its znode.
     pub path: ZnodePath,
@@ -184,7 +184,7 @@ impl Claim {
 
 /// The number of messages in one znode, as Curator's `putMulti` writes them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MessageCount {
     /// At least 2.
     pub count: u32,
@@ -235,7 +235,7 @@ impl fmt::Display for MessageCount {
 
 /// Where a dead letter came from: the JSON in the znode `origin` below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeadLetterOrigin {
     /// The queue to which it belonged.
     pub queue: ZnodePath,
@@ -259,7 +259,7 @@ pub struct DeadLetterOrigin {
 
 /// How a list of queues is sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueSort {
     /// Those with a problem first, the worst first, then all others by their state.

@@ -36,7 +36,7 @@ fact!(
 ///
 /// Without `members` it only annotates the locks and queues that are detected anyway.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
     /// Its name: 1 to 64 letters, digits, `-`, `_` and `.`. The recipe is called `declared.NAME`.
@@ -127,7 +127,7 @@ impl Declaration {
 
 /// The kind of a declared directory.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DeclaredKind {
     /// The first member holds.
@@ -150,7 +150,7 @@ pub enum DeclaredKind {
 
 /// How the identity of a member is read from its data.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum IdentityDecoder {
     /// The data contains no identity.
@@ -166,7 +166,7 @@ pub enum IdentityDecoder {
 
 /// The locks and queues that a declaration would recognise.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipeTrial {
     /// The number of directories that match the path.
     pub paths: u32,
@@ -182,7 +182,7 @@ pub struct RecipeTrial {
 
 /// One directory that a declaration matches.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TrialMatch {
     pub path: ZnodePath,
     /// The number of children that are members.
@@ -200,7 +200,7 @@ pub struct TrialMatch {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct BuiltInRecipe {
     /// The libraries and classes.
     pub recipe: RecipeNames,
@@ -214,7 +214,7 @@ pub struct BuiltInRecipe {
 
 /// The kind of lock or queue that a recipe creates.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RecipeKind {
     Lock(LockKind),

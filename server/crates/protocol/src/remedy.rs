@@ -11,7 +11,7 @@ use crate::redact::{Reader, Redact, already_restricted};
 use crate::{Refusal, RefusalCode, SessionId, Target, Timestamp, ZnodePath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HolderRemedies {
     /// The path of the holder's znode.
     pub path: ZnodePath,
@@ -21,7 +21,7 @@ pub struct HolderRemedies {
 
 /// A remedy, or the reason why it is not available.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Remedy {
     pub kind: RemedyKind,
     /// Whether it can be done.
@@ -52,7 +52,7 @@ pub struct Remedy {
 
 /// A way to release or unblock a lock.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::Display)]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
@@ -69,7 +69,7 @@ pub enum RemedyKind {
 
 /// The pod behind the address of a holder.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientPod {
     pub pod: Pod,
     /// The address by which the pod was found.
@@ -79,7 +79,7 @@ pub struct ClientPod {
 
 /// Why a pod may be that of a holder.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum PodEvidence {
     /// The client has written the pod's address into its znode, and connects from the pod or its node.

@@ -1,30 +1,229 @@
-//! The JSON schemas of types that implement `Serialize` by hand.
+//! The types that have a JSON schema in this crate's `schemas.json`, from which the server makes its OpenAPI document.
+//!
+//! Derived schemas would be more than half of the crate's machine code. So only its tests derive them, and keep that file current.
 
-use std::borrow::Cow;
+use serde_json::Value;
 
-use schemars::{JsonSchema, Schema, SchemaGenerator, json_schema};
+use crate::api::{
+    ChildrenBody, ClientSessionBody, ClientSessionDetail, ClusterBody, DataStatus, DeletionBody,
+    ErrorResponse, ExecuteRequest, FreezeBody, JournalPage, LockBody, LoginMethod, LoginRequest,
+    NodeBody, Page, PermissionsBody, QueueBody, RecipesBody, SignInSession, StepUpRequest,
+    UserBody, ZnodeValue,
+};
+use crate::audit::{AuditAction, AuditEntry, AuditPage};
+use crate::cluster_settings::{ClusterForm, ClusterList};
+use crate::compare::{ComparedZnode, Comparison, Upload};
+use crate::connection_test::ConnectionTest;
+use crate::ensemble::{ClientHosts, Ensemble, LoadHistory};
+use crate::family::LockFamily;
+use crate::files::{Certainty, ChangePage, Deletion, FilesActivity, FilesSummary, Total};
+use crate::finding::Explanation;
+use crate::history::{
+    ContentionMap, FamilyStatistics, HistoryStep, Incident, IncidentPage, LockTimeline,
+    MuteRequest, NearbyChanges, QueueHistory, RecordedPeriod,
+};
+use crate::invitation::{Invitation, InvitationKey, InvitationLink, NewInvitation};
+use crate::item_history::{ItemWaits, LeftItems};
+use crate::job::{ChangeContent, PlannedChanges};
+use crate::memory::{AcceptedPatterns, Oversize};
+use crate::operation::{
+    ApprovalDecision, ApprovalRequired, ExecutionBody, Operation, OperationBody, OperationPlanBody,
+    PlanOptions, PlanRequest,
+};
+use crate::problem::{DismissRequest, ProblemDetail, ProblemList};
+use crate::queue::Item;
+use crate::recipe::{Declaration, RecipeTrial};
+use crate::request::*;
+use crate::search::SearchPage;
+use crate::session::SessionSource;
+use crate::startup::StartCheck;
+use crate::view::{ApplicationDetail, ApplicationList, Deadlock, FindingList, WaitGraph};
 
-use crate::action::Due;
-use crate::{Bytes, RecipeNames, SessionId, Timestamp, ZnodePath, Zxid};
+#[cfg(test)]
+mod tests;
 
-macro_rules! schema {
-    ($name:ident, $schema:tt) => {
-        impl JsonSchema for $name {
-            fn schema_name() -> Cow<'static, str> {
-                stringify!($name).into()
-            }
+/// The parameters of a route.
+#[diagnostic::on_unimplemented(note = "list `{Self}` in `schema.rs` of zooscope-protocol")]
+pub trait QuerySchema {
+    /// Its key in the file's `queries`. The value is the schema of an object, with one property for each parameter.
+    const KEY: &str;
+}
 
-            fn json_schema(_: &mut SchemaGenerator) -> Schema {
-                json_schema!($schema)
-            }
-        }
+/// The body of a request or a response, or the value of a header.
+#[diagnostic::on_unimplemented(note = "list `{Self}` in `schema.rs` of zooscope-protocol")]
+pub trait BodySchema {
+    /// Its key in the file's `bodies`. The value refers to the file's `definitions` as `#/components/schemas/NAME`.
+    const KEY: &str;
+}
+
+/// Implements a trait for each type. For the tests, it also lists the keys with the functions that make the schemas.
+macro_rules! schemas {
+    ($trait:ident, $list:ident, $schema:ident: $($name:ident $(<$item:ident>)?,)*) => {
+        $(impl $trait for $name $(<$item>)? {
+            const KEY: &str = concat!(stringify!($name) $(, "<", stringify!($item), ">")?);
+        })*
+
+        #[cfg(test)]
+        const $list: &[tests::Entry] = &[
+            $((<$name $(<$item>)? as $trait>::KEY, tests::$schema::<$name $(<$item>)?>)),*
+        ];
     };
 }
 
-schema!(Bytes, {"type": "string", "contentEncoding": "base64"});
-schema!(Due, {"type": "string", "description": "`now`, or a time in RFC 3339."});
-schema!(RecipeNames, {"anyOf": [{"type": "string"}, {"type": "array", "items": {"type": "string"}}]});
-schema!(SessionId, {"type": "string", "pattern": "^0x[0-9a-fA-F]{1,16}$"});
-schema!(Timestamp, {"type": "string", "description": "RFC 3339 in UTC.", "examples": ["2026-01-31T03:12:00.000Z"]});
-schema!(ZnodePath, {"type": "string", "pattern": "^/"});
-schema!(Zxid, {"type": "string", "pattern": "^-?[0-9]+$"});
+schemas! {
+    QuerySchema, QUERIES, inline_schema:
+    ActivityRequest,
+    ApplicationRequest,
+    ApplicationsRequest,
+    AuditActionRequest,
+    AuditRequest,
+    ChangeContentRequest,
+    ChildrenRequest,
+    ClientHostsRequest,
+    ClustersRequest,
+    CompareRequest,
+    CompareZnodeRequest,
+    ContentionRequest,
+    DeadlocksRequest,
+    DeletedZnodeRequest,
+    DeletionsRequest,
+    EarlierValuesRequest,
+    EnsembleRequest,
+    EventsRequest,
+    ExplanationRequest,
+    ExportRequest,
+    FamiliesRequest,
+    FamilyStatisticsRequest,
+    FilesRequest,
+    FilesSentencesRequest,
+    FindingsRequest,
+    HistoryStepRequest,
+    HistorySummaryRequest,
+    IncidentRequest,
+    IncidentsRequest,
+    InvitationsRequest,
+    ItemWaitsRequest,
+    LeftItemsRequest,
+    LoadHistoryRequest,
+    LockRequest,
+    LockTimelineRequest,
+    LocksRequest,
+    LoggedChangesRequest,
+    NearbyChangesRequest,
+    NodeDataRequest,
+    NodeRequest,
+    OperationRequest,
+    OversizeRequest,
+    PermissionsRequest,
+    PlanOptions,
+    PlannedChangesRequest,
+    ProblemRequest,
+    ProblemsRequest,
+    QueueHistoryRequest,
+    QueueItemsRequest,
+    QueueRequest,
+    QueuesRequest,
+    RecipesRequest,
+    RecordedPeriodRequest,
+    SavedZnodesRequest,
+    SearchRequest,
+    SessionRequest,
+    SessionSourcesRequest,
+    SessionsRequest,
+    StartChecksRequest,
+    TotalsRequest,
+    WaitsRequest,
+}
+
+schemas! {
+    BodySchema, BODIES, schema_reference:
+    AcceptedPatterns,
+    ApplicationDetail,
+    ApplicationList,
+    ApprovalDecision,
+    ApprovalRequired,
+    AuditAction,
+    AuditPage,
+    Certainty,
+    ChangeContent,
+    ChangePage,
+    ChildrenBody,
+    ClientHosts,
+    ClientSessionDetail,
+    ClusterForm,
+    ClusterList,
+    ComparedZnode,
+    Comparison,
+    ConnectionTest,
+    ContentionMap,
+    DataStatus,
+    Declaration,
+    DeletionBody,
+    DismissRequest,
+    Ensemble,
+    ErrorResponse,
+    ExecuteRequest,
+    ExecutionBody,
+    Explanation,
+    FamilyStatistics,
+    FilesActivity,
+    FilesSentences,
+    FilesSummary,
+    FindingList,
+    FreezeBody,
+    HistoryStep,
+    HistorySummary,
+    Incident,
+    IncidentPage,
+    InvitationKey,
+    InvitationLink,
+    ItemWaits,
+    JournalPage,
+    LeftItems,
+    LoadHistory,
+    LockBody,
+    LockTimeline,
+    LoginMethod,
+    LoginRequest,
+    MuteRequest,
+    NearbyChanges,
+    NewInvitation,
+    NodeBody,
+    Operation,
+    OperationBody,
+    OperationPlanBody,
+    Option<Oversize>,
+    Page<Item>,
+    Page<LockBody>,
+    Page<QueueBody>,
+    PermissionsBody,
+    PlanRequest,
+    PlannedChanges,
+    ProblemDetail,
+    ProblemList,
+    QueueBody,
+    QueueHistory,
+    RecipeTrial,
+    RecipesBody,
+    RecordedPeriod,
+    SearchPage,
+    SelectionExport,
+    StepUpRequest,
+    Upload,
+    UserBody,
+    Value,
+    Vec<AuditEntry>,
+    Vec<ClientSessionBody>,
+    Vec<ClusterBody>,
+    Vec<Deadlock>,
+    Vec<Deletion>,
+    Vec<Invitation>,
+    Vec<LockFamily>,
+    Vec<Operation>,
+    Vec<SessionSource>,
+    Vec<SignInSession>,
+    Vec<StartCheck>,
+    Vec<Total>,
+    Vec<ZnodeValue>,
+    WaitGraph,
+}

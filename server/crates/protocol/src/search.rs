@@ -6,7 +6,7 @@ use crate::{Timestamp, ZnodePath};
 
 /// A page of matches, and how much was searched for it.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SearchPage {
     /// The znodes that match, each directory before its children.
     pub items: Vec<SearchMatch>,
@@ -30,7 +30,7 @@ pub struct SearchPage {
 
 /// A znode that matches.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SearchMatch {
     pub path: ZnodePath,
     /// The match in its name.
@@ -45,7 +45,7 @@ pub struct SearchMatch {
 
 /// A match and the text around it, at most 200 characters. Invalid UTF-8 is replaced.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "SearchExcerpt"))]
 pub struct Excerpt {
     /// The text before the match.
     pub before: String,

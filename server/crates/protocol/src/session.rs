@@ -11,7 +11,7 @@ use crate::redact::{Reader, Redact};
 use crate::{SessionId, Timestamp, ZnodePath};
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Session {
     pub session: SessionId,
     /// Client details from the servers.
@@ -38,7 +38,7 @@ pub struct Session {
 
 /// The client of a session. A field is `None` if no server reported it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientInfo {
     /// The address of the client, such as `10.2.0.7:51234` or `[::1]:51234`.
     pub client: Option<String>,
@@ -56,7 +56,7 @@ pub struct ClientInfo {
 
 /// The source of the session details of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionSource {
     /// The server, as `HOST:PORT` of the connect string or of `/zookeeper/config`, or as `server.ID (HOST)` if its address is unknown.
     pub server: String,
@@ -194,7 +194,7 @@ fact!(
 
 /// How a server reports its sessions.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SourceKind {
     /// By HTTP, with its AdminServer.

@@ -14,7 +14,7 @@ pub const MAX_LOADED_BYTES: u64 = 2 * 0xf_ffff;
 
 /// The result for the files of one server.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartCheck {
     /// The folder for its snapshots, on the console's machine.
     pub folder: String,
@@ -26,7 +26,7 @@ pub struct StartCheck {
 
 /// Whether ZooKeeper loads the files.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum StartVerdict {
     Starts,
@@ -41,7 +41,7 @@ pub enum StartVerdict {
 
 /// One defect that prevents a start with all transactions, or as a member of the same ensemble.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartObstacle {
     /// The path of the file or folder that cause and fix refer to.
     pub file: String,

@@ -9,7 +9,7 @@ use crate::{SessionId, Timestamp, Zxid};
 /// Since 3.8.4 and 3.9.2, servers withhold the stat of a znode that the client may not read (ZOOKEEPER-2590). `version` is -2 then, `ctime`
 /// is the latest time at which the znode can have been created, and a 0 in any other field means unknown.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "camelCase")]
 pub struct Stat {
     /// The transaction that created the znode.
@@ -28,7 +28,7 @@ pub struct Stat {
     pub aversion: i32,
     /// The session that owns it, as a number in postcard; 0 for a persistent, container or TTL znode.
     #[serde(with = "owner")]
-    #[cfg_attr(feature = "schema", schemars(with = "SessionId"))]
+    #[cfg_attr(test, schemars(with = "SessionId"))]
     pub ephemeral_owner: i64,
     /// The size of its data in bytes.
     pub data_length: i32,

@@ -7,7 +7,7 @@ use crate::duration::Elapsed;
 
 /// What a screen says first about a problem: at most 25 words, without advice.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Summary {
     /// At most eight words, without a full stop. If it is empty, the name of the problem is the headline.
     pub headline: Vec<Phrase>,
@@ -17,7 +17,7 @@ pub struct Summary {
 
 /// A part of a sentence. The parts are joined without spaces.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum Phrase {
     Text(String),

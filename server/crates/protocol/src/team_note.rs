@@ -6,7 +6,7 @@ use serde::{Deserialize, Serialize};
 
 /// The `note` and the `runbook` of a declaration. At least one of them is set.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TeamNote {
     pub text: Option<String>,
     /// An `http` or `https` URL.

@@ -15,7 +15,7 @@ pub struct Bytes(pub Vec<u8>);
 
 /// A subtree that the console does not mirror, because a pattern of `leave_out` matches its top.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LeftOut {
     /// The top. It is mirrored itself, but nothing below it is.
     pub path: ZnodePath,
@@ -25,7 +25,7 @@ pub struct LeftOut {
 
 /// One child in a list.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Child {
     pub name: String,
     pub created: Timestamp,
@@ -63,7 +63,7 @@ pub struct Child {
 
 /// The main figures of a lock or queue, as in the lists of locks and queues.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum RecipeState {
     Lock {
@@ -88,7 +88,7 @@ pub fn begins_with(name: &str, prefix: &str) -> bool {
 
 /// How the children of a znode are sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ChildSort {
     #[default]
@@ -106,7 +106,7 @@ pub enum ChildSort {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Node {
     pub path: ZnodePath,
     pub stat: Stat,
@@ -135,7 +135,7 @@ pub struct Node {
 /// Servers list data, exists and persistent watches. They list no child watches, and a recursive watch only at the znode on which it was
 /// set (observed with `wchp` of 3.9.6).
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Watchers {
     /// When the servers were asked.
     pub at: Timestamp,
@@ -150,7 +150,7 @@ pub struct Watchers {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Watcher {
     pub session: SessionId,
     /// Only a client with an ephemeral znode can have one.
@@ -161,7 +161,7 @@ pub struct Watcher {
 
 /// The lock or queue to which a znode belongs.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct PartOf {
     /// The path of the lock or queue.
     pub path: ZnodePath,
@@ -171,7 +171,7 @@ pub struct PartOf {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AclEntry {
     /// `world`, `digest`, `sasl`, `x509`, `ip`, `auth` or a custom scheme of the server.
     pub scheme: String,
@@ -183,7 +183,7 @@ pub struct AclEntry {
 
 /// A znode as the operator saw it.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Target {
     pub path: ZnodePath,

@@ -25,12 +25,12 @@ fn listed_names(schema: &Value) -> BTreeSet<&str> {
         .collect()
 }
 
-fn assert_listed<C: IntoEnumIterator + JsonSchema + Serialize>(document: &Value) {
-    let name = C::schema_name();
+fn assert_listed<C: IntoEnumIterator + Serialize>(document: &Value) {
+    let name = std::any::type_name::<C>().rsplit("::").next().unwrap();
     let codes: Vec<Value> = C::iter().map(|code| json!(code)).collect();
     let expected = codes.iter().filter_map(Value::as_str).collect();
 
-    let schema = &document["components"]["schemas"][name.as_ref()];
+    let schema = &document["components"]["schemas"][name];
     assert_eq!(listed_names(schema), expected, "{name}");
 }
 
@@ -190,7 +190,7 @@ fn schema_lines(name: &str, schema: &Value) -> Vec<String> {
     }
 }
 
-/// `INSTA_UPDATE=always cargo test --lib openapi` renews the snapshots.
+/// `make snapshots` renews the snapshots.
 fn assert_snapshot(name: &str, lines: &[String]) {
     insta::with_settings!({ prepend_module_to_snapshot => false, omit_expression => true }, {
         insta::assert_snapshot!(name, lines.join("\n"));
@@ -240,6 +240,17 @@ fn schemas_match_snapshot() {
         .flat_map(|name| schema_lines(name, &schemas[name]))
         .collect();
     assert_snapshot("schemas", &lines);
+}
+
+#[test]
+fn document_has_no_unused_schema() {
+    let document = whole_document();
+    let text = document.to_string();
+
+    for (name, _) in entries(&document["components"]["schemas"]) {
+        let reference = format!("\"#/components/schemas/{name}\"");
+        assert!(text.contains(&reference), "no route uses {name}");
+    }
 }
 
 #[test]

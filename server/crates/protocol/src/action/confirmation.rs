@@ -8,7 +8,7 @@ use crate::fact::{Statement, fact};
 
 /// The text that the operator types to confirm. It never comes from the data of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Confirmation {
     /// A description of the text, such as `the name of the lock`.
     pub what: Statement<Prompt>,

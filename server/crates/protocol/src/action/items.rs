@@ -11,7 +11,7 @@ use crate::{Bytes, Timestamp, ZnodePath};
 
 /// Replace an item by a new one with the same data and ACL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Requeue {
     #[serde(flatten)]
@@ -29,7 +29,7 @@ pub struct Requeue {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum QueueEnd {
     /// After all others with the same priority. In a delay queue, only the time decides.
@@ -50,7 +50,7 @@ pub enum Due {
 
 /// Return an item that a consumer has taken to the queue.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct GiveBack {
     #[serde(flatten)]
@@ -65,7 +65,7 @@ pub struct GiveBack {
 
 /// The position of a returned item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum ReturnPosition {
     /// Its old position.
@@ -77,7 +77,7 @@ pub enum ReturnPosition {
 
 /// Move an item to the dead letters, with its origin and the reason of the execution.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadLetter {
     #[serde(flatten)]
@@ -89,7 +89,7 @@ pub struct DeadLetter {
 
 /// Put a new item into a queue, in the format of its recipe.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Put {
     pub queue: ZnodePath,
@@ -108,7 +108,7 @@ pub struct Put {
 
 /// Restore the znodes that an action deleted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Restore {
     /// The entry of the action in the audit log.
@@ -117,7 +117,7 @@ pub struct Restore {
 
 /// Several actions of one kind in one transaction.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Batch {
     /// At most [`Batch::MAX_ACTIONS`], each on a different znode.

@@ -7,7 +7,7 @@ use crate::{AclEntry, Action, ActionKind, Target, ZnodePath};
 
 /// The request for the plan of a job.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct JobRequest {
     /// The action on each item.
@@ -17,7 +17,7 @@ pub struct JobRequest {
 
 /// The operation for each item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "type", rename_all = "snake_case", deny_unknown_fields)]
 pub enum JobAction {
     /// Move them to the tail, optionally with another priority or time.
@@ -62,7 +62,7 @@ pub enum JobAction {
 
 /// Which items are selected.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Selection {
     /// Items that were selected one by one.
@@ -81,7 +81,7 @@ pub enum Selection {
 
 /// Items that were selected one by one.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedItems {
     /// The items, each once.
@@ -90,7 +90,7 @@ pub struct SelectedItems {
 
 /// The items of a queue that match a filter.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueFilter {
     pub queue: ZnodePath,
@@ -104,7 +104,7 @@ pub struct QueueFilter {
 
 /// A znode and everything below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTree {
     pub tree: Target,
@@ -112,7 +112,7 @@ pub struct SelectedTree {
 
 /// Znodes that were selected one by one, each with everything below it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedTrees {
     /// At most 1,000 paths. A path below another one counts once.
@@ -121,7 +121,7 @@ pub struct SelectedTrees {
 
 /// The empty directories of locks that are known to be unchanged for `thresholds.left_over_s`.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LeftOverFilter {
     /// Their parent.
@@ -130,7 +130,7 @@ pub struct LeftOverFilter {
 
 /// The transactions of an earlier job, the last one first.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectedJob {
     /// The digest of the job.

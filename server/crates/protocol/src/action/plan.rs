@@ -20,11 +20,7 @@ pub use guard::{ComparedVersion, FixableFinding, Guard, GuardCode, TouchedZnode}
 
 /// What an action or a job will do, as its reviewer reads it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "PlanOf{W}")
-)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "PlanOf{W}"))]
 pub struct OperationPlan<W = Work> {
     /// SHA-256 of the cluster, the action, all that it writes, the facts of the guards and a secret of the server, in hexadecimal.
     /// Warnings and effects are left out, so that one more waiter does not invalidate the plan.
@@ -51,7 +47,7 @@ pub type Plan = OperationPlan<Transaction>;
 
 /// How a plan is executed.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(untagged)]
 pub enum Work {
     /// It is refused if its plan changes.
@@ -62,7 +58,7 @@ pub enum Work {
 
 /// The steps of a single action. They succeed or fail together.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Transaction {
     pub action: Action,
     /// ZooKeeper's operations, in order.
@@ -84,7 +80,7 @@ pub type JobPlan = OperationPlan<Job>;
 
 /// The items or znodes of a job, which it changes in several transactions.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Job {
     /// The action on each item.
     pub action: JobAction,
@@ -102,7 +98,7 @@ pub struct Job {
 
 /// The comparison from which an import, a copy or a move was planned.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct TransferPlan {
     pub request: Transfer,
     /// Lists the first 100 differences. `None` unless the reader has the same visibility as the owner of the plan.
@@ -111,7 +107,7 @@ pub struct TransferPlan {
 
 /// The data of a znode before and after an action. The audit log does not contain it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Preview {
     pub path: ZnodePath,
     /// `None` for a new znode.
@@ -122,7 +118,7 @@ pub struct Preview {
 
 /// A znode that is left out, and why.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExcludedZnode {
     pub path: ZnodePath,
     #[serde(flatten)]
@@ -131,7 +127,7 @@ pub struct ExcludedZnode {
 
 /// One ZooKeeper operation of a plan.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(tag = "op", rename_all = "snake_case")]
 pub enum Step {
     /// Write the parent's own data back to it, before the transaction. The transaction then checks the new version, which fails
@@ -242,7 +238,7 @@ pub enum Step {
 
 /// A znode that must exist.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ExpectedZnode {
     pub path: ZnodePath,
     /// The transaction that created it.

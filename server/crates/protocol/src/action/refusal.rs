@@ -68,11 +68,7 @@ impl std::error::Error for Refusal {}
 
 /// Why a request or an action was refused. Nothing was changed.
 #[derive(Serialize, Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "Refusal")
-)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "Refusal"))]
 struct RefusalBody {
     /// The reason, for scripts.
     code: RefusalCode,
@@ -81,7 +77,7 @@ struct RefusalBody {
     /// The exact reason, for debugging. Unstable: its names and fields may change with any version. Use `code` instead.
     #[cfg(feature = "facts")]
     #[serde(default, with = "json_only")]
-    #[cfg_attr(feature = "schema", schemars(with = "Option<Reason>"))]
+    #[cfg_attr(test, schemars(with = "Option<Reason>"))]
     fact: Option<Box<Reason>>,
 }
 
@@ -109,7 +105,7 @@ impl<'de> Deserialize<'de> for Refusal {
     }
 }
 
-#[cfg(feature = "schema")]
+#[cfg(test)]
 impl schemars::JsonSchema for Refusal {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         RefusalBody::schema_name()

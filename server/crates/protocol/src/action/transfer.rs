@@ -7,7 +7,7 @@ use crate::compare::TreeSource;
 
 /// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral znodes stay behind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Transfer {
     /// An upload for `import`, a subtree for `copy` and `move`.
@@ -24,7 +24,7 @@ pub struct Transfer {
 
 /// The treatment of znodes that exist on both sides with different data or ACLs.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DifferentZnodes {
     /// Such a znode is left out. A move also keeps it at the source.
@@ -35,7 +35,7 @@ pub enum DifferentZnodes {
 
 /// The treatment of znodes that exist only in the target.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum SurplusZnodes {
     #[default]
@@ -46,7 +46,7 @@ pub enum SurplusZnodes {
 
 /// Where the ACLs of the written znodes come from.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AclSource {
     /// Each znode gets its ACL from the source. A file without ACLs is treated as with `inherit`, with a warning.

@@ -328,7 +328,7 @@ fact!(
 
 /// An item with several messages.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, serde::Serialize, serde::Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemMessages {
     pub item: FactPath,
     /// `null` if the item is masked or hidden.

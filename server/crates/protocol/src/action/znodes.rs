@@ -8,7 +8,7 @@ use crate::{AclEntry, Bytes, ZnodePath};
 
 /// Create a znode. Its missing parents are created too, without data.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Create {
     /// ZooKeeper appends a number if the znode is sequential.
@@ -21,7 +21,7 @@ pub struct Create {
 
 /// The type of a new znode. Ephemeral znodes are not supported, because they would be deleted when the console's session ends.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum CreateMode {
     /// It exists until it is deleted.
@@ -38,7 +38,7 @@ pub enum CreateMode {
 
 /// Replace the data of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetData {
     /// The znode, with the version that the operator has seen.
@@ -50,7 +50,7 @@ pub struct SetData {
 
 /// Replace the ACL of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SetAcl {
     #[serde(flatten)]

@@ -13,7 +13,7 @@ use crate::redact::already_restricted;
 #[derive(
     Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize, strum::Display,
 )]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 #[strum(serialize_all = "snake_case")]
 pub enum Metric {
@@ -32,7 +32,7 @@ pub enum Metric {
 /// The servers in about 360 columns of time. Columns are two seconds wide in short ranges of the last hour, otherwise multiples of ten
 /// seconds, and after two days of five minutes.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoadHistory {
     /// The start of the first column.
     pub from: Timestamp,
@@ -46,7 +46,7 @@ pub struct LoadHistory {
 }
 
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoadSeries {
     pub server: String,
     pub metric: Metric,
@@ -56,7 +56,7 @@ pub struct LoadSeries {
 
 /// The clients of all servers, also those outside the chroot and without ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientHosts {
     /// When the oldest of the lists of connections was made. `None` if no server has given one.
     pub at: Option<Timestamp>,
@@ -75,7 +75,7 @@ pub struct ClientHosts {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClientHost {
     /// The IP address that the servers see. Behind NAT or a proxy, it stands for several machines.
     pub host: String,
@@ -101,7 +101,7 @@ pub struct ClientHost {
 
 /// The figure by which hosts are sorted, the highest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HostSort {
     #[default]

@@ -8,7 +8,7 @@ use crate::{SessionId, Timestamp};
 
 /// One count of the data, exists and persistent watches. Each pair of a session and a path is one watch, also if it is recursive.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WatchCount {
     /// When the first server was asked.
     pub at: Timestamp,
@@ -36,7 +36,7 @@ pub struct WatchCount {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WatchingSession {
     pub session: SessionId,
     /// Only a client with an ephemeral znode can have one.
@@ -52,7 +52,7 @@ pub struct WatchingSession {
 
 /// The parent of watched paths. These need not exist.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WatchedDirectory {
     /// Its path, in which `*` stands for twenty or more sibling directories, such as `/barriers/*`.
     pub pattern: String,
@@ -69,7 +69,7 @@ pub struct WatchedDirectory {
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct MissingServer {
     pub server: String,
     pub failure: FailedQuery,

@@ -172,11 +172,7 @@ impl<'de, F: Fact> Deserialize<'de> for Statement<F> {
 /// A fact with its code and its sentence.
 #[cfg(feature = "facts")]
 #[derive(Deserialize)]
-#[cfg_attr(
-    feature = "schema",
-    derive(schemars::JsonSchema),
-    schemars(rename = "{F}Statement")
-)]
+#[cfg_attr(test, derive(schemars::JsonSchema), schemars(rename = "{F}Statement"))]
 struct Full<C, F> {
     /// The stable code, for scripts.
     code: C,
@@ -186,7 +182,7 @@ struct Full<C, F> {
     fact: Option<F>,
 }
 
-#[cfg(feature = "schema")]
+#[cfg(test)]
 impl<F> schemars::JsonSchema for Statement<F>
 where
     F: Fact<Code: schemars::JsonSchema> + schemars::JsonSchema,

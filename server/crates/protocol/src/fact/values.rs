@@ -11,12 +11,12 @@ const MASKED: &str = "(masked)";
 
 /// The path of a znode. `null` if the znode is hidden from the reader.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FactPath(Option<ZnodePath>);
 
 /// Text from the data of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Excerpt {
     /// The znode that contains it.
     znode: FactPath,
@@ -26,7 +26,7 @@ pub struct Excerpt {
 
 /// A client, known by one of its znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Client {
     znode: FactPath,
     /// The name that the client has written into a znode, if any.
@@ -43,18 +43,18 @@ pub struct Client {
 /// The further znodes from which the name of a client is taken, such as its registration. A reader gets the name only if none of them
 /// is masked or hidden.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct NameSources(Box<[ZnodePath]>);
 
 /// Text that is not part of the wording and does not come from a znode: a name, a user's reason, a setting, a server's address, the
 /// message of an error. Every reader gets it unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Verbatim(String);
 
 /// English sentences from the description of a built-in recipe or application. Every reader gets them unchanged.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipeText(String);
 
 impl FactPath {

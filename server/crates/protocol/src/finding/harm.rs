@@ -7,7 +7,7 @@ use crate::{Finding, Severity};
 
 /// The ranking of problems, locks and queues. The greater one is worse.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Harm {
     pub level: HarmLevel,
     /// The number of clients that wait, directly or through other locks.
@@ -16,7 +16,7 @@ pub struct Harm {
 
 /// The class of a problem, the mildest first.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum HarmLevel {
     #[default]

@@ -21,7 +21,7 @@ macro_rules! findings {
         /// The type of a finding. The reference of problem types explains each one.
         #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
         #[derive(strum::Display, strum::EnumIter, strum::EnumString, strum::IntoStaticStr)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+        #[cfg_attr(test, derive(schemars::JsonSchema))]
         #[serde(rename_all = "snake_case")]
         #[strum(serialize_all = "snake_case")]
         pub enum FindingCode { $($name),* }
@@ -46,7 +46,7 @@ macro_rules! findings {
             }
 
             /// The schema of the struct itself, not a reference to it.
-            #[cfg(feature = "schema")]
+            #[cfg(test)]
             fn evidence_schema(self, generator: &mut schemars::SchemaGenerator) -> schemars::Schema {
                 use schemars::JsonSchema as _;
                 match self { $(Self::$name => super::$topic::$name::json_schema(generator)),* }
@@ -187,7 +187,7 @@ findings! {
 }
 
 /// A derived schema would give each struct a name of its own in the API, where `Deadlock` already means something else.
-#[cfg(feature = "schema")]
+#[cfg(test)]
 impl schemars::JsonSchema for FindingFact {
     fn schema_name() -> std::borrow::Cow<'static, str> {
         "FindingFact".into()

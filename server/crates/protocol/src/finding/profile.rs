@@ -53,7 +53,7 @@ pub enum Evidence {
 
 /// A health check of the ensemble.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[derive(strum::VariantArray)]
 #[serde(rename_all = "snake_case")]
 pub enum CheckTopic {
@@ -100,7 +100,7 @@ pub enum Figure {
 
 /// The `type` of an action, or `dismiss`: see [`DismissRequest`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum FixKind {
     Release,

@@ -27,7 +27,7 @@ const MAX_VALUE_BYTES: usize = 253;
 
 /// A link of the configuration, which the pages of locks, problems and sessions fill in.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LinkTemplate {
     /// The label of the link.
     name: String,

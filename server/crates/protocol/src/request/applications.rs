@@ -8,7 +8,7 @@ use crate::view::{ApplicationDetail, ApplicationList};
 
 /// The known applications by name, then the other children of `/` by path.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApplicationsRequest {
     /// Only those whose name, root or leader contains this text, ignoring case.
@@ -27,7 +27,7 @@ impl Request for ApplicationsRequest {
 
 /// One application with its elections, members, locks and queues.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ApplicationRequest {
     /// As in the list.

@@ -8,7 +8,7 @@ use crate::audit::{AuditAction, AuditPage};
 
 /// A page of entries, the newest first. An empty filter matches all; none may be longer than 200 characters.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct AuditRequest {
     /// `next` of the page before.
@@ -50,7 +50,7 @@ impl AuditRequest {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuditGranularity {
     /// All entries.
@@ -60,7 +60,7 @@ pub enum AuditGranularity {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum AuditFormat {
     Csv,
@@ -70,7 +70,7 @@ pub enum AuditFormat {
 
 /// One action with all its entries, and the znodes that it has saved.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct AuditActionRequest {
     pub id: String,
 }

@@ -11,7 +11,7 @@ use crate::{Timestamp, ZnodePath};
 
 /// The health of the ZooKeeper servers.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EnsembleRequest {
     /// A time in the past. By default now. The past has the highest values of each ten seconds.
@@ -26,7 +26,7 @@ impl Request for EnsembleRequest {
 /// Connections, sessions and requests by host, and the sessions and directories with the most watches. It waits up to six seconds for
 /// the servers, and six more for a count.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientHostsRequest {
     /// Whether to count the watches. That is costly for a server, so it is done at most every 30 seconds, and up to 200,000 watches.
@@ -45,7 +45,7 @@ impl Request for ClientHostsRequest {
 
 /// The sizes of a tree that does not fit into the console's memory, and what to leave out. `null` for any other tree.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OversizeRequest {}
 
@@ -56,7 +56,7 @@ impl Request for OversizeRequest {
 
 /// A page of events, the oldest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EventsRequest {
     /// The number of the last event that the caller knows.
@@ -75,7 +75,7 @@ impl Request for EventsRequest {
 
 /// What the caller may do at a path.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PermissionsRequest {
     pub path: ZnodePath,

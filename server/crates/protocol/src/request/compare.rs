@@ -9,7 +9,7 @@ use crate::redact::already_restricted;
 
 /// A page of the differences. The console compares again for each page.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompareRequest {
     /// The top of the target.
@@ -35,7 +35,7 @@ impl Request for CompareRequest {
 
 /// Both sides of one compared znode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct CompareZnodeRequest {
     /// The top of the target.

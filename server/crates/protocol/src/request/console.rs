@@ -10,7 +10,7 @@ use crate::invitation::Invitation;
 
 /// All clusters, in the order of the configuration.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClustersRequest {}
 
 impl Request for ClustersRequest {
@@ -20,7 +20,7 @@ impl Request for ClustersRequest {
 
 /// The settings of all clusters, without secrets. Only for administrators.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ClusterSettingsRequest {}
 
 impl Request for ClusterSettingsRequest {
@@ -30,7 +30,7 @@ impl Request for ClusterSettingsRequest {
 
 /// The built-in and the declared recipes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecipesRequest {}
 
 impl Request for RecipesRequest {
@@ -40,7 +40,7 @@ impl Request for RecipesRequest {
 
 /// The meaning and the fix of a finding. Metrics and alerts name its code.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExplanationRequest {
     pub code: FindingCode,
@@ -53,7 +53,7 @@ impl Request for ExplanationRequest {
 
 /// The caller, and whether actions are stopped.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct CurrentUserRequest {}
 
 impl Request for CurrentUserRequest {
@@ -63,7 +63,7 @@ impl Request for CurrentUserRequest {
 
 /// The caller's sign-in sessions, the last used first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SignInsRequest {}
 
 impl Request for SignInsRequest {
@@ -73,7 +73,7 @@ impl Request for SignInsRequest {
 
 /// The invitations, the oldest first. Only for administrators.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct InvitationsRequest {}
 
 impl Request for InvitationsRequest {
@@ -83,7 +83,7 @@ impl Request for InvitationsRequest {
 
 /// How users sign in. It needs no sign-in itself.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LoginMethodRequest {}
 
 impl Request for LoginMethodRequest {

@@ -11,7 +11,7 @@ use crate::{SessionId, ZnodePath, Zxid};
 
 /// The period, the gaps and the damage of the files.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesRequest {}
 
 impl Request for FilesRequest {
@@ -21,7 +21,7 @@ impl Request for FilesRequest {
 
 /// The summary as `zooscope open` prints it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesSentencesRequest {}
 
 impl Request for FilesSentencesRequest {
@@ -31,12 +31,12 @@ impl Request for FilesSentencesRequest {
 
 /// The period, the result of the digest check, and each doubt.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FilesSentences(pub Vec<Statement<FilesNote>>);
 
 /// A page of the changes of a znode, a subtree or a session, the newest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoggedChangesRequest {
     pub path: Option<ZnodePath>,
@@ -57,7 +57,7 @@ impl Request for LoggedChangesRequest {
 
 /// The paths or sessions with the most changes, or the errors of failed writes.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct TotalsRequest {
     #[serde(default)]
@@ -75,7 +75,7 @@ impl Request for TotalsRequest {
 
 /// The deleted subtrees, the growth and the busiest sessions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ActivityRequest {}
 
 impl Request for ActivityRequest {
@@ -85,7 +85,7 @@ impl Request for ActivityRequest {
 
 /// The last deletion of each matching path, the best matches first. Znodes that went with a matching ancestor are part of its row.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeletionsRequest {
     /// A part of the path, in any case.
@@ -101,7 +101,7 @@ impl Request for DeletionsRequest {
 
 /// Whether ZooKeeper would start from the files of each server.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct StartChecksRequest {}
 
 impl Request for StartChecksRequest {

@@ -15,7 +15,7 @@ use crate::{Timestamp, ZnodePath};
 
 /// The start, the size, the gaps and the thinned periods of the recording.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RecordedPeriodRequest {}
 
 impl Request for RecordedPeriodRequest {
@@ -25,7 +25,7 @@ impl Request for RecordedPeriodRequest {
 
 /// The incidents, the elections of ZooKeeper and the gaps in a time range.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HistorySummaryRequest {
     /// By default one hour before `to`.
@@ -45,7 +45,7 @@ impl Request for HistorySummaryRequest {
 
 /// Each list has at most 200 entries, the newest first.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct HistorySummary {
     /// One row for each incident, without its clients, symptoms and item. Those that have not ended come first.
     pub incidents: Vec<ProblemRow>,
@@ -59,7 +59,7 @@ pub struct HistorySummary {
 
 /// The time of the nearest change of a lock.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct HistoryStepRequest {
     /// Where the search starts.
@@ -76,7 +76,7 @@ impl Request for HistoryStepRequest {
 
 /// The changes of locks before and after a moment.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NearbyChangesRequest {
     /// A time in the past. By default now.
@@ -94,7 +94,7 @@ impl Request for NearbyChangesRequest {
 
 /// The holders and waiters of a lock in a time range, or the claims of a queue.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LockTimelineRequest {
     pub path: ZnodePath,
@@ -113,7 +113,7 @@ impl Request for LockTimelineRequest {
 
 /// The rate and the percentiles of a family of locks in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FamilyStatisticsRequest {
     /// The pattern of the family, such as `/locks/order-*`, or the path of one of its locks.
@@ -131,7 +131,7 @@ impl Request for FamilyStatisticsRequest {
 
 /// The depth, the age of the oldest item, the rates and the consumers of a queue in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueHistoryRequest {
     pub path: ZnodePath,
@@ -148,7 +148,7 @@ impl Request for QueueHistoryRequest {
 
 /// The items that left a queue last.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LeftItemsRequest {
     pub path: ZnodePath,
@@ -170,7 +170,7 @@ impl Request for LeftItemsRequest {
 
 /// The waits of the items that left a queue in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ItemWaitsRequest {
     pub path: ZnodePath,
@@ -187,7 +187,7 @@ impl Request for ItemWaitsRequest {
 
 /// The latency, requests, connections, watches, znodes and file sizes of each server in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LoadHistoryRequest {
     /// By default one hour before `to`.
@@ -203,7 +203,7 @@ impl Request for LoadHistoryRequest {
 
 /// How long clients were blocked, and how often they acquired locks, in a time range.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionRequest {
     /// By default one hour before `to`.

@@ -11,7 +11,7 @@ use crate::{LockFamily, Timestamp, ZnodePath};
 
 /// A page of locks, each with its first 100 holders and waiters.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LocksRequest {
     /// Only those whose path, identity or session contains this text, ignoring case.
@@ -42,7 +42,7 @@ impl Request for LocksRequest {
 
 /// The families of locks by pattern: ten or more siblings whose names differ only in a number or an id.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FamiliesRequest {
     /// A time in the past. By default now.
@@ -56,7 +56,7 @@ impl Request for FamiliesRequest {
 
 /// One lock with all its members.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct LockRequest {
     pub path: ZnodePath,
@@ -71,7 +71,7 @@ impl Request for LockRequest {
 
 /// The cycles of the wait graph.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeadlocksRequest {
     /// A time in the past. By default now.

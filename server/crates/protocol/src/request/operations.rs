@@ -8,7 +8,7 @@ use crate::operation::{Operation, OperationBody};
 
 /// The requests for approval and the started jobs, the newest first.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct OperationsRequest {}
 
 impl Request for OperationsRequest {
@@ -18,7 +18,7 @@ impl Request for OperationsRequest {
 
 /// An operation with its plan, and a page of the results of a job.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct OperationRequest {
     /// The ID of the operation, or the digest of its plan.
@@ -36,7 +36,7 @@ impl Request for OperationRequest {
 
 /// A page of the changes of a job on trees.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct PlannedChangesRequest {
     /// The ID of the operation, or the digest of its plan.
@@ -54,7 +54,7 @@ impl Request for PlannedChangesRequest {
 
 /// The data and the ACL that one change of a job will write.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChangeContentRequest {
     /// The ID of the operation, or the digest of its plan.
@@ -70,7 +70,7 @@ impl Request for ChangeContentRequest {
 
 /// The znodes that an action or a job has saved in the audit log, as an export.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SavedZnodesRequest {
     pub audit_id: Option<String>,

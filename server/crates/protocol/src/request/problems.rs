@@ -11,7 +11,7 @@ use crate::{FindingCode, Severity, Timestamp, ZnodePath};
 
 /// The open problems by harm, then the others.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemsRequest {
     /// Only the open ones, or only the others.
@@ -37,7 +37,7 @@ impl Request for ProblemsRequest {
 
 /// One problem with its incidents. With `Accept: text/markdown`, the answer is its report.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ProblemRequest {
     /// The key of a symptom leads to its cause. `incident:17` selects that incident instead of the newest.
@@ -53,7 +53,7 @@ impl Request for ProblemRequest {
 
 /// The findings, the worst first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct FindingsRequest {
     pub code: Option<FindingCode>,
@@ -70,7 +70,7 @@ impl Request for FindingsRequest {
 
 /// A page of incidents, the newest first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct IncidentsRequest {
     /// Only the open ones, or only the others.
@@ -90,7 +90,7 @@ impl Request for IncidentsRequest {
 
 /// One incident. With `Accept: text/markdown`, the answer is the report of its problem.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct IncidentRequest {
     pub id: String,
 }

@@ -10,7 +10,7 @@ use crate::{Item, Timestamp, ZnodePath};
 
 /// A page of queues.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueuesRequest {
     /// Only those whose path contains this text, ignoring case.
@@ -33,7 +33,7 @@ impl Request for QueuesRequest {
 
 /// One queue without its items.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueRequest {
     pub path: ZnodePath,
@@ -48,7 +48,7 @@ impl Request for QueueRequest {
 
 /// A page of items, in the order in which consumers take them.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct QueueItemsRequest {
     pub path: ZnodePath,

@@ -10,7 +10,7 @@ use crate::{SessionId, SessionSource, Timestamp};
 
 /// The sessions that own an ephemeral znode, the holders of stuck locks first.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionsRequest {
     /// Only those whose id, client, identity or lock contains this text, ignoring case.
@@ -29,7 +29,7 @@ impl Request for SessionsRequest {
 
 /// One session with its locks and ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SessionRequest {
     pub session: SessionId,
@@ -44,7 +44,7 @@ impl Request for SessionRequest {
 
 /// How each server answered when it was asked for its sessions.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionSourcesRequest {}
 
 impl Request for SessionSourcesRequest {
@@ -54,7 +54,7 @@ impl Request for SessionSourcesRequest {
 
 /// Which session waits for which.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct WaitsRequest {
     /// A time in the past. By default now.

@@ -11,7 +11,7 @@ use crate::{Timestamp, ZnodePath, Zxid};
 
 /// A znode with its ACL, and the sessions that watch it.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NodeRequest {
     pub path: ZnodePath,
@@ -34,7 +34,7 @@ impl NodeRequest {
 
 /// The whole data of a znode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct NodeDataRequest {
     pub path: ZnodePath,
@@ -49,7 +49,7 @@ impl Request for NodeDataRequest {
 
 /// Up to 1,000 earlier values of a znode that the console has seen, the newest first. Also for a deleted znode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct EarlierValuesRequest {
     pub path: ZnodePath,
@@ -64,7 +64,7 @@ impl Request for EarlierValuesRequest {
 
 /// When a znode was deleted, its owner and its last value. The console keeps the newest deletions in memory.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct DeletedZnodeRequest {
     pub path: ZnodePath,
@@ -77,7 +77,7 @@ impl Request for DeletedZnodeRequest {
 
 /// A page of the children of a znode.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ChildrenRequest {
     pub path: ZnodePath,
@@ -104,7 +104,7 @@ impl Request for ChildrenRequest {
 
 /// A page of the znodes that match a search. It ends after 250 ms, and may then be empty.
 #[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SearchRequest {
     /// At most 1,024 bytes.
@@ -127,7 +127,7 @@ impl Request for SearchRequest {
 
 /// A subtree as JSON lines, compressed with gzip.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ExportRequest {
     pub path: ZnodePath,
@@ -141,7 +141,7 @@ pub struct ExportRequest {
 
 /// The body of a `POST` to the path of [`ExportRequest`]. A long selection does not fit into a URL.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct SelectionExport {
     /// At most 1,000 paths. A path below another one counts once.

@@ -21,7 +21,7 @@ pub struct ApplicationsQuery<'a> {
 pub struct ApplicationQuery<'a>(pub &'a str);
 
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ApplicationList {
     /// The number of all matches, regardless of the limit.
     pub total: u32,
@@ -32,7 +32,7 @@ pub struct ApplicationList {
 
 /// A known application, or a child of `/` with the znodes that belong to none.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Application {
     /// Such as `Kafka/prod/events` or `/app`. An application whose znodes are spread over the tree has only its name.
     pub key: String,
@@ -58,7 +58,7 @@ pub struct Application {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Usage {
     pub znodes: u64,
     /// The size of their data.
@@ -72,7 +72,7 @@ pub struct Usage {
 
 /// A process, known by a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Process {
     /// `None` for a leader whose znode is persistent.
     pub session: Option<SessionId>,
@@ -86,7 +86,7 @@ pub struct Process {
 
 /// Each list has at most [`Self::MAX_ROWS`] rows: those with a problem first, then by path.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ApplicationDetail {
     pub application: Application,
     /// If it runs in an unusual mode: which one, and what the console cannot see in it.

@@ -23,7 +23,7 @@ pub struct SeveritiesQuery;
 
 /// The findings of one code, or all.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct FindingList {
     /// The number of findings of the code, regardless of the limit.
     pub total: u32,

@@ -37,7 +37,7 @@ pub struct SessionList {
 
 /// One session with its locks and ephemeral znodes.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SessionDetail<S = Option<Box<Session>>> {
     /// The session. `None` if it owns no ephemeral znode, is no released holder, and no server knows it.
     pub session: S,
@@ -53,7 +53,7 @@ pub struct SessionDetail<S = Option<Box<Session>>> {
 
 /// A contender with its lock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct LockMembership {
     pub lock: ZnodePath,
     pub kind: LockKind,

@@ -18,7 +18,7 @@ pub struct DeadlocksQuery;
 
 /// The wait-for graph of the sessions.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitGraph {
     /// The sessions that hold contended locks or wait for them: those at stuck locks first, then those that block the most.
     pub sessions: Vec<WaitNode>,
@@ -36,7 +36,7 @@ impl WaitGraph {
 
 /// One session in the graph.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitNode {
     pub session: SessionId,
     /// The client's name, if its library stores one.
@@ -59,7 +59,7 @@ pub struct WaitNode {
 
 /// One session that waits for another.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct WaitEdge {
     pub waiter: SessionId,
     pub blocker: SessionId,
@@ -73,7 +73,7 @@ pub struct WaitEdge {
 
 /// Sessions that wait for each other.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Deadlock {
     /// When the last one of them began to wait.
     pub since: crate::Timestamp,
@@ -104,7 +104,7 @@ impl Redact for Vec<Deadlock> {
 
 /// The holder of a deadlock whose release affects the fewest waiters. A certain lock is preferred to a possible election.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Victim {
     pub session: SessionId,
     /// The lock that it holds in the cycle.
@@ -118,7 +118,7 @@ pub struct Victim {
 
 /// One session of a deadlock.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct DeadlockMember {
     pub session: SessionId,
     /// The client's name, if its library stores one.

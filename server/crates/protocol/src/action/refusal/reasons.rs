@@ -138,7 +138,7 @@ macro_rules! reason_groups {
         ///
         /// Unstable: the names and fields of reasons may change with any version.
         #[derive(Debug, Clone, PartialEq, Eq, Hash)]
-        #[cfg_attr(feature = "schema", derive(schemars::JsonSchema), schemars(untagged, extend("x-unstable" = true)))]
+        #[cfg_attr(test, derive(schemars::JsonSchema), schemars(untagged, extend("x-unstable" = true)))]
         pub enum Reason { $($variant($group)),* }
 
         impl Fact for Reason {

@@ -156,7 +156,7 @@ reasons! {
 
 /// A znode, and why it was refused.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[cfg_attr(feature = "schema", derive(schemars::JsonSchema))]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct RefusedZnode {
     pub path: FactPath,
     pub code: RefusalCode,
