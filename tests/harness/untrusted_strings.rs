@@ -192,19 +192,3 @@ pub fn invisible_characters() -> Vec<char> {
         '\u{e0100}',
     ]
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn corpus_has_200_strings() {
-        let strings = untrusted_strings();
-        assert!(strings.len() >= 200, "{}", strings.len());
-        assert!(
-            invisible_characters()
-                .into_iter()
-                .all(zooscope_protocol::escape::is_invisible)
-        );
-    }
-}

@@ -16,6 +16,7 @@ mod flow_control;
 mod freshness;
 mod generated_pages;
 mod hardening;
+mod harness_parts;
 mod holder_check;
 mod import_circles;
 mod invitations;

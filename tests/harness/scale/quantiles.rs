@@ -34,17 +34,3 @@ pub fn format_millis(duration: Duration) -> String {
         _ => format!("{:.2} s", millis / 1_000.0),
     }
 }
-
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    #[test]
-    fn percentile_is_the_smallest_sufficient_duration() {
-        let sample = Quantiles::of((1..=100).rev().map(Duration::from_millis).collect());
-        assert_eq!(sample.percentile(50.0), Duration::from_millis(50));
-        assert_eq!(sample.percentile(99.0), Duration::from_millis(99));
-        assert_eq!(sample.percentile(100.0), Duration::from_millis(100));
-        assert_eq!(Quantiles::default().percentile(99.0), Duration::ZERO);
-    }
-}
