@@ -1,6 +1,6 @@
 # Each target first installs what is missing on this machine (.ci/install).
-# Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
-# A release build of the server contains the frontend, so build that first. A debug build reads it from disk.
+# Except for a release, Cargo commands select targets instead of packages, so that features stay the same and no dependency is built twice.
+# A release build of the server contains the frontend. A debug build reads it from disk.
 
 export CARGO_TARGET_DIR := $(CURDIR)/target
 export CARGO_TERM_PROGRESS_WHEN ?= never
@@ -12,9 +12,9 @@ PEERS := $(CARGO_TARGET_DIR)/peers/python
 ZOOKEEPER := $(CARGO_TARGET_DIR)/peers/zookeeper/3.9.6
 
 .PHONY: help demo demo-frontend demo-server check check-dependencies check-advisories check-workflow frontend soak bench pictures snapshots
-.PHONY: test test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
+.PHONY: test test-heavy test-actions test-problems test-browser test-ecosystem test-servers test-applications test-applications-short test-campaigns test-packages test-dist test-all
 .PHONY: test-platforms test-arm64 test-windows test-binary build-arm64 build-windows check-macos
-.PHONY: dist binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
+.PHONY: dist compile compile-frontend compile-server binary pack sbom image image-files chart checksums release-notes push-image test-archive test-packed test-compose
 
 # Prerequisites run in their order, also with `make -j`.
 ifndef AT_ONCE
@@ -187,15 +187,27 @@ else
 endif
 
 ## dist: build the binary and its packages; .github/RELEASING.md has the steps
-dist: frontend binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
+dist: compile binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
+
+# Without the package of the tests, the libraries have only the features that the product needs.
+RELEASE = $(COMPILE) --locked --release --target $(TARGET) --package zooscope --package zooscope-main
+
+# The frontend and the server each end with one large crate on one core, so they are built at the same time, as for the demo.
+compile:
+	.ci/install frontend pack $(TOOLCHAIN)
+	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 compile-frontend compile-server
+
+compile-frontend:
+	MAKEFLAGS= nice -n 3 cargo bundle --release
+
+compile-server:
+	MAKEFLAGS= $(RELEASE) --lib
 
 # Embeds target/frontend as it is, so that one frontend serves all targets.
-# LTO shrinks the binary by a fifth, to 51 MB. It takes 4 GiB of memory and keeps one core busy for 10 to 25 minutes; `LTO=` turns it off.
-LTO := CARGO_PROFILE_RELEASE_LTO=fat CARGO_PROFILE_RELEASE_CODEGEN_UNITS=1
 binary:
 	@test -f $(CARGO_TARGET_DIR)/frontend/index.html || { echo 'the frontend is missing: run `make frontend`' >&2; exit 1; }
 	.ci/install pack $(TOOLCHAIN)
-	$(LTO) $(COMPILE) --locked --release --bin zooscope --target $(TARGET)
+	$(RELEASE) --bin zooscope
 
 # The archive, and for Linux the Debian package. Compiles nothing: BINARY may name any build for TARGET.
 pack:
