@@ -193,30 +193,6 @@ fn certainties(directory: &DataDirectory) -> Vec<Certainty> {
     ranges.map(|range| range.certainty).collect()
 }
 
-#[test]
-fn replay_from_each_snapshot_equals_the_live_tree() {
-    for name in FIXTURES {
-        let recording = Recording::unpack(name);
-        let listing = recording.listing();
-        let whole = recording.load();
-        let snapshots = listing.snapshots().iter().map(|file| file.zxid);
-
-        for since in snapshots.chain([Zxid(0)]) {
-            let directory = load_since(&listing, since).unwrap();
-            let summary = directory.summary();
-            assert_eq!(summary.digests_wrong, 0, "{name} from {since}");
-            assert_eq!(summary.digests_checked == 0, name == "old-3.4");
-            assert_eq!(summary.damage, []);
-
-            let moments = recording.list("moments").iter();
-            for moment in moments.filter(|moment| number(&moment["zxid"]) >= since.0) {
-                assert_moment(&directory, moment);
-            }
-            assert_no_wrong_tree(&directory, &whole, 7, name);
-        }
-    }
-}
-
 /// Returns how many of the moments needed only some of the files.
 fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> usize {
     let whole = load(listing);
@@ -242,24 +218,6 @@ fn assert_parts_equal_the_whole(listing: &DirectoryListing, stride: usize) -> us
         part.last() < whole.last()
     };
     moments.chain([Moment::End]).filter(is_partial).count()
-}
-
-#[test]
-fn moment_from_some_files_equals_that_from_all() {
-    for name in FIXTURES {
-        assert!(
-            assert_parts_equal_the_whole(&Recording::unpack(name).listing(), 37) > 5,
-            "{name}"
-        );
-    }
-
-    let recording = Recording::unpack("ensemble-3.9");
-    for member in ["server-1", "server-2", "server-3"] {
-        assert_parts_equal_the_whole(
-            &DirectoryListing::find(&[recording.top.join(member)]).unwrap(),
-            37,
-        );
-    }
 }
 
 #[test]
@@ -684,34 +642,6 @@ fn totals_find_the_noisy_writer_and_the_failures() {
     assert_eq!(directory.changes(&changes_of("/shop/never")).count(), 0);
 }
 
-#[test]
-fn cut_files_give_the_right_tree_or_a_warning() {
-    // The long run cuts at every byte.
-    let stride = std::env::var("ZOOSCOPE_FUZZ_SECONDS").map_or(7, |_| 1);
-    let recording = Recording::unpack("ensemble-3.9");
-    let intact = recording.load();
-    let follower = recording.top.join("server-1/data/version-2");
-    let listing = DirectoryListing::find(std::slice::from_ref(&follower)).unwrap();
-
-    for name in ["log.100000001", "snapshot.1000002e7"] {
-        let file = follower.join(name);
-        let whole = fs::read(&file).unwrap();
-        let used = whole.iter().rposition(|byte| *byte != 0).unwrap();
-
-        for length in (0..=used).step_by(stride) {
-            fs::write(&file, &whole[..length]).unwrap();
-            let directory = load(&listing);
-            assert_no_wrong_tree(
-                &directory,
-                &intact,
-                11,
-                &format!("{length} bytes of {name}"),
-            );
-        }
-        fs::write(&file, whole).unwrap();
-    }
-}
-
 /// Xorshift, so that a failure can be repeated from its round.
 struct Random(u64);
 
@@ -788,43 +718,6 @@ fn query_everything(directory: &DataDirectory) {
 }
 
 #[test]
-fn mutated_files_give_the_right_tree_or_a_warning() {
-    let seconds = std::env::var("ZOOSCOPE_FUZZ_SECONDS").map_or(3, |it| it.parse().unwrap());
-    let recordings = FIXTURES.map(|name| {
-        let recording = Recording::unpack(name);
-        (recording.load(), recording)
-    });
-
-    let deadline = Instant::now() + Duration::from_secs(seconds);
-    for round in (1..).take_while(|round| *round <= 20 || Instant::now() < deadline) {
-        let mut random = Random(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(round));
-        let (intact, recording) = &recordings[random.below(recordings.len())];
-        let listing = recording.listing();
-        let logs = listing.logs().iter().map(|file| &file.path);
-        let snapshots = listing.snapshots().iter().map(|file| &file.path);
-        let files = Vec::from_iter(logs.chain(snapshots));
-
-        let file = files[random.below(files.len())];
-        let original = fs::read(file).unwrap();
-        let mut bytes = original.clone();
-        let repaired = mutate(&mut bytes, &mut random);
-        fs::write(file, bytes).unwrap();
-
-        // A replay from the start reads no later snapshot.
-        let snapshot = listing.snapshots().iter().find(|it| it.path == *file);
-        let since = snapshot.map_or(Zxid(0), |snapshot| snapshot.zxid);
-        if let Ok(directory) = load_since(&recording.listing(), since) {
-            query_everything(&directory);
-            if !repaired {
-                let case = format!("round {round}, {}", file.display());
-                assert_no_wrong_tree(&directory, intact, 20 + random.below(80), &case);
-            }
-        }
-        fs::write(file, original).unwrap();
-    }
-}
-
-#[test]
 fn size_on_disk_leaves_out_the_holes_of_sparse_logs() {
     const PREALLOCATED_BYTES: u64 = 64 * 1024 * 1024;
 
@@ -837,4 +730,115 @@ fn size_on_disk_leaves_out_the_holes_of_sparse_logs() {
 
     let bytes = load(&find()).summary().log_bytes;
     assert!((1..PREALLOCATED_BYTES / 8).contains(&bytes), "{bytes}");
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn cut_files_give_the_right_tree_or_a_warning() {
+        // The long run cuts at every byte.
+        let stride = std::env::var("ZOOSCOPE_FUZZ_SECONDS").map_or(7, |_| 1);
+        let recording = Recording::unpack("ensemble-3.9");
+        let intact = recording.load();
+        let follower = recording.top.join("server-1/data/version-2");
+        let listing = DirectoryListing::find(std::slice::from_ref(&follower)).unwrap();
+
+        for name in ["log.100000001", "snapshot.1000002e7"] {
+            let file = follower.join(name);
+            let whole = fs::read(&file).unwrap();
+            let used = whole.iter().rposition(|byte| *byte != 0).unwrap();
+
+            for length in (0..=used).step_by(stride) {
+                fs::write(&file, &whole[..length]).unwrap();
+                let directory = load(&listing);
+                assert_no_wrong_tree(
+                    &directory,
+                    &intact,
+                    11,
+                    &format!("{length} bytes of {name}"),
+                );
+            }
+            fs::write(&file, whole).unwrap();
+        }
+    }
+
+    #[test]
+    fn moment_from_some_files_equals_that_from_all() {
+        for name in FIXTURES {
+            assert!(
+                assert_parts_equal_the_whole(&Recording::unpack(name).listing(), 37) > 5,
+                "{name}"
+            );
+        }
+
+        let recording = Recording::unpack("ensemble-3.9");
+        for member in ["server-1", "server-2", "server-3"] {
+            assert_parts_equal_the_whole(
+                &DirectoryListing::find(&[recording.top.join(member)]).unwrap(),
+                37,
+            );
+        }
+    }
+
+    #[test]
+    fn mutated_files_give_the_right_tree_or_a_warning() {
+        let seconds = std::env::var("ZOOSCOPE_FUZZ_SECONDS").map_or(3, |it| it.parse().unwrap());
+        let recordings = FIXTURES.map(|name| {
+            let recording = Recording::unpack(name);
+            (recording.load(), recording)
+        });
+
+        let deadline = Instant::now() + Duration::from_secs(seconds);
+        for round in (1..).take_while(|round| *round <= 20 || Instant::now() < deadline) {
+            let mut random = Random(0x9e37_79b9_7f4a_7c15_u64.wrapping_mul(round));
+            let (intact, recording) = &recordings[random.below(recordings.len())];
+            let listing = recording.listing();
+            let logs = listing.logs().iter().map(|file| &file.path);
+            let snapshots = listing.snapshots().iter().map(|file| &file.path);
+            let files = Vec::from_iter(logs.chain(snapshots));
+
+            let file = files[random.below(files.len())];
+            let original = fs::read(file).unwrap();
+            let mut bytes = original.clone();
+            let repaired = mutate(&mut bytes, &mut random);
+            fs::write(file, bytes).unwrap();
+
+            // A replay from the start reads no later snapshot.
+            let snapshot = listing.snapshots().iter().find(|it| it.path == *file);
+            let since = snapshot.map_or(Zxid(0), |snapshot| snapshot.zxid);
+            if let Ok(directory) = load_since(&recording.listing(), since) {
+                query_everything(&directory);
+                if !repaired {
+                    let case = format!("round {round}, {}", file.display());
+                    assert_no_wrong_tree(&directory, intact, 20 + random.below(80), &case);
+                }
+            }
+            fs::write(file, original).unwrap();
+        }
+    }
+
+    #[test]
+    fn replay_from_each_snapshot_equals_the_live_tree() {
+        for name in FIXTURES {
+            let recording = Recording::unpack(name);
+            let listing = recording.listing();
+            let whole = recording.load();
+            let snapshots = listing.snapshots().iter().map(|file| file.zxid);
+
+            for since in snapshots.chain([Zxid(0)]) {
+                let directory = load_since(&listing, since).unwrap();
+                let summary = directory.summary();
+                assert_eq!(summary.digests_wrong, 0, "{name} from {since}");
+                assert_eq!(summary.digests_checked == 0, name == "old-3.4");
+                assert_eq!(summary.damage, []);
+
+                let moments = recording.list("moments").iter();
+                for moment in moments.filter(|moment| number(&moment["zxid"]) >= since.0) {
+                    assert_moment(&directory, moment);
+                }
+                assert_no_wrong_tree(&directory, &whole, 7, name);
+            }
+        }
+    }
 }

@@ -2,7 +2,7 @@
 
 mod ensemble;
 mod execution;
+mod heavy;
 mod planning;
-mod plans;
 mod probe;
 mod scenario;

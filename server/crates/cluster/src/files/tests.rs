@@ -147,52 +147,6 @@ async fn each_hold_has_its_client_and_its_end() {
     }
 }
 
-#[test]
-fn revisions_have_the_whole_tree() {
-    for (name, server) in [
-        ("incident-3.8", "server"),
-        ("ensemble-3.9", "server-1"),
-        ("fuzzy-3.9", "server"),
-    ] {
-        let fixture = open(name, server);
-        let files = fixture.cluster.files().unwrap();
-
-        for position in (files.first().0..=files.until().0)
-            .rev()
-            .step_by(11)
-            .map(Position)
-        {
-            let revision = files.revision(position);
-            if revision.info.status != ClusterStatus::Live {
-                assert_ne!(files.directory().certainty(position), Certainty::Exact);
-                continue;
-            }
-
-            let state = files.directory().state_at(position);
-            assert_eq!(
-                revision.tree.len(),
-                state.versions().count() as u64,
-                "{name} at {position:?}"
-            );
-
-            let bytes = state
-                .versions()
-                .map(|(_, version)| u64::from(version.data.length));
-            assert_eq!(revision.tree.root().subtree_bytes(), bytes.sum::<u64>());
-
-            let mut data = files.directory().data_reader();
-            for (path, version) in state.versions() {
-                let shown = revision.tree.get(&path).map(|shown| shown.record().clone());
-                assert_eq!(
-                    shown,
-                    Some(to_record(&version, &mut data)),
-                    "{path} at {position:?}"
-                );
-            }
-        }
-    }
-}
-
 #[tokio::test]
 async fn missing_transactions_are_a_gap() {
     let fixture = open("ensemble-3.9", "server-1");
@@ -213,4 +167,54 @@ async fn missing_transactions_are_a_gap() {
         .await
         .unwrap();
     assert_eq!(after.info.status, ClusterStatus::Live);
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn revisions_have_the_whole_tree() {
+        for (name, server) in [
+            ("incident-3.8", "server"),
+            ("ensemble-3.9", "server-1"),
+            ("fuzzy-3.9", "server"),
+        ] {
+            let fixture = open(name, server);
+            let files = fixture.cluster.files().unwrap();
+
+            for position in (files.first().0..=files.until().0)
+                .rev()
+                .step_by(11)
+                .map(Position)
+            {
+                let revision = files.revision(position);
+                if revision.info.status != ClusterStatus::Live {
+                    assert_ne!(files.directory().certainty(position), Certainty::Exact);
+                    continue;
+                }
+
+                let state = files.directory().state_at(position);
+                assert_eq!(
+                    revision.tree.len(),
+                    state.versions().count() as u64,
+                    "{name} at {position:?}"
+                );
+
+                let bytes = state
+                    .versions()
+                    .map(|(_, version)| u64::from(version.data.length));
+                assert_eq!(revision.tree.root().subtree_bytes(), bytes.sum::<u64>());
+
+                let mut data = files.directory().data_reader();
+                for (path, version) in state.versions() {
+                    let shown = revision.tree.get(&path).map(|shown| shown.record().clone());
+                    assert_eq!(
+                        shown,
+                        Some(to_record(&version, &mut data)),
+                        "{path} at {position:?}"
+                    );
+                }
+            }
+        }
+    }
 }

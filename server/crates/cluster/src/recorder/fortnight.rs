@@ -419,46 +419,50 @@ impl Simulation {
     }
 }
 
-#[tokio::test]
-async fn fourteen_days_fit_and_keep_their_incidents() {
-    let step = std::env::var("ZOOSCOPE_FORTNIGHT_STEP").ok();
-    let load = match step.map(|text| text.parse::<u8>().unwrap()) {
-        Some(seconds) => Load {
-            step_ms: i64::from(seconds) * 1_000,
-            holds_per_step: 3,
-            // The contention map names up to 100 locks in each column at any rate, so its size does not shrink with the load.
-            contended_every: 500,
-            // Each hold also has the random bytes of the skipped holds' names, so that the recording still reaches its limit.
-            extra_bytes: usize::from(seconds - 1) * 16,
-            max_mib: 1_024 / 50,
-        },
-        None => Load {
-            step_ms: 40 * 60_000,
-            holds_per_step: 5,
-            contended_every: 50,
-            extra_bytes: 2_000,
-            max_mib: 4,
-        },
-    };
-    let folder = tempfile::tempdir().unwrap();
-    let mut simulation = Simulation::new(folder.path(), load);
-    simulation.run();
+mod heavy {
+    use super::*;
 
-    let period = simulation.recorder.period();
-    let Simulation {
-        orders, peak_bytes, ..
-    } = simulation;
-    println!("{orders} orders in at most {peak_bytes} bytes: {period:?}");
+    #[tokio::test]
+    async fn fourteen_days_fit_and_keep_their_incidents() {
+        let step = std::env::var("ZOOSCOPE_FORTNIGHT_STEP").ok();
+        let load = match step.map(|text| text.parse::<u8>().unwrap()) {
+            Some(seconds) => Load {
+                step_ms: i64::from(seconds) * 1_000,
+                holds_per_step: 3,
+                // The contention map names up to 100 locks in each column at any rate, so its size does not shrink with the load.
+                contended_every: 500,
+                // Each hold also has the random bytes of the skipped holds' names, so that the recording still reaches its limit.
+                extra_bytes: usize::from(seconds - 1) * 16,
+                max_mib: 1_024 / 50,
+            },
+            None => Load {
+                step_ms: 40 * 60_000,
+                holds_per_step: 5,
+                contended_every: 50,
+                extra_bytes: 2_000,
+                max_mib: 4,
+            },
+        };
+        let folder = tempfile::tempdir().unwrap();
+        let mut simulation = Simulation::new(folder.path(), load);
+        simulation.run();
 
-    assert!(peak_bytes <= u64::from(load.max_mib) * 1024 * 1024);
-    assert!(period.since.unwrap().0 <= START && period.gaps.is_empty());
-    assert!(period.full_since.unwrap().0 <= END - DAY_MS);
-    assert_eq!(
-        period.forecast.unwrap().reach_ms,
-        Some((END - START).cast_unsigned())
-    );
+        let period = simulation.recorder.period();
+        let Simulation {
+            orders, peak_bytes, ..
+        } = simulation;
+        println!("{orders} orders in at most {peak_bytes} bytes: {period:?}");
 
-    simulation.assert_incidents().await;
-    simulation.assert_holds().await;
-    simulation.assert_family();
+        assert!(peak_bytes <= u64::from(load.max_mib) * 1024 * 1024);
+        assert!(period.since.unwrap().0 <= START && period.gaps.is_empty());
+        assert!(period.full_since.unwrap().0 <= END - DAY_MS);
+        assert_eq!(
+            period.forecast.unwrap().reach_ms,
+            Some((END - START).cast_unsigned())
+        );
+
+        simulation.assert_incidents().await;
+        simulation.assert_holds().await;
+        simulation.assert_family();
+    }
 }

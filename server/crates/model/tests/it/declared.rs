@@ -678,37 +678,41 @@ fn any_declarations() -> impl Strategy<Value = Arc<Declarations>> {
     proptest::sample::subsequence(all.to_vec(), 0..=all.len()).prop_map(declarations)
 }
 
-proptest! {
-    #[test]
-    fn updated_declared_catalog_equals_new_one(
-        steps in vec((vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),
-        first in any_declarations(),
-    ) {
-        let mut tree = Tree::default();
-        let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
-        for (batch, declarations) in steps {
-            apply(&mut tree, &batch);
-            revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
-            prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
-            if let Some(declarations) = declarations {
-                revision = revision.with_declarations(declarations, Timestamp(2));
+mod heavy {
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn updated_declared_catalog_equals_new_one(
+            steps in vec((vec(change(), 1..8), proptest::option::weighted(0.3, any_declarations())), 1..8),
+            first in any_declarations(),
+        ) {
+            let mut tree = Tree::default();
+            let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
+            for (batch, declarations) in steps {
+                apply(&mut tree, &batch);
+                revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
                 prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
+                if let Some(declarations) = declarations {
+                    revision = revision.with_declarations(declarations, Timestamp(2));
+                    prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
+                }
             }
         }
-    }
 
-    #[test]
-    fn declared_locks_and_queues_have_consistent_views(
-        changes in vec(change(), 0..40),
-        declarations in any_declarations(),
-    ) {
-        let tree = tree_of(&changes);
-        let revision = declared_revision(tree, declarations);
-        assert_counts_match_members(&revision);
-        for declaration in revision.declarations().iter() {
-            let trial = views::trial(&revision, DeclaredRecipe::new(declaration.clone()).unwrap(), String::new()).unwrap();
-            prop_assert!(trial.recognised <= trial.paths);
+        #[test]
+        fn declared_locks_and_queues_have_consistent_views(
+            changes in vec(change(), 0..40),
+            declarations in any_declarations(),
+        ) {
+            let tree = tree_of(&changes);
+            let revision = declared_revision(tree, declarations);
+            assert_counts_match_members(&revision);
+            for declaration in revision.declarations().iter() {
+                let trial = views::trial(&revision, DeclaredRecipe::new(declaration.clone()).unwrap(), String::new()).unwrap();
+                prop_assert!(trial.recognised <= trial.paths);
+            }
+            views::deadlocks(&revision);
         }
-        views::deadlocks(&revision);
     }
 }

@@ -256,25 +256,6 @@ fn every_lock_recipe_has_a_case() {
 }
 
 #[test]
-fn attempts_are_reported_where_they_leave_a_trace() {
-    let is_reported = |case: &Case, is_seen| {
-        let mut scene = Scene::new(*case);
-        (0..20).for_each(|_| scene.attempt(is_seen));
-        scene.is_reported()
-    };
-    let is_wrong = |case: &&Case| {
-        let expected = [
-            case.reported == Reported::All,
-            case.reported != Reported::Never,
-        ];
-        [false, true].map(|is_seen| is_reported(case, is_seen)) != expected
-    };
-
-    let wrong: Vec<_> = CASES.iter().filter(is_wrong).collect();
-    assert!(wrong.is_empty(), "{wrong:#?}");
-}
-
-#[test]
 fn attempts_are_reported_without_empty_directories() {
     // Without its inner lock, Salt's semaphore could be anything. kazoo creates no containers.
     let cases = CASES
@@ -371,5 +352,28 @@ fn rolling_restart_of_standbys_is_not_reported() {
         scene.join();
         scene.publish();
         assert!(!scene.is_reported());
+    }
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn attempts_are_reported_where_they_leave_a_trace() {
+        let is_reported = |case: &Case, is_seen| {
+            let mut scene = Scene::new(*case);
+            (0..20).for_each(|_| scene.attempt(is_seen));
+            scene.is_reported()
+        };
+        let is_wrong = |case: &&Case| {
+            let expected = [
+                case.reported == Reported::All,
+                case.reported != Reported::Never,
+            ];
+            [false, true].map(|is_seen| is_reported(case, is_seen)) != expected
+        };
+
+        let wrong: Vec<_> = CASES.iter().filter(is_wrong).collect();
+        assert!(wrong.is_empty(), "{wrong:#?}");
     }
 }

@@ -320,34 +320,6 @@ fn hung_kazoo_lock(turns: usize) -> (Scene, String) {
 }
 
 #[test]
-fn timeouts_are_as_severe_as_a_patient_waiter() {
-    for (timeout_s, pause_s) in [(1, 5), (3, 200), (45, 10), (150, 60)] {
-        let (mut patient, form) = hung_kazoo_lock(12);
-        let (mut scene, _) = hung_kazoo_lock(12);
-        patient.create(&form, 2);
-        let mut waiter = scene.create(&form, 2);
-
-        for second in 1..900 {
-            match second % (timeout_s + pause_s) {
-                0 => waiter = scene.create(&form, 2),
-                phase if phase == timeout_s => scene.delete(&waiter),
-                _ => scene.wait(1),
-            }
-            assert_eq!(
-                scene.verdicts(),
-                patient.verdicts_after(1),
-                "{timeout_s} s, at {second} s"
-            );
-        }
-
-        assert_eq!(scene.verdicts(), [STUCK]);
-        assert_same_views(&scene.now, &recorded_znodes(&scene.now), "timeouts");
-        scene.delete(&scene.zk.nth_child("/report", 0));
-        assert!(!scene.verdicts().contains(&STUCK));
-    }
-}
-
-#[test]
 fn attempts_without_a_wait_stay_a_warning() {
     const WARNING: Verdict = (FindingCode::ContendersGiveUp, Severity::Warn);
     let (mut scene, form) = hung_kazoo_lock(12);
@@ -378,4 +350,36 @@ fn timeouts_of_a_possible_standby_stay_a_warning() {
     scene.create(&form, 2);
     assert_eq!(between, [(FindingCode::ContendersGiveUp, Severity::Warn)]);
     assert_eq!(scene.verdicts_after(2), between);
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn timeouts_are_as_severe_as_a_patient_waiter() {
+        for (timeout_s, pause_s) in [(1, 5), (3, 200), (45, 10), (150, 60)] {
+            let (mut patient, form) = hung_kazoo_lock(12);
+            let (mut scene, _) = hung_kazoo_lock(12);
+            patient.create(&form, 2);
+            let mut waiter = scene.create(&form, 2);
+
+            for second in 1..900 {
+                match second % (timeout_s + pause_s) {
+                    0 => waiter = scene.create(&form, 2),
+                    phase if phase == timeout_s => scene.delete(&waiter),
+                    _ => scene.wait(1),
+                }
+                assert_eq!(
+                    scene.verdicts(),
+                    patient.verdicts_after(1),
+                    "{timeout_s} s, at {second} s"
+                );
+            }
+
+            assert_eq!(scene.verdicts(), [STUCK]);
+            assert_same_views(&scene.now, &recorded_znodes(&scene.now), "timeouts");
+            scene.delete(&scene.zk.nth_child("/report", 0));
+            assert!(!scene.verdicts().contains(&STUCK));
+        }
+    }
 }

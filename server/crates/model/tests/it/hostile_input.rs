@@ -150,34 +150,38 @@ fn hostile_data_is_decoded_safely() {
     }
 }
 
-#[test]
-fn large_declared_lock_is_shown_quickly() {
-    let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
-    declared.identity = IdentityDecoder::Json("/owner".to_owned());
-    let mut tree = tree_with_member("n-1", b"");
-    let data: Arc<[u8]> = Arc::from("[".repeat(4_000).as_bytes());
-    for number in 0..100_000 {
-        let stat = Stat {
-            czxid: Zxid(number + 10),
-            ephemeral_owner: 7,
-            data_length: 4_000,
-            ..Stat::default()
-        };
+mod heavy {
+    use super::*;
 
-        let path = at(&format!("/d/n-{}", number + 2));
-        tree.put(
-            &path,
-            Record {
-                stat,
-                data: data.clone(),
-                is_null: false,
-                readable: true,
-                coverage: Coverage::Full,
-            },
-        );
+    #[test]
+    fn large_declared_lock_is_shown_quickly() {
+        let mut declared = declaration("d", "/d", DeclaredKind::Mutex, r"n-(?<sequence>\d+)");
+        declared.identity = IdentityDecoder::Json("/owner".to_owned());
+        let mut tree = tree_with_member("n-1", b"");
+        let data: Arc<[u8]> = Arc::from("[".repeat(4_000).as_bytes());
+        for number in 0..100_000 {
+            let stat = Stat {
+                czxid: Zxid(number + 10),
+                ephemeral_owner: 7,
+                data_length: 4_000,
+                ..Stat::default()
+            };
+
+            let path = at(&format!("/d/n-{}", number + 2));
+            tree.put(
+                &path,
+                Record {
+                    stat,
+                    data: data.clone(),
+                    is_null: false,
+                    readable: true,
+                    coverage: Coverage::Full,
+                },
+            );
+        }
+
+        within_cpu_time(Duration::from_secs(30), "the view", || {
+            view(tree, &declared)
+        });
     }
-
-    within_cpu_time(Duration::from_secs(30), "the view", || {
-        view(tree, &declared)
-    });
 }

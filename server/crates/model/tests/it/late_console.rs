@@ -352,22 +352,6 @@ fn standbys_that_poll_show_no_lock() {
 }
 
 #[test]
-fn standbys_that_time_out_and_queue_again_show_no_lock() {
-    for (count, pause) in [(3, 50 * SECOND), (20, 5 * SECOND)] {
-        for mut election in directories() {
-            election.daemons(count);
-            election.repeat(1_000, pause, |election| election.leave(1).join());
-            election.leader_restarts(1, 0);
-
-            for _ in 0..100 {
-                election.assert_first_look(UNSURE);
-                election.pass(pause).leave(1).join();
-            }
-        }
-    }
-}
-
-#[test]
 fn idle_past_hides_a_busy_hour() {
     for mut lock in directories() {
         lock.pass(365 * DAY).holds(9_000, 400).line_up(20);
@@ -412,4 +396,24 @@ fn long_holds_that_the_console_saw_outrank_the_counters() {
     let handed_over = first.next(tree, info(ClusterStatus::Live), first.at);
     let later = handed_over.tick(Timestamp(lock.now + 70 * SECOND)).unwrap();
     assert_eq!(verdicts(&later), [UNSURE]);
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn standbys_that_time_out_and_queue_again_show_no_lock() {
+        for (count, pause) in [(3, 50 * SECOND), (20, 5 * SECOND)] {
+            for mut election in directories() {
+                election.daemons(count);
+                election.repeat(1_000, pause, |election| election.leave(1).join());
+                election.leader_restarts(1, 0);
+
+                for _ in 0..100 {
+                    election.assert_first_look(UNSURE);
+                    election.pass(pause).leave(1).join();
+                }
+            }
+        }
+    }
 }

@@ -88,46 +88,6 @@ fn barred_actions(whole: &Revision) -> Vec<(Action, Barrier)> {
 }
 
 #[test]
-fn no_top_lifts_a_mask_or_protection_of_a_recording() {
-    let mut wrong = Vec::new();
-    let (mut masks, mut barriers) = (0, 0);
-
-    for (name, whole) in recorded_trees() {
-        if whole.tree.len() > MAX_RECORDED_ZNODES {
-            continue;
-        }
-
-        let barred = barred_actions(&whole);
-        let paths = whole.tree.walk().map(|(path, _)| path);
-        let masked: Vec<_> = paths.filter(|path| is_masked(&whole, path)).collect();
-
-        for (top, znode) in whole.tree.walk() {
-            if znode.child_count() == 0 || LeaveOut::parse(&[top.as_str()]).is_err() {
-                continue;
-            }
-            let partial = leaving_out(&whole, &[top.as_str()]);
-
-            let shown = masked.iter().filter(|path| !is_masked(&partial, path));
-            wrong.extend(shown.map(|path| format!("{name} without {top}: {path} is shown")));
-
-            let lifted = barred
-                .iter()
-                .filter(|(action, before)| barrier(&partial, action) < *before);
-            wrong.extend(lifted.map(|(action, before)| {
-                let (kind, path) = (action.kind(), action.path());
-                format!("{name} without {top}: {kind:?} of {path:?} was {before:?}")
-            }));
-
-            masks += masked.len();
-            barriers += barred.len();
-        }
-    }
-
-    assert!(wrong.is_empty(), "{}", wrong.join("\n"));
-    assert!(masks > 20 && barriers > 10_000, "{masks} {barriers}");
-}
-
-#[test]
 fn secrets_stay_masked_if_their_marks_are_left_out() {
     let mut whole = TestTree::default();
     whole.dir("/kafka/brokers/ids");
@@ -290,4 +250,48 @@ fn search_counts_the_tops_that_could_have_a_match() {
     assert_eq!(found("children:2"), [at("/a/logs")]);
     assert_eq!(found("children:0"), [at("/c")]);
     assert_eq!(found("below:<2"), [at("/c")]);
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn no_top_lifts_a_mask_or_protection_of_a_recording() {
+        let mut wrong = Vec::new();
+        let (mut masks, mut barriers) = (0, 0);
+
+        for (name, whole) in recorded_trees() {
+            if whole.tree.len() > MAX_RECORDED_ZNODES {
+                continue;
+            }
+
+            let barred = barred_actions(&whole);
+            let paths = whole.tree.walk().map(|(path, _)| path);
+            let masked: Vec<_> = paths.filter(|path| is_masked(&whole, path)).collect();
+
+            for (top, znode) in whole.tree.walk() {
+                if znode.child_count() == 0 || LeaveOut::parse(&[top.as_str()]).is_err() {
+                    continue;
+                }
+                let partial = leaving_out(&whole, &[top.as_str()]);
+
+                let shown = masked.iter().filter(|path| !is_masked(&partial, path));
+                wrong.extend(shown.map(|path| format!("{name} without {top}: {path} is shown")));
+
+                let lifted = barred
+                    .iter()
+                    .filter(|(action, before)| barrier(&partial, action) < *before);
+                wrong.extend(lifted.map(|(action, before)| {
+                    let (kind, path) = (action.kind(), action.path());
+                    format!("{name} without {top}: {kind:?} of {path:?} was {before:?}")
+                }));
+
+                masks += masked.len();
+                barriers += barred.len();
+            }
+        }
+
+        assert!(wrong.is_empty(), "{}", wrong.join("\n"));
+        assert!(masks > 20 && barriers > 10_000, "{masks} {barriers}");
+    }
 }

@@ -50,32 +50,6 @@ fn come_and_go(zk: &mut TestTree, path: &str) {
     zk.delete(path);
 }
 
-proptest! {
-    #[test]
-    fn seen_and_missed_contenders_add_up(steps in vec(any::<(bool, bool)>(), 1..40)) {
-        let mut zk = TestTree::default();
-        come_and_go(&mut zk, &contender(100));
-        zk.ephemeral(&contender(0), 1);
-        let mut recorder = Recorder::start(&zk);
-
-        let mut missed = 0;
-        for (number, (is_seen, is_taken)) in (1..).zip(&steps) {
-            zk.ephemeral(&contender(number), 2);
-            if *is_seen {
-                recorder.see(&zk.tree, zk.now());
-            }
-            if *is_taken {
-                missed += recorder.take("/l", 0);
-            }
-            zk.delete(&contender(number));
-        }
-        recorder.see(&zk.tree, zk.now());
-        missed += recorder.take("/l", 1_000);
-
-        prop_assert_eq!(missed as usize, steps.iter().filter(|(is_seen, _)| !is_seen).count());
-    }
-}
-
 #[test]
 fn child_read_after_its_directory_is_not_missed() {
     let mut zk = TestTree::default();
@@ -118,4 +92,34 @@ fn semaphore_counts_each_missed_lease_once() {
     come_and_go(&mut zk, &lease(1));
     recorder.see(&zk.tree, zk.now());
     assert_eq!(recorder.take("/s", 1_000), 1);
+}
+
+mod heavy {
+    use super::*;
+
+    proptest! {
+        #[test]
+        fn seen_and_missed_contenders_add_up(steps in vec(any::<(bool, bool)>(), 1..40)) {
+            let mut zk = TestTree::default();
+            come_and_go(&mut zk, &contender(100));
+            zk.ephemeral(&contender(0), 1);
+            let mut recorder = Recorder::start(&zk);
+
+            let mut missed = 0;
+            for (number, (is_seen, is_taken)) in (1..).zip(&steps) {
+                zk.ephemeral(&contender(number), 2);
+                if *is_seen {
+                    recorder.see(&zk.tree, zk.now());
+                }
+                if *is_taken {
+                    missed += recorder.take("/l", 0);
+                }
+                zk.delete(&contender(number));
+            }
+            recorder.see(&zk.tree, zk.now());
+            missed += recorder.take("/l", 1_000);
+
+            prop_assert_eq!(missed as usize, steps.iter().filter(|(is_seen, _)| !is_seen).count());
+        }
+    }
 }

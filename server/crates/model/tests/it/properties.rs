@@ -347,131 +347,135 @@ fn has_deadlock(revision: &Revision) -> bool {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(500))]
+mod heavy {
+    use super::*;
 
-    #[test]
-    fn updated_catalog_equals_new_one(batches in vec(vec(change(), 1..8), 1..8)) {
-        let mut tree = Tree::default();
-        let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0));
-        for batch in &batches {
-            apply(&mut tree, batch);
-            revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
-            prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, Arc::default()));
-        }
-    }
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(500))]
 
-    #[test]
-    fn deadlocks_equal_simple_elimination(contenders in vec((0..4_usize, 1..6_i64), 0..24), semaphore in vec(1..6_i64, 0..3), queued in vec(1..6_i64, 0..3)) {
-        let mut zk = TestTree::default();
-        if !semaphore.is_empty() {
-            zk.semaphore("/s", &semaphore, &queued);
-        }
-        for lock in 0..4 {
-            let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
-            // In a possible election, the order of the requests would matter, too.
-            zk.go(&format!("/l/{lock}"), &sessions);
-        }
-        let revision = zk.revision();
-        prop_assert_eq!(!views::deadlocks(&revision).is_empty(), has_deadlock(&revision));
-    }
-
-    #[test]
-    fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), any_record(), 0..40), seed in any::<u64>()) {
-        let mut forward = Tree::default();
-        puts.iter().for_each(|(path, record)| forward.put_with_ancestors(path, record.clone()));
-        // Parents are put first, and siblings in an order that the seed determines.
-        let mut shuffled: Vec<_> = puts.iter().collect();
-        shuffled.sort_by_key(|(path, _)| {
-            let mixed = path.as_str().bytes().fold(seed, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
-            (path.depth(), mixed)
-        });
-        let mut other = Tree::default();
-        shuffled.into_iter().for_each(|(path, record)| other.put_with_ancestors(path, record.clone()));
-        prop_assert_eq!(Catalog::of(&forward, Arc::default()), Catalog::of(&other, Arc::default()));
-    }
-
-    #[test]
-    fn next_path_follows_the_order_of_walk(puts in vec((path(), any_record()), 0..40)) {
-        let mut tree = Tree::default();
-        puts.into_iter().for_each(|(path, record)| tree.put_with_ancestors(&path, record));
-        for (top, _) in tree.walk() {
-            let next = std::iter::successors(Some(top.clone()), |path| tree.next_path(&top, path));
-            let walked = tree.walk().map(|(path, _)| path).filter(|path| path.is_within(&top));
-            prop_assert!(next.eq(walked), "{}", top);
-        }
-    }
-
-    #[test]
-    fn diff_finds_exactly_the_changes(changes in vec(change(), 0..30), later in vec(change(), 0..10)) {
-        let before = tree_of(&changes);
-        let mut after = before.clone();
-        apply(&mut after, &later);
-        let differences = diff(&before, &after);
-        for (path, znode) in after.walk() {
-            let expected = match before.get(&path) {
-                None => Some(DifferenceKind::Created),
-                Some(old) if old.record() != znode.record() => Some(DifferenceKind::Changed),
-                Some(_) => None,
-            };
-            let found = differences.iter().filter(|difference| difference.path == path).map(|d| d.kind).collect::<Vec<_>>();
-            prop_assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{}", path);
-        }
-        let deleted = before.walk().filter(|(path, _)| after.get(path).is_none()).count();
-        prop_assert_eq!(differences.iter().filter(|d| d.kind == DifferenceKind::Deleted).count(), deleted);
-        assert_totals(after.root());
-    }
-
-    #[test]
-    fn deltas_reproduce_each_view(changes in vec(change(), 0..40), later in vec(change(), 1..10), at in path()) {
-        let mut tree = tree_of(&changes);
-        let before = live_revision(tree.clone(), Timestamp(1_000));
-        apply(&mut tree, &later);
-        let after = before.next(tree, info(ClusterStatus::Live), Timestamp(2_000));
-        let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
-        let queues = views::queue_paths(&after, "", QueueSort::Path).into_iter().map(|path| View::Queue { path, start: 0, limit: 1_000 });
-        for view in views(&at).into_iter().chain(locks).chain(queues) {
-            let (old, new) = (view_content(&before, &view), view_content(&after, &view));
-            let mut shown = old.clone();
-            if let Some(delta) = Delta::between(&old, &new) {
-                prop_assert!(shown.apply(delta).is_ok());
+        #[test]
+        fn updated_catalog_equals_new_one(batches in vec(vec(change(), 1..8), 1..8)) {
+            let mut tree = Tree::default();
+            let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0));
+            for batch in &batches {
+                apply(&mut tree, batch);
+                revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
+                prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, Arc::default()));
             }
-            prop_assert_eq!(&shown, &new, "{:?}", view);
         }
-    }
 
-    #[test]
-    fn views_of_any_tree_are_consistent(changes in vec(change(), 0..40), at in path()) {
-        let tree = tree_of(&changes);
-        let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
-        let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
-        for view in views(&at).iter().chain(&views(&at.parent().unwrap())) {
-            view_content(&revision, view);
+        #[test]
+        fn deadlocks_equal_simple_elimination(contenders in vec((0..4_usize, 1..6_i64), 0..24), semaphore in vec(1..6_i64, 0..3), queued in vec(1..6_i64, 0..3)) {
+            let mut zk = TestTree::default();
+            if !semaphore.is_empty() {
+                zk.semaphore("/s", &semaphore, &queued);
+            }
+            for lock in 0..4 {
+                let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
+                // In a possible election, the order of the requests would matter, too.
+                zk.go(&format!("/l/{lock}"), &sessions);
+            }
+            let revision = zk.revision();
+            prop_assert_eq!(!views::deadlocks(&revision).is_empty(), has_deadlock(&revision));
         }
-        assert_counts_match_members(&revision);
-        let ephemeral = tree.walk().filter(|(_, znode)| znode.stat().owner().is_some()).count();
-        let sessions = views::sessions(&revision, "", usize::MAX);
-        let owned: u32 = sessions.rows.iter().map(|session| session.ephemerals).sum();
-        prop_assert_eq!(owned as usize, ephemeral, "each ephemeral znode belongs to one session");
-        for session in &sessions.rows {
-            let detail = views::session(&revision, session.session);
-            prop_assert_eq!(detail.ephemerals.len(), session.ephemerals as usize);
-            prop_assert_eq!(detail.session.as_deref(), Some(session));
+
+        #[test]
+        fn creation_order_in_tree_does_not_matter(puts in proptest::collection::btree_map(path(), any_record(), 0..40), seed in any::<u64>()) {
+            let mut forward = Tree::default();
+            puts.iter().for_each(|(path, record)| forward.put_with_ancestors(path, record.clone()));
+            // Parents are put first, and siblings in an order that the seed determines.
+            let mut shuffled: Vec<_> = puts.iter().collect();
+            shuffled.sort_by_key(|(path, _)| {
+                let mixed = path.as_str().bytes().fold(seed, |hash, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3));
+                (path.depth(), mixed)
+            });
+            let mut other = Tree::default();
+            shuffled.into_iter().for_each(|(path, record)| other.put_with_ancestors(path, record.clone()));
+            prop_assert_eq!(Catalog::of(&forward, Arc::default()), Catalog::of(&other, Arc::default()));
         }
-        let again = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
-        for view in views(&at) {
-            prop_assert_eq!(view_content(&again, &view), view_content(&revision, &view), "the same tree has the same views");
+
+        #[test]
+        fn next_path_follows_the_order_of_walk(puts in vec((path(), any_record()), 0..40)) {
+            let mut tree = Tree::default();
+            puts.into_iter().for_each(|(path, record)| tree.put_with_ancestors(&path, record));
+            for (top, _) in tree.walk() {
+                let next = std::iter::successors(Some(top.clone()), |path| tree.next_path(&top, path));
+                let walked = tree.walk().map(|(path, _)| path).filter(|path| path.is_within(&top));
+                prop_assert!(next.eq(walked), "{}", top);
+            }
         }
-        let later = revision.tick(Timestamp(2_000));
-        for deadlock in later.iter().flat_map(views::deadlocks) {
-            prop_assert!(deadlock.confirmed, "nothing changed for a second");
-            let chain = &deadlock.members;
-            prop_assert!(chain.len() > 1);
-            for (one, next) in chain.iter().zip(chain.iter().cycle().skip(1)) {
-                prop_assert_eq!(&one.waits_for, &next.holds, "each session holds the lock for which the previous one waits");
-                let lock = views::lock(&revision, &next.holds, usize::MAX).unwrap();
-                prop_assert!(lock.holders.iter().any(|holder| holder.session == Some(next.session)));
-                prop_assert!(lock.blocked_total >= lock.waiter_count);
+
+        #[test]
+        fn diff_finds_exactly_the_changes(changes in vec(change(), 0..30), later in vec(change(), 0..10)) {
+            let before = tree_of(&changes);
+            let mut after = before.clone();
+            apply(&mut after, &later);
+            let differences = diff(&before, &after);
+            for (path, znode) in after.walk() {
+                let expected = match before.get(&path) {
+                    None => Some(DifferenceKind::Created),
+                    Some(old) if old.record() != znode.record() => Some(DifferenceKind::Changed),
+                    Some(_) => None,
+                };
+                let found = differences.iter().filter(|difference| difference.path == path).map(|d| d.kind).collect::<Vec<_>>();
+                prop_assert_eq!(found, expected.into_iter().collect::<Vec<_>>(), "{}", path);
+            }
+            let deleted = before.walk().filter(|(path, _)| after.get(path).is_none()).count();
+            prop_assert_eq!(differences.iter().filter(|d| d.kind == DifferenceKind::Deleted).count(), deleted);
+            assert_totals(after.root());
+        }
+
+        #[test]
+        fn deltas_reproduce_each_view(changes in vec(change(), 0..40), later in vec(change(), 1..10), at in path()) {
+            let mut tree = tree_of(&changes);
+            let before = live_revision(tree.clone(), Timestamp(1_000));
+            apply(&mut tree, &later);
+            let after = before.next(tree, info(ClusterStatus::Live), Timestamp(2_000));
+            let locks = views::lock_paths(&after, "", LockSort::Path).into_iter().map(|path| View::Lock { path });
+            let queues = views::queue_paths(&after, "", QueueSort::Path).into_iter().map(|path| View::Queue { path, start: 0, limit: 1_000 });
+            for view in views(&at).into_iter().chain(locks).chain(queues) {
+                let (old, new) = (view_content(&before, &view), view_content(&after, &view));
+                let mut shown = old.clone();
+                if let Some(delta) = Delta::between(&old, &new) {
+                    prop_assert!(shown.apply(delta).is_ok());
+                }
+                prop_assert_eq!(&shown, &new, "{:?}", view);
+            }
+        }
+
+        #[test]
+        fn views_of_any_tree_are_consistent(changes in vec(change(), 0..40), at in path()) {
+            let tree = tree_of(&changes);
+            let first = Revision::first(info(ClusterStatus::Scanning), Timestamp(0));
+            let revision = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+            for view in views(&at).iter().chain(&views(&at.parent().unwrap())) {
+                view_content(&revision, view);
+            }
+            assert_counts_match_members(&revision);
+            let ephemeral = tree.walk().filter(|(_, znode)| znode.stat().owner().is_some()).count();
+            let sessions = views::sessions(&revision, "", usize::MAX);
+            let owned: u32 = sessions.rows.iter().map(|session| session.ephemerals).sum();
+            prop_assert_eq!(owned as usize, ephemeral, "each ephemeral znode belongs to one session");
+            for session in &sessions.rows {
+                let detail = views::session(&revision, session.session);
+                prop_assert_eq!(detail.ephemerals.len(), session.ephemerals as usize);
+                prop_assert_eq!(detail.session.as_deref(), Some(session));
+            }
+            let again = first.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1_000));
+            for view in views(&at) {
+                prop_assert_eq!(view_content(&again, &view), view_content(&revision, &view), "the same tree has the same views");
+            }
+            let later = revision.tick(Timestamp(2_000));
+            for deadlock in later.iter().flat_map(views::deadlocks) {
+                prop_assert!(deadlock.confirmed, "nothing changed for a second");
+                let chain = &deadlock.members;
+                prop_assert!(chain.len() > 1);
+                for (one, next) in chain.iter().zip(chain.iter().cycle().skip(1)) {
+                    prop_assert_eq!(&one.waits_for, &next.holds, "each session holds the lock for which the previous one waits");
+                    let lock = views::lock(&revision, &next.holds, usize::MAX).unwrap();
+                    prop_assert!(lock.holders.iter().any(|holder| holder.session == Some(next.session)));
+                    prop_assert!(lock.blocked_total >= lock.waiter_count);
+                }
             }
         }
     }

@@ -98,26 +98,6 @@ fn finding_ends_with_the_growth() {
 }
 
 #[test]
-fn batches_are_reported_only_if_they_fall_behind() {
-    let batches = |interval: u32, size: u32| {
-        move |second: u32| {
-            (
-                u32::from(second.is_multiple_of(4)),
-                if second % interval < size / 5 { 5 } else { 0 },
-            )
-        }
-    };
-
-    for interval in [90, 200, 900] {
-        assert!(
-            !Workload::new().run(2_800, batches(interval, interval)),
-            "{interval}"
-        );
-    }
-    assert!(Workload::new().run(1_600, batches(200, 40)));
-}
-
-#[test]
 fn burst_that_is_worked_off_is_not_reported() {
     for burst in [10, 300] {
         let flow = |second| {
@@ -148,4 +128,28 @@ fn queue_says_since_when_nothing_has_left() {
     assert_eq!(stalled_since(&queue), Some(last_out));
     queue.run(1, |_| (1, 1));
     assert_eq!(stalled_since(&queue), None);
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn batches_are_reported_only_if_they_fall_behind() {
+        let batches = |interval: u32, size: u32| {
+            move |second: u32| {
+                (
+                    u32::from(second.is_multiple_of(4)),
+                    if second % interval < size / 5 { 5 } else { 0 },
+                )
+            }
+        };
+
+        for interval in [90, 200, 900] {
+            assert!(
+                !Workload::new().run(2_800, batches(interval, interval)),
+                "{interval}"
+            );
+        }
+        assert!(Workload::new().run(1_600, batches(200, 40)));
+    }
 }

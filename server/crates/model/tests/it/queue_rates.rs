@@ -16,48 +16,6 @@ fn seconds() -> impl Strategy<Value = Vec<(usize, usize)>> {
     vec((0..6_usize, 0..6_usize), 2..90)
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(200))]
-
-    #[test]
-    fn rates_agree_with_observed_changes(seconds in seconds()) {
-        let mut zk = TestTree::default();
-        zk.create("/q/entry-100-0000000000", 0, b"job");
-        let mut now = zk.revision();
-        let start = now.at.0;
-        let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
-        // The observed changes of each second. The first sample shows none.
-        let mut seen: Vec<(usize, usize)> = Vec::new();
-        for (second, (created, deleted)) in seconds.into_iter().enumerate() {
-            for _ in 0..created {
-                zk.create(&format!("/q/entry-100-{next:010}"), 0, b"job");
-                items.push_back(next);
-                next += 1;
-            }
-            let deleted = deleted.min(items.len());
-            for number in items.drain(..deleted) {
-                zk.delete(&format!("/q/entry-100-{number:010}"));
-            }
-            let time = Timestamp(start + i64::try_from(second).unwrap() * 1_000);
-            now = now.next(zk.tree.clone(), info(ClusterStatus::Live), time).tick(time).unwrap();
-            seen.push(if second == 0 { (0, 0) } else { (created, deleted) });
-
-            let queue = views::queue(&now, &at("/q")).unwrap();
-            prop_assert_eq!(queue.depth as usize, items.len());
-            let seconds_per_point = if second < 60 { 1 } else { 2 };
-            prop_assert_eq!(queue.trend.len(), second / seconds_per_point + 1);
-            if second == 0 {
-                prop_assert_eq!((queue.in_rate, queue.out_rate), (None, None));
-                continue;
-            }
-            let window = &seen[seen.len().saturating_sub(60).max(1)..];
-            let rate = |count: usize| Some((count as f64 / window.len() as f64 * 100.0).round() / 100.0);
-            let (total_created, total_deleted) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));
-            prop_assert_eq!((queue.in_rate, queue.out_rate), (rate(total_created), rate(total_deleted)), "after {} s", second);
-        }
-    }
-}
-
 /// A revision with a queue or a lock of this many members, and a tree in which one member was replaced.
 fn with_members(members: u32, name: impl Fn(u32) -> String, session: i64) -> (Revision, TestTree) {
     let mut zk = TestTree::default();
@@ -97,69 +55,116 @@ fn check_ratio(label: &str, short: &(Revision, TestTree), long: &(Revision, Test
     );
 }
 
-#[test]
-fn change_costs_the_same_in_long_queues() {
-    let queue = |members| with_members(members, |number| format!("/q/entry-100-{number:010}"), 0);
-    let lock = |members| {
-        with_members(
-            members,
-            |number| format!("/l/{}__lock__{number:010}", hex(number)),
-            1,
-        )
-    };
-    check_ratio("a queue", &queue(100), &queue(100_000));
-    check_ratio("a lock", &lock(100), &lock(100_000));
-}
+mod heavy {
+    use super::*;
 
-#[test]
-fn change_costs_the_same_in_long_declared_queues() {
-    let semaphore = Declaration {
-        capacity: Some(3),
-        ..declaration(
-            "slots",
-            "/**/slots",
-            DeclaredKind::Semaphore,
-            r"s-(?<sequence>\d+)",
-        )
-    };
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(200))]
 
-    let ranked = declaration(
-        "ranked",
-        "/*/ranked",
-        DeclaredKind::PriorityQueue,
-        r"(?<priority>\d)-(?<sequence>\d+)",
-    );
-    let all = declarations([semaphore, ranked]);
+        #[test]
+        fn rates_agree_with_observed_changes(seconds in seconds()) {
+            let mut zk = TestTree::default();
+            zk.create("/q/entry-100-0000000000", 0, b"job");
+            let mut now = zk.revision();
+            let start = now.at.0;
+            let (mut next, mut items) = (1_u32, std::collections::VecDeque::from([0_u32]));
+            // The observed changes of each second. The first sample shows none.
+            let mut seen: Vec<(usize, usize)> = Vec::new();
+            for (second, (created, deleted)) in seconds.into_iter().enumerate() {
+                for _ in 0..created {
+                    zk.create(&format!("/q/entry-100-{next:010}"), 0, b"job");
+                    items.push_back(next);
+                    next += 1;
+                }
+                let deleted = deleted.min(items.len());
+                for number in items.drain(..deleted) {
+                    zk.delete(&format!("/q/entry-100-{number:010}"));
+                }
+                let time = Timestamp(start + i64::try_from(second).unwrap() * 1_000);
+                now = now.next(zk.tree.clone(), info(ClusterStatus::Live), time).tick(time).unwrap();
+                seen.push(if second == 0 { (0, 0) } else { (created, deleted) });
 
-    let declared = |(now, zk): (Revision, TestTree)| {
-        let now = now.with_declarations(all.clone(), now.at);
-        (now, zk)
-    };
+                let queue = views::queue(&now, &at("/q")).unwrap();
+                prop_assert_eq!(queue.depth as usize, items.len());
+                let seconds_per_point = if second < 60 { 1 } else { 2 };
+                prop_assert_eq!(queue.trend.len(), second / seconds_per_point + 1);
+                if second == 0 {
+                    prop_assert_eq!((queue.in_rate, queue.out_rate), (None, None));
+                    continue;
+                }
+                let window = &seen[seen.len().saturating_sub(60).max(1)..];
+                let rate = |count: usize| Some((count as f64 / window.len() as f64 * 100.0).round() / 100.0);
+                let (total_created, total_deleted) = window.iter().fold((0, 0), |sum, seen| (sum.0 + seen.0, sum.1 + seen.1));
+                prop_assert_eq!((queue.in_rate, queue.out_rate), (rate(total_created), rate(total_deleted)), "after {} s", second);
+            }
+        }
+    }
 
-    let slots = |members| {
-        declared(with_members(
-            members,
-            |number| format!("/a/slots/s-{number:010}"),
-            1,
-        ))
-    };
+    #[test]
+    fn change_costs_the_same_in_long_queues() {
+        let queue =
+            |members| with_members(members, |number| format!("/q/entry-100-{number:010}"), 0);
+        let lock = |members| {
+            with_members(
+                members,
+                |number| format!("/l/{}__lock__{number:010}", hex(number)),
+                1,
+            )
+        };
+        check_ratio("a queue", &queue(100), &queue(100_000));
+        check_ratio("a lock", &lock(100), &lock(100_000));
+    }
 
-    let items = |members| {
-        declared(with_members(
-            members,
-            |number| format!("/a/ranked/{}-{number:010}", number % 10),
-            0,
-        ))
-    };
+    #[test]
+    fn change_costs_the_same_in_long_declared_queues() {
+        let semaphore = Declaration {
+            capacity: Some(3),
+            ..declaration(
+                "slots",
+                "/**/slots",
+                DeclaredKind::Semaphore,
+                r"s-(?<sequence>\d+)",
+            )
+        };
 
-    let few = slots(100);
-    let many = slots(100_000);
-    let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
-    assert_eq!(
-        (lock.held_by, lock.waiter_count),
-        (3, 99_997),
-        "the declaration is used"
-    );
-    check_ratio("a declared semaphore", &few, &many);
-    check_ratio("a declared queue", &items(100), &items(100_000));
+        let ranked = declaration(
+            "ranked",
+            "/*/ranked",
+            DeclaredKind::PriorityQueue,
+            r"(?<priority>\d)-(?<sequence>\d+)",
+        );
+        let all = declarations([semaphore, ranked]);
+
+        let declared = |(now, zk): (Revision, TestTree)| {
+            let now = now.with_declarations(all.clone(), now.at);
+            (now, zk)
+        };
+
+        let slots = |members| {
+            declared(with_members(
+                members,
+                |number| format!("/a/slots/s-{number:010}"),
+                1,
+            ))
+        };
+
+        let items = |members| {
+            declared(with_members(
+                members,
+                |number| format!("/a/ranked/{}-{number:010}", number % 10),
+                0,
+            ))
+        };
+
+        let few = slots(100);
+        let many = slots(100_000);
+        let lock = views::lock(&many.0, &at("/a/slots"), 1).unwrap();
+        assert_eq!(
+            (lock.held_by, lock.waiter_count),
+            (3, 99_997),
+            "the declaration is used"
+        );
+        check_ratio("a declared semaphore", &few, &many);
+        check_ratio("a declared queue", &items(100), &items(100_000));
+    }
 }

@@ -339,32 +339,6 @@ fn purged_log_stays_an_info() {
 }
 
 #[test]
-fn batches_are_healthy_whenever_the_console_starts() {
-    for (batch_s, capacity, missed_s) in [(1, 100, 0), (15, 7, 2), (15, 7, 9), (90, 2, 10)] {
-        let mut run = Run::new(PLAIN);
-        run.flow(90, 1, 0);
-        run.flow(missed_s, 1, capacity);
-        run.start_console();
-        run.flow(batch_s - missed_s, 1, capacity);
-
-        for _ in 0..7 {
-            run.flow(90, 1, 0);
-            run.flow(batch_s, 1, capacity);
-        }
-        run.flow(80, 1, 0);
-        run.assert_always_healthy();
-        run.assert(DrainingInBatches, None);
-        assert_eq!(
-            run.queue().batch_interval_ms,
-            Some(u64::from(90 + batch_s) * 1_000)
-        );
-
-        run.wait(200);
-        run.assert(Stopped, Some(Warn));
-    }
-}
-
-#[test]
 fn pause_on_a_timer_becomes_usual() {
     for (mut run, pause_s) in [(Run::busy(PLAIN), 90), (Run::new(PLAIN), 900)] {
         for round in 0..5 {
@@ -560,4 +534,34 @@ fn sample_of_an_older_version_has_no_state() {
 
     let queue: Queue = serde_json::from_str(&sample.to_string()).unwrap();
     assert_eq!((queue.depth, queue.state), (1, None));
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn batches_are_healthy_whenever_the_console_starts() {
+        for (batch_s, capacity, missed_s) in [(1, 100, 0), (15, 7, 2), (15, 7, 9), (90, 2, 10)] {
+            let mut run = Run::new(PLAIN);
+            run.flow(90, 1, 0);
+            run.flow(missed_s, 1, capacity);
+            run.start_console();
+            run.flow(batch_s - missed_s, 1, capacity);
+
+            for _ in 0..7 {
+                run.flow(90, 1, 0);
+                run.flow(batch_s, 1, capacity);
+            }
+            run.flow(80, 1, 0);
+            run.assert_always_healthy();
+            run.assert(DrainingInBatches, None);
+            assert_eq!(
+                run.queue().batch_interval_ms,
+                Some(u64::from(90 + batch_s) * 1_000)
+            );
+
+            run.wait(200);
+            run.assert(Stopped, Some(Warn));
+        }
+    }
 }

@@ -192,33 +192,6 @@ impl Clients {
     }
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(100))]
-
-    #[test]
-    fn recorded_changes_show_every_revision(steps in vec(step(), 1..40)) {
-        let mut clients = Clients::default();
-        for directory in ["/l/places/leases", "/l/places/locks", "/l/few-__lock__", "/queue/entries", "/queue/taken"] {
-            clients.zk.dir(directory);
-        }
-        clients.zk.create("/l/few", 0, b"2");
-        let mut live = clients.zk.revision();
-        let mut znodes = recorded_znodes(&live);
-        for step in &steps {
-            clients.apply(step);
-            let next = match step {
-                Step::Wait(_) => live.tick(clients.zk.now()),
-                _ => Some(clients.zk.after(&live)),
-            };
-            let Some(next) = next else { continue };
-            apply(RecordedChanges::between(&live, &next), &mut znodes);
-            live = next;
-            prop_assert_eq!(&znodes, &recorded_znodes(&live), "after {:?}", step);
-            assert_same_views(&live, &znodes, &format!("after {step:?}"));
-        }
-    }
-}
-
 /// The contenders that acquire when the first znode of a directory is deleted.
 fn acquired_after_first(zk: &mut TestTree, first: &str) -> Vec<String> {
     let before = zk.revision();
@@ -373,5 +346,36 @@ impl TreeRules for SubtreeRules {
 
     fn may_hide_below(&self) -> bool {
         self.is_below
+    }
+}
+
+mod heavy {
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(100))]
+
+        #[test]
+        fn recorded_changes_show_every_revision(steps in vec(step(), 1..40)) {
+            let mut clients = Clients::default();
+            for directory in ["/l/places/leases", "/l/places/locks", "/l/few-__lock__", "/queue/entries", "/queue/taken"] {
+                clients.zk.dir(directory);
+            }
+            clients.zk.create("/l/few", 0, b"2");
+            let mut live = clients.zk.revision();
+            let mut znodes = recorded_znodes(&live);
+            for step in &steps {
+                clients.apply(step);
+                let next = match step {
+                    Step::Wait(_) => live.tick(clients.zk.now()),
+                    _ => Some(clients.zk.after(&live)),
+                };
+                let Some(next) = next else { continue };
+                apply(RecordedChanges::between(&live, &next), &mut znodes);
+                live = next;
+                prop_assert_eq!(&znodes, &recorded_znodes(&live), "after {:?}", step);
+                assert_same_views(&live, &znodes, &format!("after {step:?}"));
+            }
+        }
     }
 }

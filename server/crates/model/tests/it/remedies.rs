@@ -573,29 +573,6 @@ fn evict_releases_all_locks_of_session() {
 }
 
 #[test]
-fn evict_beyond_one_transaction_is_refused() {
-    let mut zk = TestTree::default();
-    for lock in 0..1_001 {
-        zk.curator(&format!("/many/{lock:04}"), &[1]);
-    }
-
-    let refused = evict(&zk.revision(), 1).unwrap_err();
-    assert_eq!(refused.code, RefusalCode::DataTooLarge);
-    assert_contains(&refused.to_string(), "1001");
-
-    let mut zk = TestTree::default();
-    let long = "x".repeat(2_000);
-    for lock in 0..600 {
-        zk.curator(&format!("/many/{lock:04}{long}"), &[1]);
-    }
-
-    assert_eq!(
-        evict(&zk.revision(), 1).unwrap_err().code,
-        RefusalCode::DataTooLarge
-    );
-}
-
-#[test]
 fn wedged_semaphore_is_fixed_by_pending_lease() {
     let revision = fixture("curator-5.7-semaphore-wedged");
     let lock = first_lock(&revision).path;
@@ -712,4 +689,31 @@ fn readers_after_released_writer_acquire_together() {
     );
     assert!(planned.effects[3].to_string().starts_with("2 more"));
     assert!(planned.effects[4].to_string().starts_with("1 client"));
+}
+
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn evict_beyond_one_transaction_is_refused() {
+        let mut zk = TestTree::default();
+        for lock in 0..1_001 {
+            zk.curator(&format!("/many/{lock:04}"), &[1]);
+        }
+
+        let refused = evict(&zk.revision(), 1).unwrap_err();
+        assert_eq!(refused.code, RefusalCode::DataTooLarge);
+        assert_contains(&refused.to_string(), "1001");
+
+        let mut zk = TestTree::default();
+        let long = "x".repeat(2_000);
+        for lock in 0..600 {
+            zk.curator(&format!("/many/{lock:04}{long}"), &[1]);
+        }
+
+        assert_eq!(
+            evict(&zk.revision(), 1).unwrap_err().code,
+            RefusalCode::DataTooLarge
+        );
+    }
 }

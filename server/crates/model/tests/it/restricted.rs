@@ -52,47 +52,6 @@ fn live(before: &Revision, tree: &Tree) -> Arc<Revision> {
     ))
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(300))]
-
-    #[test]
-    fn updated_restricted_revision_equals_new_one(
-        batches in vec(vec(change(), 1..12), 1..6),
-        hidden in prop_oneof![Just("s"), Just("leases"), Just("-lock-"), Just("0000000001")],
-        masked in prop_oneof![Just("a"), Just("s"), Just("locks")],
-        at in path(),
-    ) {
-        let rules = NameRules { hidden, masked, ..NameRules::default() };
-        let mut tree = Tree::default();
-        let mut full = Arc::new(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)));
-        let mut restricted = Revision::restricted(&full, &rules, None);
-        for batch in &batches {
-            apply(&mut tree, batch);
-            full = live(&full, &tree);
-            restricted = Revision::restricted(&full, &rules, Some(&restricted));
-            let expected = Revision::restricted(&full, &rules, None);
-            for view in views(&at) {
-                prop_assert_eq!(view_content(&restricted, &view), view_content(&expected, &view), "{:?}", view);
-            }
-            let is_hidden = |path: &ZnodePath| path.segments().any(|name| name.contains(hidden));
-            let visible: Vec<_> = full.tree.walk().filter(|(path, _)| !is_hidden(path)).collect();
-            prop_assert_eq!(restricted.tree.len(), visible.len() as u64);
-            assert_totals(restricted.tree.root());
-            for ((path, znode), (original_path, original)) in restricted.tree.walk().zip(visible) {
-                prop_assert_eq!(&path, &original_path);
-                let is_masked = path.segments().any(|name| name == masked);
-                prop_assert_eq!(znode.data(), if is_masked { b"" } else { original.data() }, "{}", path);
-                if znode.child_count() != original.child_count() {
-                    prop_assert_eq!(znode.stat().num_children as usize, znode.child_count());
-                }
-            }
-            for path in views::lock_paths(&restricted, "", LockSort::Path) {
-                prop_assert!(!is_hidden(&path), "{}", path);
-            }
-        }
-    }
-}
-
 #[test]
 fn hidden_or_masked_holder_still_holds() {
     let mut zk = TestTree::default();
@@ -249,4 +208,49 @@ fn unrestricted_subtrees_are_shared() {
         ..NameRules::default()
     };
     assert!(zk.tree.restricted(&open, None).is_same(&zk.tree));
+}
+
+mod heavy {
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(300))]
+
+        #[test]
+        fn updated_restricted_revision_equals_new_one(
+            batches in vec(vec(change(), 1..12), 1..6),
+            hidden in prop_oneof![Just("s"), Just("leases"), Just("-lock-"), Just("0000000001")],
+            masked in prop_oneof![Just("a"), Just("s"), Just("locks")],
+            at in path(),
+        ) {
+            let rules = NameRules { hidden, masked, ..NameRules::default() };
+            let mut tree = Tree::default();
+            let mut full = Arc::new(Revision::first(info(ClusterStatus::Scanning), Timestamp(0)));
+            let mut restricted = Revision::restricted(&full, &rules, None);
+            for batch in &batches {
+                apply(&mut tree, batch);
+                full = live(&full, &tree);
+                restricted = Revision::restricted(&full, &rules, Some(&restricted));
+                let expected = Revision::restricted(&full, &rules, None);
+                for view in views(&at) {
+                    prop_assert_eq!(view_content(&restricted, &view), view_content(&expected, &view), "{:?}", view);
+                }
+                let is_hidden = |path: &ZnodePath| path.segments().any(|name| name.contains(hidden));
+                let visible: Vec<_> = full.tree.walk().filter(|(path, _)| !is_hidden(path)).collect();
+                prop_assert_eq!(restricted.tree.len(), visible.len() as u64);
+                assert_totals(restricted.tree.root());
+                for ((path, znode), (original_path, original)) in restricted.tree.walk().zip(visible) {
+                    prop_assert_eq!(&path, &original_path);
+                    let is_masked = path.segments().any(|name| name == masked);
+                    prop_assert_eq!(znode.data(), if is_masked { b"" } else { original.data() }, "{}", path);
+                    if znode.child_count() != original.child_count() {
+                        prop_assert_eq!(znode.stat().num_children as usize, znode.child_count());
+                    }
+                }
+                for path in views::lock_paths(&restricted, "", LockSort::Path) {
+                    prop_assert!(!is_hidden(&path), "{}", path);
+                }
+            }
+        }
+    }
 }

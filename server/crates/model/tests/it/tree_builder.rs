@@ -63,28 +63,6 @@ fn copy_of(tree: &Tree) -> Tree {
     copy
 }
 
-proptest! {
-    #![proptest_config(ProptestConfig::with_cases(1_000))]
-
-    #[test]
-    fn built_tree_equals_source(changes in vec(change(), 0..40), later in vec(change(), 0..12), seed in any::<u64>()) {
-        let before = tree_of(&changes);
-        let mut after = before.clone();
-        apply(&mut after, &later);
-
-        let built = read(&before, &copy_of(&after), seed);
-        prop_assert_eq!(diff(&before, &built), diff(&before, &after));
-        prop_assert_eq!(diff(&built, &after), vec![]);
-        assert_totals(built.root());
-        prop_assert!(read(&after, &copy_of(&after), seed).is_same(&after), "an unchanged tree is shared completely");
-
-        let packed = after.repacked();
-        prop_assert_eq!(diff(&packed, &after), vec![]);
-        assert_totals(packed.root());
-        prop_assert!(after.walk().all(|(path, znode)| packed.get(&path).is_some_and(|own| !std::ptr::eq(own, znode))));
-    }
-}
-
 #[test]
 fn large_directory_is_mostly_shared() {
     let path = |n: usize| at(&format!("/d/n{n:05}"));
@@ -110,4 +88,30 @@ fn large_directory_is_mostly_shared() {
     });
     assert_eq!(shared.count(), 4_999);
     assert_eq!(diff(&built, &after), vec![]);
+}
+
+mod heavy {
+    use super::*;
+
+    proptest! {
+        #![proptest_config(ProptestConfig::with_cases(1_000))]
+
+        #[test]
+        fn built_tree_equals_source(changes in vec(change(), 0..40), later in vec(change(), 0..12), seed in any::<u64>()) {
+            let before = tree_of(&changes);
+            let mut after = before.clone();
+            apply(&mut after, &later);
+
+            let built = read(&before, &copy_of(&after), seed);
+            prop_assert_eq!(diff(&before, &built), diff(&before, &after));
+            prop_assert_eq!(diff(&built, &after), vec![]);
+            assert_totals(built.root());
+            prop_assert!(read(&after, &copy_of(&after), seed).is_same(&after), "an unchanged tree is shared completely");
+
+            let packed = after.repacked();
+            prop_assert_eq!(diff(&packed, &after), vec![]);
+            assert_totals(packed.root());
+            prop_assert!(after.walk().all(|(path, znode)| packed.get(&path).is_some_and(|own| !std::ptr::eq(own, znode))));
+        }
+    }
 }

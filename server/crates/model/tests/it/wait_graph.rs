@@ -635,59 +635,63 @@ fn pending_lease_and_its_waiter_count_once() {
 /// Far above the processor time on a slow machine. It is meant to catch a quadratic algorithm, not to measure speed.
 const MAX_ANALYSIS_TIME: Duration = Duration::from_secs(15);
 
-#[test]
-fn wait_analysis_handles_ten_thousand_locks() {
-    let mut zk = TestTree::default();
-    for lock in 0..5_000 {
-        // Each session holds one lock and waits for the next one.
-        zk.kazoo(&format!("/chain/{lock:05}"), &[lock + 2, lock + 1]);
+mod heavy {
+    use super::*;
+
+    #[test]
+    fn deadlock_of_ten_thousand_sessions_is_found() {
+        let mut zk = TestTree::default();
+        for lock in 0..10_000 {
+            zk.go(
+                &format!("/l/{lock:05}"),
+                &[lock + 1, (lock + 1) % 10_000 + 1],
+            );
+        }
+
+        let revision = zk.revision();
+        let found = within_cpu_time(MAX_ANALYSIS_TIME, "the deadlocks", || deadlocks(&revision));
+        let [deadlock] = found.try_into().unwrap();
+        assert_eq!(deadlock.members.len(), 10_000);
+        assert!(deadlock.victim.is_some());
     }
 
-    for lock in 0..5_000 {
-        zk.kazoo(
-            &format!("/single/{lock:05}"),
-            &[100_000 + lock, 200_000 + lock],
+    #[test]
+    fn wait_analysis_handles_ten_thousand_locks() {
+        let mut zk = TestTree::default();
+        for lock in 0..5_000 {
+            // Each session holds one lock and waits for the next one.
+            zk.kazoo(&format!("/chain/{lock:05}"), &[lock + 2, lock + 1]);
+        }
+
+        for lock in 0..5_000 {
+            zk.kazoo(
+                &format!("/single/{lock:05}"),
+                &[100_000 + lock, 200_000 + lock],
+            );
+        }
+
+        let sessions: Vec<i64> = (300_000..305_001).collect();
+        zk.kazoo("/crowd", &sessions);
+        let revision = zk.revision();
+        let graph = within_cpu_time(MAX_ANALYSIS_TIME, "the wait graph", || {
+            views::waits(&revision)
+        });
+        assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
+        assert_eq!(
+            graph.left_out as usize,
+            5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS
         );
-    }
-
-    let sessions: Vec<i64> = (300_000..305_001).collect();
-    zk.kazoo("/crowd", &sessions);
-    let revision = zk.revision();
-    let graph = within_cpu_time(MAX_ANALYSIS_TIME, "the wait graph", || {
-        views::waits(&revision)
-    });
-    assert_eq!(graph.sessions.len(), WaitGraph::MAX_SESSIONS);
-    assert_eq!(
-        graph.left_out as usize,
-        5_001 + 10_000 + 5_001 - WaitGraph::MAX_SESSIONS
-    );
-    assert_eq!(
-        blocked_total(&revision, 5_001),
-        5_000,
-        "the last session of the chain"
-    );
-    assert_eq!(
-        views::lock(&revision, &at("/crowd"), 1)
-            .unwrap()
-            .blocked_total,
-        5_000
-    );
-    assert_eq!(graph.deadlocks, []);
-}
-
-#[test]
-fn deadlock_of_ten_thousand_sessions_is_found() {
-    let mut zk = TestTree::default();
-    for lock in 0..10_000 {
-        zk.go(
-            &format!("/l/{lock:05}"),
-            &[lock + 1, (lock + 1) % 10_000 + 1],
+        assert_eq!(
+            blocked_total(&revision, 5_001),
+            5_000,
+            "the last session of the chain"
         );
+        assert_eq!(
+            views::lock(&revision, &at("/crowd"), 1)
+                .unwrap()
+                .blocked_total,
+            5_000
+        );
+        assert_eq!(graph.deadlocks, []);
     }
-
-    let revision = zk.revision();
-    let found = within_cpu_time(MAX_ANALYSIS_TIME, "the deadlocks", || deadlocks(&revision));
-    let [deadlock] = found.try_into().unwrap();
-    assert_eq!(deadlock.members.len(), 10_000);
-    assert!(deadlock.victim.is_some());
 }
