@@ -44,27 +44,35 @@ demo:
 demo-frontend:
 	MAKEFLAGS= nice -n 1 $(CARGO_TARGET_DIR)/debug/bundle --quick
 
-# Optimising these two crates takes over a minute, and the demo's tree is small.
 demo-server:
-	MAKEFLAGS= cargo build --locked --bin zooscope $(foreach crate,model replay,--config profile.dev.package.zooscope-$(crate).opt-level=0)
+	MAKEFLAGS= cargo build --locked --bin zooscope
 
 # The tiers of tests, see tests/README.md. The tests wait for a third of their time or more, so three share two cores.
 THREADS := $(shell expr $(CORES) \* 3 / 2)
-TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked --no-fail-fast --workspace
+# All tiers but `test` optimise the model.
+CONFIG := --config .cargo/optimised.toml
+TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked $(CONFIG) --no-fail-fast --workspace
 
 ## test: run the unit tests, and the integration tests with ZooKeeper
-# Needs no root. These wait for half of their time.
+# Needs no root. These wait for half of their time. With HEAVY=1, as in CI, it includes `test-heavy` and uses its build.
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
+test snapshots: CONFIG := $(if $(HEAVY),$(CONFIG))
 test:
 	.ci/install test
-	cargo build --locked --workspace --bin zooscope --tests
-	$(TEST)
+	cargo build --locked $(CONFIG) --workspace --bin zooscope --tests
+	$(TEST) $(if $(HEAVY),,-- --skip heavy::)
+
+## test-heavy: run the unit tests that need optimised code
+test-heavy:
+	.ci/install test
+	$(TEST) --tests heavy::
 
 ## snapshots: renew the snapshots and the generated files
 # The server contains the schemas, so they come first.
 snapshots: export INSTA_UPDATE := always
 snapshots:
-	$(TEST) --lib schema_file_is_current
+	.ci/install test
+	$(TEST) --tests schema_file_is_current
 	$(MAKE) --no-print-directory test
 
 ## test-browser: test the frontend in Chromium
@@ -72,7 +80,7 @@ snapshots:
 test-browser test-ecosystem: test-%:
 	.ci/install $*
 	cargo bundle
-	cargo build --locked --bin zooscope
+	cargo build --locked $(CONFIG) --bin zooscope
 	$(TEST) --test $*
 
 ## test-applications-short: replay the recordings of real applications
@@ -80,7 +88,7 @@ test-browser test-ecosystem: test-%:
 test-applications test-applications-short: THREADS := 4
 test-applications-short:
 	.ci/install applications-short
-	cargo build --locked --bin zooscope
+	cargo build --locked $(CONFIG) --bin zooscope
 	$(TEST) --test applications -- --skip runs::
 
 ## test-applications: run real applications beside the console
@@ -91,11 +99,11 @@ test-applications-short:
 ## test-packages: test the packages of a debug build; needs root
 test-actions test-problems test-servers test-applications test-campaigns test-packages: test-%:
 	.ci/install $*
-	cargo build --locked --bin zooscope
+	cargo build --locked $(CONFIG) --bin zooscope
 	$(TEST) --test $*
 
 ## test-all: run all of these tiers
-test-all: test test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
+test-all: test test-heavy test-actions test-problems test-servers test-ecosystem test-applications test-campaigns test-browser test-packages
 
 ## test-platforms: test the builds for ARM and Windows, and lint for macOS
 # Other systems, as far as Linux can run them. It builds the server three times, so it is not part of `make test-all`.
@@ -281,7 +289,7 @@ soak:
 	[ -z "$$failed" ] || { echo "!! failed:$$failed" >&2; exit 1; }
 
 debug-for-soak:
-	cargo build --locked --bin zooscope
+	cargo build --locked $(CONFIG) --bin zooscope
 
 # SOAK_BINARY names a finished release binary, which saves this build. No part needs the frontend.
 release-for-soak:
@@ -383,5 +391,5 @@ bench:
 pictures:
 	.ci/install browser
 	cargo bundle
-	cargo build --locked --bin zooscope
-	cargo test --locked --workspace --test pictures
+	cargo build --locked $(CONFIG) --bin zooscope
+	cargo test --locked $(CONFIG) --workspace --test pictures

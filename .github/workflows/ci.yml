@@ -42,6 +42,7 @@ jobs:
           - { target: check-advisories, conda: true }
           - { target: check-workflow, conda: true }
           - { target: test, cache: server }
+          - { target: test-heavy, cache: server }
           - { target: test-actions, cache: server }
           - { target: test-problems, cache: server }
           - { target: test-servers, cache: server }
