@@ -206,7 +206,7 @@ compile:
 	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 compile-frontend compile-server
 
 compile-frontend:
-	MAKEFLAGS= nice -n 3 cargo bundle --release
+	MAKEFLAGS= cargo bundle --release
 
 compile-server:
 	MAKEFLAGS= $(RELEASE) --lib

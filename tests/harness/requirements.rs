@@ -127,8 +127,6 @@ pub fn binary() -> PathBuf {
         .map(|profile| profile.join("zooscope"));
 
     binary.filter(|binary| binary.is_file()).unwrap_or_else(|| {
-        panic!(
-            "the console is not built: `cargo build --bin zooscope` first, or run `make test`"
-        )
+        panic!("the console is not built: `cargo build --bin zooscope` first, or run `make test`")
     })
 }
