@@ -31,7 +31,7 @@ use std::any::Any;
 use std::sync::Arc;
 use std::time::Duration;
 
-use axum::extract::{DefaultBodyLimit, State};
+use axum::extract::State;
 use axum::http::StatusCode;
 use axum::middleware::{from_extractor_with_state, from_fn_with_state};
 use axum::response::{IntoResponse, Response};
@@ -462,8 +462,6 @@ pub fn router(console: Console) -> Router {
         .merge(routes.probes.router)
         .fallback(assets::asset)
         .method_not_allowed_fallback(method_not_allowed)
-        // `extractors::Body` has its own limit.
-        .layer(DefaultBodyLimit::disable())
         .layer(from_fn_with_state(app.clone(), key_link::check_key))
         .layer(from_fn_with_state(app.clone(), middleware::identify))
         .layer(from_fn_with_state(app.clone(), middleware::check_origin))
