@@ -32,7 +32,7 @@ help:
 ## demo: start a private ensemble, real clients and the console
 # The server is that of the tests if Maven is installed, and Debian's otherwise.
 demo:
-	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes 10 to 15 minutes on 2 cores. This machine has $(CORES)."
+	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes 10 to 12 minutes on 2 cores. This machine has $(CORES)."
 	.ci/install demo
 	cargo build --locked --bin bundle
 	$(MAKE) --no-print-directory --jobs=2 AT_ONCE=1 demo-frontend demo-server
