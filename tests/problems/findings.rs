@@ -254,7 +254,7 @@ async fn watchers_are_unknown_without_wchp() {
     let watchers = wait_for_watchers(&fixture.console, "/zookeeper").await;
     assert!(!watchers.is_complete);
     let problem = watchers.missing[0].problem_text().unwrap();
-    assert!(problem.contains("`wchp`: not allowed"), "{problem}");
+    assert!(problem.contains("reach the AdminServer"), "{problem}");
 }
 
 async fn wait_for_watchers(console: &Console, path: &str) -> Watchers {

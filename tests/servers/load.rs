@@ -114,11 +114,7 @@ async fn clients_are_summed_up_by_host() {
 
             let refused = count_watches(&blind).await.watches.unwrap();
             assert_eq!(refused.summary(|number| number.to_string()), None);
-            assert!(
-                refused
-                    .whitelist()
-                    .is_some_and(|line| line.contains("wchp"))
-            );
+            assert!(refused.caveats(|number| number.to_string())[0].contains("AdminServer"));
         }
     };
 

@@ -12,7 +12,8 @@ use zooscope_protocol::ensemble::{CheckResult, Ensemble, EnsembleHealth, HealthC
 
 use self::health::{Health, UNKNOWN_HEALTH};
 use crate::components::{
-    Icon, config_line, dynamic, error_state, finding_list, icon, skeleton, span_control, when,
+    Icon, config_line, dynamic, error_state, finding_list, icon, prose, skeleton, span_control,
+    when,
 };
 use crate::memo::memo;
 use crate::router::{Page, Router};
@@ -170,10 +171,15 @@ fn checks(health: Health) -> AnyView {
         ))
     };
 
+    let pauses = memo(move |_| health.with(Ensemble::pauses).unwrap_or_default());
+    let pause =
+        |line: &String| view! { <p class="soft" data-testid="paused-queries">{prose(line)}</p> };
+
     view! {
         <div class="health-checks">
             {when(move || !passed.read().is_empty(), fold)}
             {when(move || !others.read().is_empty(), move || list("Failed and incomplete checks", others))}
+            {dynamic(move || pauses.read().iter().map(pause).collect_view())}
             {dynamic(setting)}
         </div>
     }

@@ -6,6 +6,7 @@ mod holds;
 pub(super) mod mark;
 
 use leptos::prelude::*;
+use zooscope_protocol::ensemble::UnknownWatches;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
@@ -139,6 +140,11 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
     let own_path = path.clone();
     let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
 
+    let unknown_watches =
+        memo(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
+    let watches_note =
+        |note: String| view! { <p class="quiet footnote" data-testid="unknown-watches">{note}</p> };
+
     view! {
         {lanes_panel(state, path, options)}
         <div class="lock-panels">
@@ -147,6 +153,7 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
             {remedies::remedy_section(state.line, path)}
             {when(move || has_holds() && is_free(), no_options)}
         </div>
+        {dynamic(move || unknown_watches.get().map(watches_note))}
         {when(move || has_holds() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
     }
     .into_any()

@@ -35,7 +35,8 @@ pub const NO_SUCH_PROBLEM: &str = "This problem was not found. Very brief proble
 pub const NO_PROBLEMS_BODY: &str =
     "Problems with locks, queues and the ensemble appear here, and stay after they have ended.";
 pub const PROBLEMS_NOT_LIVE: &str = "No live data. Lock and queue problems may be out of date.";
-pub const PROBLEM_UNCONFIRMED: &str = "Not detected now. It is resolved if it stays away.";
+pub const PROBLEM_UNCONFIRMED: &str =
+    "Not detected now. It is resolved once the console sees that it stays away.";
 pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may still exist.";
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 

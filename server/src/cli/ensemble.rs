@@ -8,6 +8,7 @@ use zooscope_protocol::ensemble::{
     ClientHost, ClientHosts, Ensemble, EnsembleServer, HostSort, WatchCount, WatchedDirectory,
     WatchingSession,
 };
+use zooscope_protocol::notice::FORCED_COUNT;
 use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
 
 use super::client::{Client, ConnectionFlags, Json};
@@ -27,6 +28,9 @@ pub(crate) struct EnsembleFlags {
     /// List the sessions and directories with the most watches, which is costly for the servers.
     #[arg(long)]
     watches: bool,
+    /// Count more than 20,000 watches, although a server may then apply no write for three seconds.
+    #[arg(long, requires = "watches")]
+    force: bool,
     /// Print the JSON of the API on one line.
     #[arg(long)]
     json: bool,
@@ -62,6 +66,7 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
 async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Failure> {
     let mut request = ClientHostsRequest {
         watches: flags.watches,
+        force: flags.force,
         sort: if flags.watches {
             HostSort::Watches
         } else {
@@ -141,9 +146,11 @@ fn watch_report(count: &WatchCount) -> String {
         report += &format!("\n{}\n", watch_tables(count));
     }
 
-    let whitelist = count.whitelist().map(whitelist_note);
-    let caveats = count.caveats(|number| number.to_string()).into_iter();
-    report.extend(caveats.map(|note| paragraph(&note)).chain(whitelist));
+    let mut notes = count.caveats(|number| number.to_string());
+    if count.can_be_forced() {
+        notes.push(format!("{FORCED_COUNT} To count anyway, add --force."));
+    }
+    report.extend(notes.iter().map(|note| paragraph(note)));
     report
 }
 
@@ -258,6 +265,7 @@ fn notes(ensemble: &Ensemble) -> String {
         Some(paragraph(&format!("{}: {advice}", server.name)))
     });
 
+    let pauses = ensemble.pauses().into_iter().map(|line| paragraph(&line));
     let whitelist = ensemble.whitelist.as_deref().map(whitelist_note);
 
     let figures = ensemble.console.figures().map(|figure| {
@@ -274,6 +282,6 @@ fn notes(ensemble: &Ensemble) -> String {
     });
     let load = paragraph("Cost of this console:") + &figures.concat();
 
-    let notes = findings.chain(blind_spots).chain(whitelist);
+    let notes = findings.chain(blind_spots).chain(pauses).chain(whitelist);
     notes.chain([load]).collect()
 }

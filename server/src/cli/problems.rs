@@ -91,7 +91,7 @@ fn painted(level: Severity) -> String {
 fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> String {
     let label = match problem.state {
         ProblemState::Open => painted(problem.finding.severity),
-        ProblemState::Unconfirmed => Tone::Muted.paint("recovering"),
+        ProblemState::Unconfirmed => Tone::Muted.paint("unconfirmed"),
         ProblemState::Unwatched => Tone::Muted.paint("unwatched"),
         ProblemState::Resolved => Tone::Muted.paint("resolved"),
     };

@@ -67,7 +67,7 @@ fn describe_problem(problem: &ProblemRow, now: Timestamp) -> String {
 fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
     let state = match problem.state {
         ProblemState::Open => "still open",
-        ProblemState::Unconfirmed => "recovering",
+        ProblemState::Unconfirmed => "unconfirmed",
         ProblemState::Unwatched => "no longer watched, so it may still exist",
         ProblemState::Resolved if problem.has_returned => "resolved, but it came back later",
         ProblemState::Resolved => "resolved",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{ClientHost, ClientHosts, HostSort};
+use zooscope_protocol::ensemble::{ClientHost, ClientHosts, HostSort, WatchLimit};
 use zooscope_protocol::request::ClientHostsRequest;
 
 use super::watches::watches_panel;
@@ -36,7 +36,7 @@ static ORDERS: [UrlOption<HostSort>; 3] = [
 pub(super) fn client_panels() -> AnyView {
     let router = expect_context::<Router>();
     let shows_all = RwSignal::new(false);
-    let is_counting = RwSignal::new(false);
+    let requested_count = RwSignal::new(None);
 
     let key = move || {
         Some((
@@ -46,15 +46,17 @@ pub(super) fn client_panels() -> AnyView {
         ))
     };
     let clients = use_fetch(key, move |(cluster, sort, shows_all)| async move {
+        let watch_limit = requested_count.try_get_untracked().flatten();
         let request = ClientHostsRequest {
-            watches: is_counting.try_get_untracked().unwrap_or_default(),
+            watches: watch_limit.is_some(),
+            force: watch_limit == Some(WatchLimit::Forced),
             sort,
             limit: Some(if shows_all { MAX_HOSTS } else { FIRST_HOSTS }),
         };
 
         let answer = api::read(&cluster, &request).await;
         if request.watches {
-            is_counting.try_set(false);
+            requested_count.try_set(None);
         }
         answer
     });
@@ -108,7 +110,7 @@ pub(super) fn client_panels() -> AnyView {
             {dynamic(table)}
             <div class="server-notes panel-body soft">{dynamic(caveats)} {dynamic(setting)}</div>
         </section>
-        {watches_panel(clients, is_counting)}
+        {watches_panel(clients, requested_count)}
     }
     .into_any()
 }

@@ -1,30 +1,37 @@
 //! The sessions and directories with the most watches. They are counted only on a click, because that is costly for a server.
 
 use leptos::prelude::*;
-use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{ClientHosts, WatchCount, WatchedDirectory, WatchingSession};
+use zooscope_protocol::ensemble::{
+    ClientHosts, WatchCount, WatchLimit, WatchedDirectory, WatchingSession,
+};
+use zooscope_protocol::notice::FORCED_COUNT;
+use zooscope_protocol::{Role, SessionId};
 
 use crate::browser::set_focus;
-use crate::components::{config_line, dynamic, guarded_button, path_text, prose, short_time};
+use crate::components::{dynamic, guarded_button, path_text, prose, short_time, when};
 use crate::format::{UNKNOWN, format_number, identity_name, or_unknown};
 use crate::memo::memo;
 use crate::router::{PANEL, Page, Router, WATCHES_PANEL};
-use crate::state::Fetch;
+use crate::state::{CurrentUser, Fetch};
 
-const COST: &str = "A count finds the sessions and directories with the most watches. It is costly: each server in turn lists all \
-    its watches, which can delay its clients for a second or two.";
+const COST: &str = "A count finds the sessions and directories with the most watches. Each server in turn lists all its watches, \
+    unless it has so many that its clients would notice.";
 const PAUSE: &str = "A count can delay clients, so the servers are asked at most every 30 seconds.";
 
-/// `is_requested` makes the next request of `clients` start a count.
-pub(super) fn watches_panel(clients: Fetch<ClientHosts>, is_requested: RwSignal<bool>) -> AnyView {
+/// `requested` makes the next request of `clients` start a count.
+pub(super) fn watches_panel(
+    clients: Fetch<ClientHosts>,
+    requested: RwSignal<Option<WatchLimit>>,
+) -> AnyView {
     let count = memo(move |_| clients.last_value(|clients| clients.watches.clone())?);
     let is_counting = memo(move |_| {
-        is_requested.get() || clients.value(|clients| clients.is_counting_watches) == Some(true)
+        requested.get().is_some()
+            || clients.value(|clients| clients.is_counting_watches) == Some(true)
     });
 
-    let start = move || {
+    let start = move |limit| {
         if !is_counting.get_untracked() {
-            is_requested.set(true);
+            requested.set(Some(limit));
             clients.refetch();
         }
     };
@@ -42,6 +49,7 @@ pub(super) fn watches_panel(clients: Fetch<ClientHosts>, is_requested: RwSignal<
         let count = count.get().filter(|count| count.total > 0)?;
         Some(untrack(|| (session_table(&count), directory_table(&count))))
     };
+    let can_be_forced = move || count.read().as_ref().is_some_and(WatchCount::can_be_forced);
     let notes = move || match &*count.read() {
         Some(count) => notes(count),
         None => view! { <p>{COST}</p> }.into_any(),
@@ -54,11 +62,25 @@ pub(super) fn watches_panel(clients: Fetch<ClientHosts>, is_requested: RwSignal<
                 <span class="quiet">{dynamic(summary)}</span>
                 <span class="spacer"></span>
                 <span class="quiet" role="status">{dynamic(state)}</span>
-                {guarded_button("count-watches", "Count watches", refusal, start)}
+                {guarded_button("count-watches", "Count watches", refusal, move || start(WatchLimit::AdminServer))}
             </header>
             {dynamic(tables)}
-            <div class="server-notes panel-body soft">{dynamic(notes)}</div>
+            <div class="server-notes panel-body soft">{dynamic(notes)} {when(can_be_forced, move || force_offer(start))}</div>
         </section>
+    }
+    .into_any()
+}
+
+fn force_offer(start: impl Fn(WatchLimit) + 'static) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let refusal = move || {
+        let is_viewer = user.with(|user| user.role) < Some(Role::Operator);
+        is_viewer.then(|| "Only operators can force a count.".to_owned())
+    };
+
+    view! {
+        <p role="alert"><strong>{FORCED_COUNT}</strong></p>
+        <p>{guarded_button("force-count", "Count anyway", refusal, move || start(WatchLimit::Forced))}</p>
     }
     .into_any()
 }
@@ -84,11 +106,8 @@ fn focus_if_linked(clients: Fetch<ClientHosts>) -> NodeRef<leptos::html::Section
 fn notes(count: &WatchCount) -> AnyView {
     let note = |sentence: &String| view! { <p>{prose(sentence)}</p> };
     let caveats = count.caveats(format_number);
-    let setting = count
-        .whitelist()
-        .map(|line| config_line("The count needs this line in zoo.cfg:", line));
 
-    view! { {caveats.iter().map(note).collect_view()} {setting} <p>{PAUSE}</p> }.into_any()
+    view! { {caveats.iter().map(note).collect_view()} <p>{PAUSE}</p> }.into_any()
 }
 
 fn session_table(count: &WatchCount) -> AnyView {

@@ -1,7 +1,6 @@
 //! The sessions that watch a znode, such as the clients that wait at a barrier.
 
 use leptos::prelude::*;
-use zooscope_protocol::session::SourceProblemCode;
 use zooscope_protocol::znode::{Watcher, Watchers};
 use zooscope_protocol::{SessionSource, View, ZnodePath};
 
@@ -82,20 +81,11 @@ fn watcher_row(watcher: &Watcher) -> AnyView {
 #[derive(Clone, PartialEq)]
 struct Limits {
     headline: &'static str,
-    link: &'static str,
     reasons: Vec<String>,
 }
 
 impl Limits {
     fn of(watchers: &Watchers) -> Self {
-        let mut problems = watchers.missing.iter().flat_map(|source| &source.problems);
-        let needs_setting = problems.any(|problem| {
-            matches!(
-                problem.code(),
-                SourceProblemCode::WordsNotAllowed | SourceProblemCode::WordsTurnedOff
-            )
-        });
-
         let mut reasons: Vec<String> = watchers.missing.iter().map(unavailable_reason).collect();
         if !watchers.is_complete && watchers.missing.is_empty() {
             reasons.push(UNKNOWN_SERVERS.to_owned());
@@ -108,11 +98,6 @@ impl Limits {
                 0 => "Watchers unavailable.",
                 _ => "Some watchers are unavailable.",
             },
-            link: if needs_setting {
-                "How to enable"
-            } else {
-                "Details"
-            },
             reasons,
         }
     }
@@ -120,10 +105,7 @@ impl Limits {
 
 fn unavailable_reason(source: &SessionSource) -> String {
     let explanation = source.problem_text().unwrap_or_default();
-    format!(
-        "Watchers on {} are unavailable. {explanation}",
-        source.server
-    )
+    format!("{}: {explanation}", source.server)
 }
 
 fn limits_note(limits: Limits) -> AnyView {
@@ -131,7 +113,7 @@ fn limits_note(limits: Limits) -> AnyView {
 
     view! {
         <details class="quiet footnote detection" data-testid="watcher-limits">
-            <summary>{limits.headline} " " <span class="link">{limits.link}</span></summary>
+            <summary>{limits.headline} " " <span class="link">"Details"</span></summary>
             {limits.reasons.iter().map(reason).collect_view()}
         </details>
     }

@@ -63,7 +63,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
 
     problem_part(problem, state, move |(state, level)| match state {
         ProblemState::Open => level_pill(level),
-        ProblemState::Unconfirmed => unsure("Recovering", text::PROBLEM_UNCONFIRMED),
+        ProblemState::Unconfirmed => unsure("Unconfirmed", text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => unsure("Not watched", text::PROBLEM_UNWATCHED),
         ProblemState::Resolved => {
             view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()

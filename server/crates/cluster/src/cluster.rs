@@ -85,10 +85,12 @@ impl Cluster {
         );
         let recorder = Recorder::start(&options, &mirror, &demand, retention, tasks, stop);
 
+        let budget = Arc::default();
         let (poller, session_reports) = SessionPoller::new(
             &options,
             mirror.clone(),
             demand.clone(),
+            &budget,
             &services.session_queries,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
@@ -121,6 +123,7 @@ impl Cluster {
             demand.clone(),
             earlier,
             services.memory.clone(),
+            budget,
         );
         tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
 

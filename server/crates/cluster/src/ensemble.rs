@@ -11,6 +11,7 @@ mod hosts;
 mod lag;
 mod liveness;
 mod outage;
+mod pauses;
 mod quotas;
 mod roles;
 mod round;
@@ -31,7 +32,7 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use zooscope_host::clock::{self, ClockReading};
-use zooscope_protocol::ensemble::{CheckGap, Ensemble, EnsembleMark};
+use zooscope_protocol::ensemble::{CheckGap, Ensemble, EnsembleMark, WatchLimit};
 use zooscope_protocol::mirror_error::MirrorErrorCode;
 use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 
@@ -46,7 +47,7 @@ use crate::demand::Demand;
 use crate::memory::MemoryBudget;
 use crate::mirror::Mirror;
 use crate::options::Options;
-use crate::servers::{DetailsRequest, Sample, Sampler};
+use crate::servers::{DetailsRequest, QueryBudget, Sample, Sampler};
 use crate::zookeeper::{Error, SessionHandle};
 
 pub use self::hosts::HostReport;
@@ -121,8 +122,8 @@ impl EnsembleWatcher {
 
     /// The clients by host, with the last count of watches. Unless they are being queried already, it waits up to six seconds for the
     /// next round, and as long for a new count. However many callers ask, a server lists its connections at most every five seconds,
-    /// and its watches every thirty.
-    pub async fn client_hosts(&self, counts_watches: bool) -> HostReport {
+    /// and its watches every thirty. Without `watch_limit`, no count is started.
+    pub async fn client_hosts(&self, watch_limit: Option<WatchLimit>) -> HostReport {
         let (mut rounds, watches) = {
             let mut state = self.0.lock();
             state.hosts_requested_at = Some(Instant::now());
@@ -130,8 +131,8 @@ impl EnsembleWatcher {
         };
 
         drop(timeout(HOSTS_TIMEOUT, rounds.wait_for(Option::is_some)).await);
-        if counts_watches {
-            watches.request().await;
+        if let Some(limit) = watch_limit {
+            watches.request(limit).await;
         }
 
         let mut report = rounds.borrow().as_deref().cloned().unwrap_or_default();
@@ -146,6 +147,7 @@ impl EnsembleWatcher {
         demand: Demand,
         earlier: EarlierRun,
         memory: Arc<MemoryBudget>,
+        budget: Arc<QueryBudget>,
     ) {
         let disks = DiskWatch::new(options.thresholds.unpurged, &earlier.ensemble);
         let liveness = Liveness::resume(earlier.open.iter());
@@ -155,7 +157,7 @@ impl EnsembleWatcher {
         let watches = self.0.lock().watches.clone();
 
         tokio::join!(
-            self.watch_servers(&options, &mirror, &memory, evaluation),
+            self.watch_servers(&options, &mirror, &memory, &budget, evaluation),
             watches.run(options.access.connect.chroot(), &mirror),
             self.watch_quotas(options.access.connect.chroot(), &mirror),
             self.watch_listings(&mirror, &demand)
@@ -167,9 +169,10 @@ impl EnsembleWatcher {
         options: &Arc<Options>,
         mirror: &Mirror,
         memory: &MemoryBudget,
+        budget: &Arc<QueryBudget>,
         mut evaluation: Evaluation,
     ) {
-        let mut sampler = Sampler::new(options);
+        let mut sampler = Sampler::new(options, budget);
         let mut traffic = TrafficMeter::start(options.access.traffic.clone(), Instant::now());
         let mut ticks = clock::ticks(INTERVAL);
 
@@ -209,6 +212,7 @@ impl EnsembleWatcher {
                 unlisted: unlisted.unwrap_or(Err(CheckGap::Pending)),
             });
 
+            ensemble.paused = sampler.paused_queries();
             ensemble.console.traffic = traffic.read(Instant::now());
             ensemble.console.memory = Some(memory.usage());
 

@@ -32,7 +32,7 @@ pub struct Options {
     pub leave_out: LeaveOut,
     /// `None` if the AdminServer must not be used.
     pub admin: Option<AdminUrl>,
-    /// Whether session details may be queried with `cons`, `dump` and `wchp`.
+    /// Whether session details may be queried with `cons`, `dump` and, for few watches, `wchp`.
     pub four_letter_words: bool,
     /// Whether members are also queried at the addresses in `/zookeeper/config`, and not only at those of the connect string.
     pub learn_addresses: bool,

@@ -5,9 +5,10 @@
 //! libraries share, and before a forced release. The members of the ensemble are read from `/zookeeper/config` with each query for
 //! sessions.
 //!
-//! The [`Sampler`] uses the same members and clients to query the servers' statistics.
+//! The [`Sampler`] uses the same members and clients to query the servers' statistics. Both keep to one [`QueryBudget`].
 
 mod admin_server;
+mod budget;
 mod details;
 mod ensemble;
 #[cfg(test)]
@@ -35,8 +36,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{LockWatches, SessionReport, ZnodeWatches};
+use zooscope_protocol::ensemble::UnknownWatches;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::session::SourceProblem;
+use zooscope_protocol::session::{QueryError, SourceProblem};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 
 use crate::demand::{Demand, RequestedInfo};
@@ -48,6 +50,7 @@ use merge::SessionMerger;
 use responses::{OwnerFilter, WatchFilter, belongs_to_lock};
 use server::{OwnSession, ServerAnswer};
 
+pub(crate) use budget::QueryBudget;
 pub(crate) use details::{Details, DetailsRequest};
 pub(crate) use merge::MAX_TICK_MS;
 pub(crate) use responses::below_chroot;
@@ -60,9 +63,8 @@ pub(crate) use watch_list::{WatchList, WatchSource};
 pub(crate) const POLL_INTERVAL: Duration = Duration::from_secs(5);
 /// The shortest time between two queries for watches.
 pub const WATCHES_INTERVAL: Duration = Duration::from_secs(1);
-/// The shortest time between two queries for the owners of unreadable znodes. A slow `dump` gets a longer pause, by this factor.
+/// The shortest time between two queries for the owners of unreadable znodes.
 const OWNERS_INTERVAL: Duration = Duration::from_secs(1);
-const OWNERS_PAUSE_FACTOR: u32 = 10;
 /// The shortest time between two queries for the watches of directories that may be locks.
 const CANDIDATES_INTERVAL: Duration = Duration::from_secs(30);
 /// How often the watchers of a znode are queried again. A server lists all its watches to answer, and no action depends on these.
@@ -113,7 +115,7 @@ pub(crate) struct SessionPoller {
     /// The result of the query at `watches_at`.
     watches: BTreeMap<ZnodePath, LockWatches>,
     /// Why the watches of a server are unknown, by its name.
-    watch_errors: BTreeMap<String, SourceProblem>,
+    watch_errors: BTreeMap<String, QueryError>,
     znode_watches_at: Option<Instant>,
     znode_watches: ZnodeWatches,
     owners_at: Option<ClockReading>,
@@ -141,6 +143,7 @@ impl SessionPoller {
         options: &Arc<Options>,
         mirror: Mirror,
         demand: Demand,
+        budget: &Arc<QueryBudget>,
         counts: &Arc<QueryCounts>,
     ) -> (Self, watch::Receiver<Arc<SessionReport>>) {
         let (reports, receiver) = watch::channel(Arc::default());
@@ -149,7 +152,7 @@ impl SessionPoller {
             mirror,
             demand,
             reports,
-            ensemble: PolledEnsemble::new(options, counts),
+            ensemble: PolledEnsemble::new(options, budget, counts),
             own: None,
             answers: Vec::new(),
             merger: SessionMerger::default(),
@@ -299,6 +302,7 @@ impl SessionPoller {
                 .is_none_or(|at| at.instant.elapsed() >= MAX_AGE)
         {
             self.watches.clear();
+            self.watch_errors.clear();
             self.znode_watches = ZnodeWatches::default();
             self.reports.send_replace(Arc::default());
         }
@@ -321,6 +325,7 @@ impl SessionPoller {
         let is_old = |at: Option<Instant>| at.is_some_and(|at| at.elapsed() >= MAX_AGE);
         if is_old(self.watches_at) {
             self.watches.clear();
+            self.watch_errors.clear();
         }
         if is_old(self.znode_watches_at) {
             self.znode_watches = ZnodeWatches::default();
@@ -433,10 +438,10 @@ impl SessionPoller {
         };
 
         let missing_source = |answer: &ServerAnswer| {
-            let problems = if answer.can_list_watches() {
-                vec![found.errors.get(&answer.source.server)?.clone().into()]
-            } else {
-                answer.source.problems.clone()
+            let error = *found.errors.get(&answer.source.server)?;
+            let problems = match answer.check_can_list_watches() {
+                Err(QueryError::Unreachable) => answer.source.problems.clone(),
+                _ => vec![SourceProblem::WatchesUnknown { error }.into()],
             };
             Some(SessionSource {
                 problems,
@@ -493,9 +498,8 @@ impl SessionPoller {
             return;
         };
 
-        let started = Instant::now();
         let dump = self.ensemble.dump(source, &unreadable).await;
-        self.owners_interval = OWNERS_INTERVAL.max(started.elapsed() * OWNERS_PAUSE_FACTOR);
+        self.owners_interval = OWNERS_INTERVAL.max(self.ensemble.dump_debt(source));
 
         if let Some(dump) = dump {
             self.store_owners(dump.owners);
@@ -545,6 +549,9 @@ impl SessionPoller {
 
     fn publish(&self) {
         let dump = self.owners_source().and_then(|answer| answer.dump.as_ref());
+        let unknown = self.watch_errors.clone().into_iter();
+        let unknown = unknown.map(|(server, error)| UnknownWatches { server, error });
+
         self.reports.send_replace(Arc::new(SessionReport {
             at: self.sessions_at.map(|at| at.time).unwrap_or_default(),
             clients: self.clients.clone(),
@@ -556,6 +563,7 @@ impl SessionPoller {
                 .map(|answer| self.source(answer))
                 .collect(),
             watches: self.watches.clone(),
+            unknown_watches: unknown.collect(),
             znode_watches: self.znode_watches.clone(),
             owners: self.owners.1.clone(),
             owners_at: self.owners.0,
@@ -566,7 +574,7 @@ impl SessionPoller {
     /// The source of an answer, with everything that the console cannot learn from this server.
     fn source(&self, answer: &ServerAnswer) -> SessionSource {
         let mut source = answer.source.clone();
-        let watch_error = if source.problems.is_empty() && !self.watches.is_empty() {
+        let watch_error = if source.problems.is_empty() {
             self.watch_errors.get(&source.server)
         } else {
             None
@@ -582,7 +590,7 @@ impl SessionPoller {
         let lacks_members = *self.ensemble.membership() == Membership::Unknown;
 
         let more = [
-            watch_error.cloned(),
+            watch_error.map(|&error| SourceProblem::WatchesUnknown { error }),
             lacks_clock.then_some(SourceProblem::LocalSessions),
             lacks_members.then_some(SourceProblem::MembersUnknown),
         ];

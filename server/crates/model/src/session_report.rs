@@ -4,6 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
+use zooscope_protocol::ensemble::UnknownWatches;
 use zooscope_protocol::session::SourceProblemCode;
 use zooscope_protocol::{
     ClientInfo, SessionId, SessionSource, SourceKind, Timestamp, ZnodePath, Zxid,
@@ -22,6 +23,8 @@ pub struct SessionReport {
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.
     pub watches: BTreeMap<ZnodePath, LockWatches>,
+    /// The servers that `watches` lacks.
+    pub unknown_watches: Vec<UnknownWatches>,
     /// The watches on the requested single znodes. They are only shown, and are no evidence for a lock or a finding.
     pub znode_watches: ZnodeWatches,
     /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
@@ -63,8 +66,21 @@ impl SessionReport {
         self.clients.get(&session)?.client.as_deref()
     }
 
+    /// Whether connections or sessions are missing, because their queries are too costly for a server.
+    pub fn are_sessions_paused(&self) -> bool {
+        let mut problems = self.sources.iter().flat_map(|source| &source.problems);
+        problems.any(|problem| problem.code() == SourceProblemCode::QueriesPaused)
+    }
+
+    /// The same for watches.
+    pub fn are_watches_paused(&self) -> bool {
+        self.unknown_watches
+            .iter()
+            .any(|unknown| unknown.error.is_too_costly())
+    }
+
     /// Whether no server has listed its watches, or one has refused. `None` if they were not requested.
-    pub(crate) fn are_watches_hidden(&self) -> Option<bool> {
+    pub fn are_watches_hidden(&self) -> Option<bool> {
         let watches = self.watches.values().next()?;
         let mut problems = self.sources.iter().flat_map(|source| &source.problems);
         let has_failed =

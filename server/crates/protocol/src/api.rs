@@ -4,6 +4,7 @@ use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
+use crate::ensemble::UnknownWatches;
 use crate::fact::{Statement, Verbatim, fact};
 use crate::link::LinkTemplate;
 use crate::location::Location;
@@ -151,6 +152,9 @@ pub struct LockBody {
     /// Remedies for known causes of a stuck lock. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub fixes: Option<Vec<Remedy>>,
+    /// The servers that have not listed their watches. Absent in lists, and if there are none.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub unknown_watches: Vec<UnknownWatches>,
 }
 
 /// A queue with the age of its oldest item.
@@ -428,6 +432,7 @@ impl LockBody {
             detection_reason: detail.detection_reason,
             remedies: Some(detail.remedies),
             fixes: Some(detail.fixes),
+            unknown_watches: detail.unknown_watches,
             ..Self::at(lock, now)
         })
     }
@@ -445,6 +450,7 @@ impl LockBody {
             detection_reason: None,
             remedies: None,
             fixes: None,
+            unknown_watches: Vec::new(),
             held_ms: lock.held_since.map(|since| since.millis_until(now)),
             longest_wait_ms: lock.waiting_since.map(|since| since.millis_until(now)),
             lock,

@@ -8,6 +8,7 @@ use std::collections::{HashMap, HashSet};
 
 use serde::{Deserialize, Serialize};
 
+use crate::ensemble::UnknownWatches;
 use crate::fact::Statement;
 use crate::operation::Operation;
 use crate::problem::{Caveats, ProblemRow};
@@ -42,6 +43,7 @@ pub enum Delta {
         remedies: RowChanges<HolderRemedies>,
         /// Remedies for known causes of a stuck lock.
         fixes: Vec<Remedy>,
+        unknown_watches: Vec<UnknownWatches>,
     },
     /// Changes in a list of queues.
     Queues {
@@ -128,6 +130,7 @@ impl Delta {
                 detection_reason: b.detection_reason.clone(),
                 remedies: RowChanges::between(&a.remedies, &b.remedies),
                 fixes: b.fixes.clone(),
+                unknown_watches: b.unknown_watches.clone(),
             }),
             (Content::Queues(a), Content::Queues(b)) if a.sort == b.sort => Some(Self::Queues {
                 total: b.total,
@@ -203,11 +206,13 @@ impl Content {
                     detection_reason,
                     remedies,
                     fixes,
+                    unknown_watches,
                 },
             ) => {
                 detail.lock = Some(lock);
                 detail.detection_reason = detection_reason;
                 detail.fixes = fixes;
+                detail.unknown_watches = unknown_watches;
                 remedies.apply(&mut detail.remedies, |a, b| a.path.cmp(&b.path));
                 holders.apply(&mut detail.holders, Member::order);
                 waiters.apply(&mut detail.waiters, Member::order);

@@ -1,5 +1,7 @@
 //! The health of a cluster's ZooKeeper servers. Each `None` means that the value is unknown.
 
+use std::collections::BTreeMap;
+
 use serde::{Deserialize, Serialize};
 
 use crate::memory::MemoryUse;
@@ -8,13 +10,17 @@ use crate::{Finding, Timestamp};
 
 mod checks;
 mod load;
+mod queries;
 mod quorum;
 mod watches;
 
 pub use checks::{CheckGap, CheckResult, HealthCheck};
 pub use load::{ClientHost, ClientHosts, HostSort, LoadHistory, LoadSeries, Metric};
+pub use queries::{PauseCause, PausedQuery, StatusQuery};
 pub use quorum::QuorumRule;
-pub use watches::{MissingServer, WatchCount, WatchedDirectory, WatchingSession};
+pub use watches::{
+    UnknownWatches, MissingServer, WatchCount, WatchLimit, WatchedDirectory, WatchingSession,
+};
 
 /// Answer to `GET /clusters/C/ensemble`. The servers are queried every two seconds.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
@@ -34,6 +40,8 @@ pub struct Ensemble {
     pub checks: Vec<HealthCheck>,
     /// The line for `zoo.cfg` that allows the missing values and checks. `None` if no server refuses a query.
     pub whitelist: Option<String>,
+    /// The paused queries, by address. That is the name of a server, or a load balancer.
+    pub paused: BTreeMap<String, Vec<PausedQuery>>,
     pub console: ConsoleLoad,
 }
 

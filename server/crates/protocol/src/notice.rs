@@ -28,8 +28,8 @@ pub fn rollback(rollback: &Rollback) -> String {
     )
 }
 
-/// The line for `zoo.cfg` that allows every four-letter word that the console uses.
-pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump,wchs,wchp";
+/// The line for `zoo.cfg` that we advise. It lacks `wchp`, with which any client could stop the writes of a server.
+pub const WHITELIST: &str = "4lw.commands.whitelist=srvr,mntr,conf,cons,dirs,dump";
 
 /// Precedes [`WHITELIST`].
 pub const ADDRESSES_NEED_WHITELIST: &str = "Client addresses need this line in zoo.cfg:";
@@ -37,3 +37,6 @@ pub const ADDRESSES_NEED_WHITELIST: &str = "Client addresses need this line in z
 /// For a cluster with `allow_unencrypted_password`.
 pub const UNENCRYPTED_PASSWORD: &str =
     "The password for ZooKeeper travels unencrypted. Anybody on the network path can capture it.";
+
+/// Precedes the offer to force a count of watches.
+pub const FORCED_COUNT: &str = "A server applies no write while it lists its watches. With this many, its clients may wait for seconds.";

@@ -98,7 +98,11 @@ fact!(
         /// The server does not track the console's session, so its clock is unknown.
         LocalSessions,
         WatchesUnknown {
-            failure: FailedQuery,
+            error: QueryError,
+        },
+        /// The server runs, but these queries were too costly for it.
+        QueriesPaused {
+            failures: Vec<FailedQuery>,
         },
         /// The cluster's SOCKS proxy is down, or refuses the console.
         ProxyFailed,
@@ -168,8 +172,12 @@ fact!(
             max_mib: u64,
         },
         InvalidAnswer,
+        /// The query was not sent, because earlier ones were too costly for the server.
+        Paused,
+        /// The server was not asked to list them.
         TooManyWatches {
             count: u64,
+            limit: u64,
         },
         /// The cluster's SOCKS proxy is down, or refuses the console. The server was not reached.
         ProxyFailed,
@@ -179,6 +187,16 @@ fact!(
         LoadBalanced,
     }
 );
+
+impl QueryError {
+    /// Whether the query is paused, or has just earned a pause.
+    pub fn is_too_costly(self) -> bool {
+        matches!(
+            self,
+            Self::Timeout | Self::AnswerTooLong { .. } | Self::Paused
+        )
+    }
+}
 
 fact!(
     /// Where the console has the address of a server from.

@@ -236,7 +236,7 @@ prop_compose! {
         remedies in rows(holder_remedies(), |a, b| a.path.cmp(&b.path)),
         fixes in vec(remedy(), 0..2),
     ) -> LockDetail {
-        LockDetail { lock, holders, waiters, detection_reason: None, remedies, fixes }
+        LockDetail { lock, holders, waiters, detection_reason: None, remedies, fixes, unknown_watches: Vec::new() }
     }
 }
 

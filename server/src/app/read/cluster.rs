@@ -6,12 +6,12 @@ use strum::IntoEnumIterator as _;
 use zooscope_model::views::NamedHostsQuery;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
-use zooscope_protocol::ensemble::{ClientHosts, Ensemble};
+use zooscope_protocol::ensemble::{ClientHosts, Ensemble, WatchLimit};
 use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::request::{
     ClientHostsRequest, EnsembleRequest, EventsRequest, OversizeRequest, PermissionsRequest,
 };
-use zooscope_protocol::{Event, Refusal};
+use zooscope_protocol::{Event, Refusal, Role};
 
 use super::{Read, Source, check_limit};
 use crate::access::Permission;
@@ -32,10 +32,18 @@ impl Read for ClientHostsRequest {
             return Ok(ClientHosts::default());
         }
 
+        let watch_limit = match self.force {
+            true if source.context.principal.role < Role::Operator => {
+                return Err(ReadRefusal::CountNeedsOperator.into());
+            }
+            true => WatchLimit::Forced,
+            false => WatchLimit::AdminServer,
+        };
+
         let report = source
             .unredacted
             .ensemble()
-            .client_hosts(self.watches)
+            .client_hosts(self.watches.then_some(watch_limit))
             .await;
         let clients = report.clients.top(self.sort, limit);
 

@@ -122,13 +122,17 @@ impl Coverage {
         let knows_hosts = details.settings.value().is_some() && details.hosts.error().is_none();
         let gap = if statistics.needs_whitelist {
             CheckGap::NeedsMntr
+        } else if statistics.is_paused {
+            CheckGap::Paused
         } else {
             CheckGap::NotReported
         };
 
         match topic {
             CheckTopic::WriteSpeed if statistics.write_latencies.is_none() => Self::Partial(gap),
-            CheckTopic::Load if statistics.needs_whitelist => Self::Partial(gap),
+            CheckTopic::Load if statistics.needs_whitelist || statistics.is_paused => {
+                Self::Partial(gap)
+            }
             CheckTopic::ConnectionLimit
                 if statistics.refused_connections.is_none() && !knows_hosts =>
             {
@@ -141,6 +145,7 @@ impl Coverage {
             CheckTopic::DiskGrowth if !can_judge_disk => {
                 Self::Nothing(match details.disk_bytes.error() {
                     Some(QueryError::NotAllowed) => CheckGap::NeedsDirs,
+                    Some(error) if error.is_too_costly() => CheckGap::Paused,
                     Some(_) => CheckGap::NotReported,
                     None => CheckGap::Pending,
                 })

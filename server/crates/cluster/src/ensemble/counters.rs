@@ -11,7 +11,7 @@ use zooscope_protocol::finding::load::{
 use zooscope_protocol::{FindingFact, Timestamp};
 
 use super::round::Streak;
-use crate::servers::{Details, Failure, Sample};
+use crate::servers::{Details, Failure, Sample, Statistics};
 
 /// A counter that stands still for this long ends its finding. Clients retry more often.
 const QUIET_PERIOD: Duration = Duration::from_secs(15);
@@ -56,15 +56,9 @@ impl ServerCounters {
     pub(super) fn observe(&mut self, sample: &Sample, has_console: bool, now: ClockReading) {
         let statistics = sample.answer.as_ref().ok();
         self.has_answered |= statistics.is_some();
-        self.refusals
-            .observe(statistics.and_then(|found| found.refused_connections), now);
-        self.throttling
-            .observe(statistics.and_then(|found| found.throttled_requests), now);
-
-        let files = statistics.and_then(|found| found.open_files.zip(found.max_files));
-        let percent = files.and_then(|(open, max)| open.saturating_mul(100).checked_div(max));
-        self.few_files
-            .advance(percent >= Some(MAX_FILES_PERCENT), now);
+        if !statistics.is_some_and(|found| found.is_paused) {
+            self.observe_metrics(statistics, now);
+        }
 
         // If it has never answered, a proxy may block four-letter words.
         let is_closed = matches!(sample.answer, Err(Failure::Closed));
@@ -74,6 +68,18 @@ impl ServerCounters {
         let found = self.refused_host(&sample.details, now);
         let known_since = self.refused.take().map(|(since, _)| since);
         self.refused = found.map(|(since, host)| (known_since.unwrap_or(since), host));
+    }
+
+    fn observe_metrics(&mut self, statistics: Option<&Statistics>, now: ClockReading) {
+        self.refusals
+            .observe(statistics.and_then(|found| found.refused_connections), now);
+        self.throttling
+            .observe(statistics.and_then(|found| found.throttled_requests), now);
+
+        let files = statistics.and_then(|found| found.open_files.zip(found.max_files));
+        let percent = files.and_then(|(open, max)| open.saturating_mul(100).checked_div(max));
+        self.few_files
+            .advance(percent >= Some(MAX_FILES_PERCENT), now);
     }
 
     fn refused_host(

@@ -27,6 +27,7 @@ use super::expiry::SessionExpiry;
 use super::lag::{LeaderProgress, epoch};
 use super::liveness::Liveness;
 use super::outage::Outage;
+use super::pauses::KeptFindings;
 use super::roles::{HiddenLeader, mark_removed};
 use super::round::{Round, Streak};
 use super::slow_writes::SlowWrites;
@@ -58,6 +59,7 @@ pub(super) struct Evaluation {
     expiry: SessionExpiry,
     zxid: ZxidCounter,
     disks: DiskWatch,
+    kept: KeptFindings,
 }
 
 #[derive(Debug, Default)]
@@ -167,6 +169,7 @@ impl Evaluation {
 
         let count = census.count;
         let findings = self.findings(&servers, census.risk, &round);
+        let findings = self.kept.complete(findings, &round, count);
         let is_split_open = !round.are_distinct || self.split.is_suspected();
         let health = match health(&servers, count, &findings, &round) {
             EnsembleHealth::Healthy if is_split_open => EnsembleHealth::PartlyKnown,
@@ -211,9 +214,10 @@ impl Evaluation {
             servers,
             findings,
             checks,
+            paused: BTreeMap::new(),
         };
 
-        self.previous = Some(round);
+        self.previous = Some(round.with_totals_of(self.previous.as_ref()));
         (ensemble, marks)
     }
 

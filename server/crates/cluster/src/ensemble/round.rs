@@ -103,6 +103,21 @@ impl Round {
         }
     }
 
+    /// Carries the sums of `mntr` across a pause, so that the next answer gives the means for all of it.
+    pub(super) fn with_totals_of(mut self, previous: Option<&Self>) -> Self {
+        for sample in &mut self.samples {
+            if let Ok(statistics) = &mut sample.answer
+                && statistics.is_paused
+                && let Some(earlier) = previous.and_then(|round| round.statistics_of(&sample.name))
+            {
+                statistics.latencies = earlier.latencies;
+                statistics.write_latencies = earlier.write_latencies;
+                statistics.fsyncs = earlier.fsyncs;
+            }
+        }
+        self
+    }
+
     pub(super) fn statistics(&self) -> impl Iterator<Item = (&str, &Statistics)> {
         let samples = self.samples.iter();
         samples.filter_map(|sample| Some((sample.name.as_str(), sample.answer.as_ref().ok()?)))

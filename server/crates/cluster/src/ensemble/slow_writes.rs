@@ -205,6 +205,11 @@ fn write_ms(earlier: &Statistics, later: &Statistics, is_awaited: bool) -> Optio
     let is_slow = later.write_latencies.is_none()
         && was_ever_slow
         && estimated_latency_ms(earlier, later) >= Some(SLOW_MS);
+
+    // The estimate misses most slowdowns, so it must not overrule the sums from before a pause.
+    if !is_slow && later.is_paused && earlier.write_latencies.is_some() {
+        return None;
+    }
     has_written.then_some(if is_slow { SLOW_MS } else { 0 })
 }
 

@@ -550,3 +550,58 @@ fn growth_on_disk_outlasts_a_short_restart() {
     assert!(is_reported(20, 7));
     assert!(!is_reported(20, 5) && !is_reported(5, 7) && !is_reported(90, 7));
 }
+
+fn pause_metrics(samples: &mut [Sample]) {
+    samples[0].answer.as_mut().unwrap().is_paused = true;
+}
+
+/// `mntr` is answered once a minute. Each case has the lines of a sick and of a healthy server, for each of these minutes.
+#[test]
+fn pause_neither_hides_nor_ends_a_finding() {
+    type Lines = fn(u32, bool) -> String;
+    let cases: [(FindingCode, Lines); 3] = [
+        (FindingCode::FilesRunOut, |_, is_sick| {
+            let open = if is_sick { 99 } else { 9 };
+            format!("zk_open_file_descriptor_count\t{open}\nzk_max_file_descriptor_count\t100")
+        }),
+        (FindingCode::RequestsThrottled, |minute, _| {
+            format!("zk_throttled_ops\t{}", minute.min(5))
+        }),
+        (FindingCode::SlowWrites, |minute, _| {
+            format!(
+                "zk_cnt_fsynctime\t{minute}\nzk_sum_fsynctime\t{}",
+                minute.min(5) * 1_500
+            )
+        }),
+    ];
+
+    for (code, lines) in cases {
+        let mut servers = Servers::healthy();
+        for minute in 0..=6 {
+            let leader = format!("{LEADER}\n{}", lines(minute, minute < 6));
+            let found = codes(&servers.answer([&leader, FOLLOWER, FOLLOWER]));
+            match minute {
+                3..6 => assert_eq!(found, [code], "minute {minute}"),
+                6 => assert_eq!(found, []),
+                _ => {}
+            }
+
+            for _ in 0..29 {
+                let paused = servers.answer_with([LEADER, FOLLOWER, FOLLOWER], pause_metrics);
+                assert_eq!(codes(&paused), found, "{code} in minute {minute}");
+                assert_eq!(paused.servers[0].fsync_us, None);
+            }
+        }
+    }
+}
+
+#[test]
+fn server_is_lost_and_returns_during_a_pause() {
+    let mut servers = Servers::healthy();
+    servers.answer([LEADER, FOLLOWER, SILENT]);
+    let lost = servers.answer_with([LEADER, FOLLOWER, SILENT], pause_metrics);
+    assert!(codes(&lost).contains(&FindingCode::ServerUnavailable));
+
+    let returned = servers.answer_with([LEADER, FOLLOWER, FOLLOWER], pause_metrics);
+    assert_eq!(codes(&returned), []);
+}

@@ -124,6 +124,7 @@ impl UnlistedZnodes {
             // An old report was discarded.
             None if report.sources.is_empty() => return,
             None if is_refused => Some(CheckGap::NeedsDump),
+            None if report.are_sessions_paused() => Some(CheckGap::Paused),
             None => Some(CheckGap::NotReported),
             Some(_) => None,
         };

@@ -8,9 +8,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::ensemble::{ClientHosts, MissingServer};
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::session::{FailedQuery, QueryError};
+use zooscope_protocol::ensemble::{ClientHosts, UnknownWatches, WatchLimit};
+use zooscope_protocol::session::QueryError;
 
 use self::ranking::{Ranking, Scope};
 use crate::mirror::Mirror;
@@ -31,7 +30,8 @@ pub(super) struct WatchCounter(watch::Sender<State>);
 #[derive(Debug, Default)]
 struct State {
     sources: Sources,
-    is_counting: bool,
+    /// The limit of the running count.
+    running: Option<WatchLimit>,
     /// With the time at which it ended.
     last: Option<(Instant, Ranking)>,
 }
@@ -49,19 +49,25 @@ impl WatchCounter {
     }
 
     /// Starts a count unless one is running or recent, and waits up to six seconds for its end.
-    pub(super) async fn request(&self) {
-        self.0
-            .send_modify(|state| state.is_counting |= state.younger_than(MIN_PAUSE).is_none());
+    pub(super) async fn request(&self, limit: WatchLimit) {
+        self.0.send_modify(|state| {
+            // The operator's answer to the warning need not wait.
+            let is_confirmation =
+                |last: &Ranking| limit == WatchLimit::Forced && last.count.can_be_forced();
+            if state.younger_than(MIN_PAUSE).is_none_or(is_confirmation) {
+                state.running.get_or_insert(limit);
+            }
+        });
 
         let mut states = self.0.subscribe();
-        let end = states.wait_for(|state| !state.is_counting);
+        let end = states.wait_for(|state| state.running.is_none());
         drop(timeout(CALLER_TIMEOUT, end).await);
     }
 
     /// Adds the last count, unless it is too old.
     pub(super) fn add_to(&self, clients: &mut ClientHosts) {
         let state = self.0.borrow();
-        clients.is_counting_watches = state.is_counting;
+        clients.is_counting_watches = state.running.is_some();
 
         if let Some(ranking) = state.younger_than(MAX_AGE) {
             clients.watches = Some(ranking.count.clone());
@@ -75,39 +81,44 @@ impl WatchCounter {
         let mut states = self.0.subscribe();
 
         loop {
-            let request = states.wait_for(|state| state.is_counting && !state.sources.is_empty());
-            let Ok(sources) = request.await.map(|state| state.sources.clone()) else {
+            let request =
+                states.wait_for(|state| state.running.is_some() && !state.sources.is_empty());
+            let Ok((sources, Some(limit))) = request
+                .await
+                .map(|state| (state.sources.clone(), state.running))
+            else {
                 return;
             };
 
-            let ranking = count(sources, chroot, mirror).await;
+            let ranking = count(sources, limit, chroot, mirror).await;
             self.0.send_modify(|state| {
                 state.last = ranking.map(|ranking| (Instant::now(), ranking));
-                state.is_counting = false;
+                state.running = None;
             });
         }
     }
 }
 
 /// `None` if the runtime is shutting down.
-async fn count(sources: Sources, chroot: &ZnodePath, mirror: &Mirror) -> Option<Ranking> {
+async fn count(
+    sources: Sources,
+    limit: WatchLimit,
+    chroot: &ZnodePath,
+    mirror: &Mirror,
+) -> Option<Ranking> {
     let at = mirror.clock().now();
     let mut lists = Vec::new();
     let mut missing = Vec::new();
 
     for (server, source) in sources {
         let list = match source {
-            Ok(source) => source.list().await,
+            Ok(source) => source.list(limit).await,
             Err(error) => Err(error),
         };
 
         match list {
             Ok(list) => lists.push(list),
-            Err(error) => {
-                let command = Verbatim::new("wchp");
-                let failure = FailedQuery { command, error };
-                missing.push(MissingServer { server, failure });
-            }
+            Err(error) => missing.push(UnknownWatches { server, error }),
         }
     }
 

@@ -152,7 +152,10 @@ impl Incidents {
                 continue;
             };
 
-            let needs_reports = finding.profile().evidence == Evidence::Reports;
+            let needs_reports = matches!(
+                finding.profile().evidence,
+                Evidence::Sessions | Evidence::Watches
+            );
             let delay = if needs_reports {
                 WATCH_REPORTS_DURATION
             } else {
@@ -162,6 +165,19 @@ impl Incidents {
             // An end that was seen before the gap keeps its time.
             let time = gone_since.map_or(now.time, |gone| gone.time);
             *gone_since = Some(not_before(ClockReading { time, ..now }, delay));
+        }
+    }
+
+    /// Keeps incidents open whose evidence is paused, until the servers have had time to report again. Call it before each update.
+    pub(super) fn keep_open(&mut self, is_paused: impl Fn(&Finding) -> bool, now: ClockReading) {
+        for (id, gone_since) in &mut self.open {
+            if self
+                .records
+                .get(id)
+                .is_some_and(|record| is_paused(&record.finding))
+            {
+                *gone_since = Some(not_before(now, WATCH_REPORTS_DURATION));
+            }
         }
     }
 

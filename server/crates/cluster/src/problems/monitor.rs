@@ -10,6 +10,7 @@ use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_model::{Revision, ensemble_causes, views};
+use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
@@ -211,6 +212,7 @@ impl Monitor {
                 Mirror::contains(revision, &blocker.client.znode, blocker.czxid)
             };
             incidents.follow_holds(is_held, now.time);
+            incidents.keep_open(|finding| is_paused(finding, revision), now);
         }
         incidents.record_expiries(&expired);
         incidents.update(&causes, revision.is_some(), now);
@@ -330,7 +332,23 @@ impl Monitor {
     }
 }
 
+/// Whether only a paused query could show the end of a finding.
+fn is_paused(finding: &Finding, revision: &Revision) -> bool {
+    let lacks_report = match finding.profile().evidence {
+        Evidence::Sessions => revision.session_report.are_sessions_paused(),
+        Evidence::Watches => revision.session_report.are_watches_paused(),
+        Evidence::Tree | Evidence::Changes(_) | Evidence::Ensemble(_) => false,
+    };
+    lacks_report && has_same_znodes(finding, revision)
+}
+
+fn has_same_znodes(finding: &Finding, revision: &Revision) -> bool {
+    let exists = |path| revision.tree.get(path).is_some();
+    !finding.members.is_empty() && finding.members.iter().all(exists)
+}
+
 /// Whether an ACL or `leave_out` now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
+/// A server may also have gained too many watches to list them.
 fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
     let is_hidden = |path: ZnodePath| {
         let mut ancestors = std::iter::successors(Some(path), ZnodePath::parent);
@@ -371,5 +389,9 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
 
     let is_left_out = |path| revision.tree.left_out_above(path).is_some();
     let has_lost_evidence = record.finding.members.iter().any(is_left_out);
-    has_lost_blocker || has_lost_scope || has_lost_evidence
+
+    let has_lost_watches = record.finding.profile().evidence == Evidence::Watches
+        && revision.session_report.are_watches_hidden() == Some(true)
+        && has_same_znodes(&record.finding, revision);
+    has_lost_blocker || has_lost_scope || has_lost_evidence || has_lost_watches
 }

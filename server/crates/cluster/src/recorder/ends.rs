@@ -197,7 +197,8 @@ impl EndTracker {
     /// How often the sessions must be queried: as often as the followed holders ping. `None` if no hold needs them.
     pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
         let report = &newest.session_report;
-        if !report.sources.is_empty() && report.clients.is_empty() {
+        if !report.sources.is_empty() && report.clients.is_empty() && !report.are_sessions_paused()
+        {
             // The servers do not list their sessions.
             return None;
         }

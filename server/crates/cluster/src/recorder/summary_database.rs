@@ -28,6 +28,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         FAMILIES,
         ROLES,
         KNOWN_SINCE,
+        PAUSED,
     ],
 };
 
@@ -102,6 +103,10 @@ ALTER TABLE hold ADD COLUMN role TEXT;
 
 /// Incidents also gain `seen_at` and `severity_reason`, which are optional.
 const KNOWN_SINCE: &str = "ALTER TABLE hold ADD COLUMN known_since INTEGER;";
+
+/// Earlier versions paused no queries.
+const PAUSED: &str =
+    "UPDATE ensemble SET state = json_set(state, '$.paused', json('{}')) WHERE json_valid(state);";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;

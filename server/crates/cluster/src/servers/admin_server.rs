@@ -21,9 +21,9 @@ use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::responses::{
-    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB,
-    OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket, WatchFilter, WatchedPaths,
-    Watchers, normalize_address, printable_word,
+    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
+    ServerSettings, ServerStatus, SessionDump, Socket, WatchFilter, WatchedPaths, Watchers,
+    normalize_address, printable_word,
 };
 use super::statistics::Fields;
 use crate::zookeeper::{DialError, Dialer, Server, Stream, tls_error};
@@ -117,25 +117,21 @@ impl AdminServer {
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
-        let status = |StatsAnswer { server_stats }| ServerStatus {
+        let status = |StatsAnswer { server_stats, .. }| ServerStatus {
             zxid: Zxid(server_stats.last_processed_zxid),
             is_standalone: server_stats.server_state == "standalone",
         };
         self.query("server_stats", MAX_ANSWER_MIB, status).await
     }
 
+    /// The values of `srvr`.
+    pub(super) async fn basic_statistics(&self) -> Result<Fields, QueryError> {
+        self.query("server_stats", 1, StatsAnswer::into_fields)
+            .await
+    }
+
     /// All statistics except the zxid.
     pub(super) async fn monitor(&self) -> Result<Fields, QueryError> {
-        let fields = |answer: BTreeMap<String, Value>| {
-            let texts = answer.into_iter().map(|(key, value)| match value {
-                Value::String(text) => (key, text),
-                other => (key, other.to_string()),
-            });
-            Fields {
-                values: texts.collect(),
-                zxid: None,
-            }
-        };
         self.query("monitor", 1, fields).await
     }
 
@@ -158,6 +154,12 @@ impl AdminServer {
         .await
     }
 
+    /// The number of watches that the next two would list.
+    pub(super) async fn watch_total(&self) -> Result<u64, QueryError> {
+        let total = |answer: WatchSummary| answer.num_total_watches;
+        self.query("watch_summary", 1, total).await
+    }
+
     /// The watches on this server that match the filter.
     pub(super) async fn watches(&self, filter: &WatchFilter) -> Result<Watchers, QueryError> {
         let filter = filter.clone();
@@ -173,12 +175,6 @@ impl AdminServer {
         &self,
         convert: impl FnOnce(WatchesByPath) -> T + Send + 'static,
     ) -> Result<T, QueryError> {
-        let count = |answer: WatchSummary| answer.num_total_watches;
-        let total = self.query("watch_summary", MAX_ANSWER_MIB, count).await?;
-        if total > MAX_WATCHES {
-            return Err(QueryError::TooManyWatches { count: total });
-        }
-
         self.query("watches_by_path", MAX_WATCHES_ANSWER_MIB, convert)
             .await
     }
@@ -221,6 +217,17 @@ impl AdminServer {
     }
 }
 
+fn fields(values: BTreeMap<String, Value>) -> Fields {
+    let texts = values.into_iter().map(|(key, value)| match value {
+        Value::String(text) => (key, text),
+        other => (key, other.to_string()),
+    });
+    Fields {
+        values: texts.collect(),
+        zxid: None,
+    }
+}
+
 fn request_error(error: &(dyn Error + 'static)) -> QueryError {
     let mut causes = successors(Some(error), |&error| error.source());
     let known = causes.find_map(|cause| match cause.downcast_ref::<DialError>() {
@@ -260,6 +267,8 @@ struct Configuration {
 
 #[derive(Debug, Deserialize)]
 struct StatsAnswer {
+    version: Option<String>,
+    node_count: Option<u64>,
     server_stats: ServerStats,
 }
 
@@ -267,6 +276,10 @@ struct StatsAnswer {
 struct ServerStats {
     last_processed_zxid: i64,
     server_state: String,
+    num_alive_client_connections: Option<u64>,
+    /// They have the same keys as in `monitor`.
+    #[serde(flatten)]
+    others: BTreeMap<String, Value>,
 }
 
 #[derive(Debug, Deserialize)]
@@ -301,6 +314,28 @@ struct WatchSummary {
 #[derive(Debug, Deserialize)]
 struct WatchesByPath {
     path_to_session_ids: HashMap<String, Vec<i64>>,
+}
+
+impl StatsAnswer {
+    fn into_fields(self) -> Fields {
+        let stats = self.server_stats;
+        let renamed = [
+            ("version", self.version.unwrap_or_default().into()),
+            ("znode_count", self.node_count.into()),
+            ("server_state", stats.server_state.into()),
+            (
+                "num_alive_connections",
+                stats.num_alive_client_connections.into(),
+            ),
+        ];
+
+        let mut values = stats.others;
+        values.extend(renamed.map(|(key, value)| (key.to_owned(), value)));
+        Fields {
+            zxid: Some(Zxid(stats.last_processed_zxid)),
+            ..fields(values)
+        }
+    }
 }
 
 impl Connections {

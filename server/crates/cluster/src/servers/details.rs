@@ -76,6 +76,10 @@ impl<T> Polled<T> {
         self.0.as_ref()?.1.as_ref().err().copied()
     }
 
+    pub(crate) fn is_paused(&self) -> bool {
+        self.error().is_some_and(QueryError::is_too_costly)
+    }
+
     /// `None` also after an error.
     pub(crate) fn answered_at(&self) -> Option<ClockReading> {
         let (at, answer) = self.0.as_ref()?;
@@ -86,7 +90,12 @@ impl<T> Polled<T> {
     fn is_due_or_failed(&self, interval: Duration, now: ClockReading) -> bool {
         let may_pass = matches!(
             self.error(),
-            Some(QueryError::Timeout | QueryError::NotServing | QueryError::NotAllowed)
+            Some(
+                QueryError::Timeout
+                    | QueryError::Paused
+                    | QueryError::NotServing
+                    | QueryError::NotAllowed
+            )
         );
         self.is_due(interval, now) || may_pass && self.is_due(RETRY_INTERVAL, now)
     }

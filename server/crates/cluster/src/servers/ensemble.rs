@@ -7,11 +7,13 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, Stream};
-use zooscope_protocol::ensemble::QuorumRule;
-use zooscope_protocol::session::{QueryError, SourceProblem};
+use zooscope_protocol::ensemble::{QuorumRule, StatusQuery};
+use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::QueryCounts;
+use super::budget::QueryBudget;
+use super::identity::check_single_server;
 use super::members::{Member, Origin, Targets, keep_hosts, parse_members};
 use super::responses::{ClientConnection, OwnerFilter, SessionDump, WatchFilter, Watchers};
 use super::server::{OwnSession, PolledServer, ServerAnswer, ServerWatches};
@@ -24,6 +26,7 @@ const MODE_RETRY_PAUSE: Duration = Duration::from_secs(20);
 #[derive(Debug)]
 pub(super) struct PolledEnsemble {
     options: Arc<Options>,
+    budget: Arc<QueryBudget>,
     counts: Arc<QueryCounts>,
     membership: Membership,
     /// `None` unless the members are known.
@@ -56,13 +59,18 @@ pub(super) struct EnsembleWatches {
     /// See [`zooscope_model::LockWatches::reported`].
     pub(super) reported: BTreeMap<SessionId, Zxid>,
     /// Why the watches of a server are unknown, by its name.
-    pub(super) errors: BTreeMap<String, SourceProblem>,
+    pub(super) errors: BTreeMap<String, QueryError>,
 }
 
 impl PolledEnsemble {
-    pub(super) fn new(options: &Arc<Options>, counts: &Arc<QueryCounts>) -> Self {
+    pub(super) fn new(
+        options: &Arc<Options>,
+        budget: &Arc<QueryBudget>,
+        counts: &Arc<QueryCounts>,
+    ) -> Self {
         let mut ensemble = Self {
             options: options.clone(),
+            budget: budget.clone(),
             counts: counts.clone(),
             membership: Membership::NotRead,
             rule: None,
@@ -138,7 +146,7 @@ impl PolledEnsemble {
         let mut known = std::mem::take(&mut self.servers);
         for target in &targets.addressed {
             let index = known.iter().position(|server| server.target == *target);
-            let new = || PolledServer::new(target, &self.options, &self.counts);
+            let new = || PolledServer::new(target, &self.options, &self.budget, &self.counts);
             self.servers
                 .push(index.map_or_else(new, |index| known.swap_remove(index)));
         }
@@ -174,6 +182,19 @@ impl PolledEnsemble {
             .ok()
     }
 
+    /// How long to wait before the next [`Self::dump`].
+    pub(super) fn dump_debt(&self, answer: &ServerAnswer) -> Duration {
+        let debt = |server: &PolledServer| {
+            server
+                .budget
+                .lock()
+                .debt(StatusQuery::Sessions, Instant::now())
+        };
+        self.server(answer.address.as_ref())
+            .map(debt)
+            .unwrap_or_default()
+    }
+
     /// Asks the servers that listed their connections in these answers. The others would only delay the result.
     pub(super) async fn watches(
         &self,
@@ -181,12 +202,18 @@ impl PolledEnsemble {
         filter: &WatchFilter,
         own: Option<&OwnSession>,
     ) -> EnsembleWatches {
-        let answering = answers.iter().filter(|answer| answer.can_list_watches());
-        let queries = answering.filter_map(|answer| {
-            let server = self.server(answer.address.as_ref())?;
-            Some(async move { (answer, server.watches(filter, own).await) })
+        let queries = answers.iter().map(|answer| async move {
+            answer.check_can_list_watches()?;
+            let server = self
+                .server(answer.address.as_ref())
+                .ok_or(QueryError::Unreachable)?;
+
+            check_single_server(server).await?;
+            server.watches(filter, own).await
         });
-        EnsembleWatches::merge(join_all(queries).await)
+
+        let results = join_all(queries).await;
+        EnsembleWatches::merge(answers.iter().zip(results).collect())
     }
 }
 
@@ -211,7 +238,7 @@ pub(super) fn sessions<'a>(
 }
 
 impl EnsembleWatches {
-    fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, SourceProblem>)>) -> Self {
+    fn merge(results: Vec<(&ServerAnswer, Result<ServerWatches, QueryError>)>) -> Self {
         let mut merged = Self::default();
         // A server keeps the connection of a client that has moved until it notices. The client's watches are on the other server.
         let mut moved = BTreeSet::new();
@@ -229,13 +256,11 @@ impl EnsembleWatches {
                     moved.extend(watches.arrived);
                 }
                 Err(error) => {
-                    moved.extend(
-                        answer
-                            .connections
-                            .iter()
-                            .flatten()
-                            .map(|connection| connection.session),
-                    );
+                    // A load balancer shows the connections of a server that may also have answered at its own address.
+                    if error != QueryError::LoadBalanced {
+                        let connections = answer.connections.iter().flatten();
+                        moved.extend(connections.map(|connection| connection.session));
+                    }
                     merged.errors.insert(answer.source.server.clone(), error);
                 }
             }
@@ -437,7 +462,7 @@ mod tests {
         let results = vec![
             (&empty, first),
             (&empty, watches(&[], &[(5, "c:55")])),
-            (&third, Err(SourceProblem::NotAnsweredYet)),
+            (&third, Err(QueryError::Timeout)),
         ];
 
         assert_eq!(

@@ -5,13 +5,14 @@
 
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
+use zooscope_protocol::ensemble::WatchLimit;
 use zooscope_protocol::session::QueryError;
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::responses::{
-    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES, MAX_WATCHES_ANSWER_MIB,
-    OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket, WatchFilter, WatchedPaths,
-    Watchers, normalize_address, printable_word,
+    ClientConnection, FolderSizes, MAX_ANSWER_MIB, MAX_WATCHES_ANSWER_MIB, OwnerFilter,
+    ServerSettings, ServerStatus, SessionDump, Socket, WatchFilter, WatchedPaths, Watchers,
+    normalize_address, printable_word,
 };
 use super::statistics::Fields;
 use crate::zookeeper::{DialError, Endpoint, SrvrAnswer};
@@ -122,12 +123,18 @@ pub(super) async fn watches(
     filter: &WatchFilter,
 ) -> Result<Watchers, QueryError> {
     let mut parser = WatchesParser::new(filter);
-    list_watches(server, |line| parser.push_line(line)).await?;
+    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, |line| {
+        parser.push_line(line);
+    })
+    .await?;
     parser.finish().ok_or(QueryError::InvalidAnswer)
 }
 
 /// `wchp` has the same pairs as `wchc`, so the whitelist needs only one of them.
 pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, QueryError> {
+    /// Bounds the memory if a server lists more than it has announced.
+    const MAX_WATCHES: u64 = WatchLimit::Forced.watches();
+
     let mut paths = WatchedPaths::new();
     let mut count = 0;
     let mut is_valid = true;
@@ -146,30 +153,25 @@ pub(super) async fn all_watches(server: &Endpoint) -> Result<WatchedPaths, Query
             paths.push((line.to_owned(), Vec::new()));
         }
     };
-    list_watches(server, on_line).await?;
+    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, on_line).await?;
 
     if count > MAX_WATCHES {
-        return Err(QueryError::TooManyWatches { count });
+        return Err(QueryError::TooManyWatches {
+            count,
+            limit: MAX_WATCHES,
+        });
     }
     is_valid.then_some(paths).ok_or(QueryError::InvalidAnswer)
 }
 
-async fn list_watches(server: &Endpoint, on_line: impl FnMut(&str)) -> Result<(), QueryError> {
+/// The number of watches that `wchp` would list.
+pub(super) async fn watch_total(server: &Endpoint) -> Result<u64, QueryError> {
     let mut total = None;
-    match query(server, "wchs", 1, |line| {
+    query(server, "wchs", 1, |line| {
         total = total.or(total_watches(line));
     })
-    .await
-    {
-        Ok(()) | Err(QueryError::NotAllowed) => {}
-        Err(error) => return Err(error),
-    }
-
-    if let Some(total) = total.filter(|total| *total > MAX_WATCHES) {
-        return Err(QueryError::TooManyWatches { count: total });
-    }
-
-    query(server, "wchp", MAX_WATCHES_ANSWER_MIB, on_line).await
+    .await?;
+    total.ok_or(QueryError::InvalidAnswer)
 }
 
 /// Passes on each line of the answer, so that a long answer takes little memory.

@@ -3,8 +3,11 @@
 //! A server counts each four-letter word in `Received`. If two addresses of one server are asked in turns, each answer therefore lies
 //! between its neighbours. If the count of one address goes back, it leads to several servers.
 
+use std::sync::Arc;
+
 use zooscope_protocol::session::QueryError;
 
+use super::members::Origin;
 use super::server::PolledServer;
 use super::statistics::Statistics;
 
@@ -64,6 +67,27 @@ pub(super) async fn compare(
             .map(|(index, trace)| (trace.name.clone(), trace.destination(&traces[..index])))
             .collect(),
     )
+}
+
+/// Fails unless successive queries to an address reach the same server. The sampler's verdict is enough only for a member's own address:
+/// a load balancer can pass one comparison by chance, and can treat the port of the AdminServer differently.
+pub(super) async fn check_single_server(server: &PolledServer) -> Result<(), QueryError> {
+    match server.budget.lock().servers {
+        Some(2..) => return Err(QueryError::LoadBalanced),
+        Some(_) if server.target.origin != Origin::Unmatched => return Ok(()),
+        _ => {}
+    }
+
+    // These answers must not look like the return of a server whose words are blocked.
+    let mut copy = server.clone();
+    copy.uses_four_letter_words &= server.available_admin().is_none();
+    copy.budget = Arc::default();
+
+    match compare(vec![(&mut copy, None)]).await.as_deref() {
+        Some([(_, Destination::OwnServer)]) => Ok(()),
+        Some(_) => Err(QueryError::LoadBalanced),
+        None => Err(QueryError::Unreachable),
+    }
 }
 
 /// Whether one server can have given both answers, without a restart or an election in between.

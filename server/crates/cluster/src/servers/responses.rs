@@ -10,8 +10,6 @@ use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 pub(super) const MAX_ANSWER_MIB: usize = 16;
 /// Larger, because most watches are dropped while the answer is read.
 pub(super) const MAX_WATCHES_ANSWER_MIB: usize = 64;
-/// A server with more watches is not asked to list them, because it would be busy for too long.
-pub(super) const MAX_WATCHES: u64 = 200_000;
 const MAX_UNMIRRORED: usize = 1_000;
 const MAX_TEXT_BYTES: usize = 300;
 

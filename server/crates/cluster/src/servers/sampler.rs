@@ -7,10 +7,11 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{BlindSpot, QuorumRule, ServerRole};
+use zooscope_protocol::ensemble::{BlindSpot, PausedQuery, QuorumRule, ServerRole};
 use zooscope_protocol::session::QueryError;
 
 use super::QueryCounts;
+use super::budget::QueryBudget;
 use super::details::{Details, DetailsPoller, DetailsRequest, Polled};
 use super::ensemble::PolledEnsemble;
 use super::identity::{self, Destination};
@@ -164,16 +165,17 @@ impl From<QueryError> for Failure {
             QueryError::NotAllowed
             | QueryError::AnswerTooLong { .. }
             | QueryError::InvalidAnswer
+            | QueryError::Paused
             | QueryError::TooManyWatches { .. } => Self::Blind(BlindSpot::NoStatistics),
         }
     }
 }
 
 impl Sampler {
-    pub(crate) fn new(options: &Arc<Options>) -> Self {
+    pub(crate) fn new(options: &Arc<Options>, budget: &Arc<QueryBudget>) -> Self {
         let counts = Arc::default();
         Self {
-            ensemble: PolledEnsemble::new(options, &counts),
+            ensemble: PolledEnsemble::new(options, budget, &counts),
             counts,
             addresses: Vec::new(),
             comparison_failed_at: None,
@@ -250,6 +252,8 @@ impl Sampler {
             self.compare_addresses().await;
         }
 
+        self.share_identities();
+
         let mut samples = self.distinct_samples();
         self.remember_members(&mut samples, session_id);
         self.fit_to_members(&mut samples, session_id);
@@ -264,6 +268,30 @@ impl Sampler {
         let server = servers.find(|server| server.target.server.to_string() == sample.name);
         let server = server.ok_or(QueryError::Unreachable)?;
         Ok(WatchSource::new(server, total))
+    }
+
+    /// By address. It includes the queries for session details.
+    pub(crate) fn paused_queries(&self) -> BTreeMap<String, Vec<PausedQuery>> {
+        let all = self.ensemble.servers.iter().map(|server| {
+            let paused = server.budget.lock().paused(Instant::now());
+            (server.target.server.to_string(), paused)
+        });
+        all.filter(|(_, paused)| !paused.is_empty()).collect()
+    }
+
+    /// Tells the budgets, and so the other pollers, which addresses are load balancers.
+    fn share_identities(&self) {
+        let members = u32::try_from(self.members().len()).unwrap_or_default();
+        let are_distinct = self.are_servers_distinct();
+
+        for (address, server) in self.addresses.iter().zip(&self.ensemble.servers) {
+            let is_known =
+                address.identity.is_compared() || are_distinct && address.contact.is_answering();
+            server.budget.lock().servers = match address.identity.is_balancer() {
+                true => Some(members.max(2)),
+                false => is_known.then_some(1),
+            };
+        }
     }
 
     fn follow_targets(&mut self) {
@@ -675,6 +703,7 @@ impl Address {
             .as_ref()
             .is_some_and(Survey::has_several_servers);
         let is_continuous = matches!((self.contact.answer(), &answer), (Ok(earlier), Ok(later)) if identity::is_continuous(earlier, later));
+        let has_restarted = self.contact.is_answering() && answer.is_ok() && !is_continuous;
         self.contact = self.contact.after(answer);
         if is_continuous && !has_several {
             return self.identity.record_steady_round();
@@ -685,7 +714,9 @@ impl Address {
             // The server may have restarted with other settings, or the address may lead to another one.
             self.poller = DetailsPoller::default();
             self.reported_id.take_if(|_| self.contact.is_answering());
-            server.forget_refusals();
+            if has_restarted {
+                server.budget.lock().restart();
+            }
         }
     }
 

@@ -1,13 +1,15 @@
 //! Queries one server through its AdminServer or, if that is not available, with four-letter words.
 
-use std::collections::{BTreeMap, BTreeSet};
+mod watches;
+
+use std::collections::BTreeSet;
 use std::sync::Arc;
 use std::sync::atomic::Ordering;
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use zooscope_protocol::ensemble::ServerRole;
+use zooscope_protocol::ensemble::{ServerRole, StatusQuery};
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::session::{
     AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem,
@@ -16,11 +18,12 @@ use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};
 
 use super::QueryCounts;
 use super::admin_server::AdminServer;
+use super::budget::{QueryBudget, ServerBudget};
 use super::four_letter;
 use super::members::{Member, Origin, Target};
 use super::responses::{
     ClientConnection, FolderSizes, OwnerFilter, ServerSettings, ServerStatus, SessionDump, Socket,
-    WatchFilter, WatchedPaths, Watchers,
+    Watchers,
 };
 use super::statistics::{Fields, Statistics};
 use crate::options::Options;
@@ -29,8 +32,6 @@ use crate::zookeeper::{Dialer, Endpoint, Server, SessionHandle};
 const QUERY_TIMEOUT: Duration = Duration::from_secs(2);
 /// Short enough that a silent server is asked every two seconds.
 const STATISTICS_TIMEOUT: Duration = Duration::from_millis(1_500);
-/// ZooKeeper logs each refused word, and its whitelist changes only with a restart.
-const WORD_RETRY_PAUSE: Duration = Duration::from_secs(600);
 /// How long an unavailable AdminServer is not tried again if four-letter words can be used.
 const ADMIN_RETRY_PAUSE: Duration = Duration::from_secs(60);
 
@@ -40,7 +41,8 @@ pub(super) struct PolledServer {
     endpoint: Endpoint,
     admin: Option<Admin>,
     pub(super) uses_four_letter_words: bool,
-    refused_words: BTreeMap<&'static str, Instant>,
+    pub(super) budget: Arc<Mutex<ServerBudget>>,
+    cluster_budget: Arc<QueryBudget>,
     /// The console's session, if it is connected to this address and was missing from an answer. The address is then that of a load
     /// balancer, and two answers may come from different servers.
     missed_session: Arc<Mutex<Option<SessionId>>>,
@@ -177,8 +179,20 @@ impl ServerAnswer {
         }
     }
 
-    pub(super) fn can_list_watches(&self) -> bool {
-        self.connections.is_some() && !self.is_balanced
+    /// Watches mean nothing without the connections of the same server.
+    pub(super) fn check_can_list_watches(&self) -> Result<(), QueryError> {
+        let problem = self.source.problems.first().and_then(Statement::fact);
+
+        match problem {
+            _ if self.is_balanced => Err(QueryError::LoadBalanced),
+            _ if self.connections.is_some() => Ok(()),
+            Some(SourceProblem::WordsNotAllowed { .. }) => Err(QueryError::NotAllowed),
+            Some(SourceProblem::WordsTurnedOff { .. }) => Err(QueryError::TurnedOff),
+            Some(SourceProblem::QueriesPaused { .. }) => Err(QueryError::Paused),
+            Some(SourceProblem::ProxyFailed) => Err(QueryError::ProxyFailed),
+            Some(SourceProblem::TlsFailed { .. }) => Err(QueryError::TlsFailed),
+            _ => Err(QueryError::Unreachable),
+        }
     }
 
     pub(super) fn has_connection_of(&self, session: SessionId) -> bool {
@@ -215,7 +229,12 @@ impl ServerWatches {
 
 impl PolledServer {
     /// Takes no password from `options`, because the address may come from ZooKeeper.
-    pub(super) fn new(target: &Target, options: &Options, counts: &Arc<QueryCounts>) -> Self {
+    pub(super) fn new(
+        target: &Target,
+        options: &Options,
+        budget: &Arc<QueryBudget>,
+        counts: &Arc<QueryCounts>,
+    ) -> Self {
         let Target { server, origin } = target;
         let on_same_host = options
             .access
@@ -243,7 +262,8 @@ impl PolledServer {
             },
             admin,
             uses_four_letter_words: options.four_letter_words,
-            refused_words: BTreeMap::new(),
+            budget: budget.of(server.to_string()),
+            cluster_budget: budget.clone(),
             missed_session: Arc::default(),
             timeout: QUERY_TIMEOUT,
             counts: counts.clone(),
@@ -257,41 +277,41 @@ impl PolledServer {
         own: Option<&OwnSession>,
     ) -> ServerAnswer {
         let mut at = Instant::now();
-        let (mut connections, mut dump) = self.query_admin(filter).await.unwrap_or_default();
         let mut by = SourceKind::AdminServer;
-        let mut problem = None;
-        let is_complete = connections.is_some() && dump.is_some();
-        if !is_complete && self.uses_four_letter_words {
+        let (mut connections, mut dump) = self.query_admin(filter).await;
+        if self.available_admin().is_none() && self.uses_four_letter_words {
             at = Instant::now();
             by = SourceKind::FourLetterWords;
-            let (cons_answer, dump_answer) = tokio::join!(
-                self.query(four_letter::connections(&self.endpoint)),
-                self.query(four_letter::dump(&self.endpoint, filter))
+            (connections, dump) = tokio::join!(
+                self.query_word(
+                    StatusQuery::Connections,
+                    four_letter::connections(&self.endpoint)
+                ),
+                self.query_word(
+                    StatusQuery::Sessions,
+                    four_letter::dump(&self.endpoint, filter)
+                )
             );
-            let errors = [
-                ("cons", cons_answer.as_ref().err()),
-                ("dump", dump_answer.as_ref().err()),
-            ];
-            let errors: Vec<_> = errors
-                .into_iter()
-                .filter_map(|(word, error)| {
-                    Some(FailedQuery {
-                        command: Verbatim::new(word),
-                        error: *error?,
-                    })
-                })
-                .collect();
-            problem = (!errors.is_empty()).then(|| self.describe_problem(errors));
-            dump = dump_answer.ok();
-
-            // Since 3.5, `dump` lists the connections too, without timeouts and operations.
-            connections = cons_answer
-                .ok()
-                .or_else(|| dump.as_ref()?.connections.clone());
-        } else if !is_complete {
-            problem = Some(self.describe_problem(Vec::new()));
         }
 
+        let errors = [
+            ("cons", connections.as_ref().err()),
+            ("dump", dump.as_ref().err()),
+        ];
+        let failures = errors.into_iter().filter_map(|(word, error)| {
+            Some(FailedQuery {
+                command: Verbatim::new(word),
+                error: *error?,
+            })
+        });
+        let failures: Vec<_> = failures.collect();
+        let problem = (!failures.is_empty()).then(|| self.describe_problem(failures));
+
+        // Since 3.5, the word `dump` lists the connections too, without timeouts and operations.
+        let dump = dump.ok();
+        let connections = connections
+            .ok()
+            .or_else(|| dump.as_ref()?.connections.clone());
         if connections.is_none() && dump.is_none() {
             by = SourceKind::Nothing;
         }
@@ -299,16 +319,12 @@ impl PolledServer {
         let is_balanced = connections
             .as_ref()
             .is_some_and(|connections| self.is_balanced(connections, own));
-        let problem = if is_balanced {
-            Some(SourceProblem::LoadBalanced)
-        } else {
-            problem
-        };
+        let balancer = is_balanced.then_some(SourceProblem::LoadBalanced);
 
         let source = SessionSource {
             server: self.target.server.to_string(),
             by,
-            problems: Statement::all(problem),
+            problems: Statement::all(balancer.into_iter().chain(problem)),
         };
 
         ServerAnswer {
@@ -356,17 +372,28 @@ impl PolledServer {
             return Some(own.id.server_id());
         }
 
-        let settings = self.query_either(AdminServer::settings, four_letter::settings);
+        let settings = self.query_either(
+            StatusQuery::Settings,
+            AdminServer::settings,
+            four_letter::settings,
+        );
         settings.await.ok()?.id
     }
 
     pub(super) async fn status(&self) -> Result<ServerStatus, QueryError> {
-        self.query_either(AdminServer::status, four_letter::status)
-            .await
+        match self.available_admin() {
+            Some(admin) => self.send(self.timeout, admin.status()).await,
+            None if self.uses_four_letter_words => {
+                self.send(self.timeout, four_letter::status(&self.endpoint))
+                    .await
+            }
+            None => Err(QueryError::TurnedOff),
+        }
     }
 
     pub(super) async fn dump(&self, filter: &OwnerFilter) -> Result<SessionDump, QueryError> {
         self.query_either(
+            StatusQuery::Sessions,
             |admin| admin.dump(filter),
             |server| four_letter::dump(server, filter),
         )
@@ -375,7 +402,11 @@ impl PolledServer {
 
     async fn connections(&self) -> Result<Vec<ClientConnection>, QueryError> {
         match self
-            .query_either(AdminServer::connections, four_letter::connections)
+            .query_either(
+                StatusQuery::Connections,
+                AdminServer::connections,
+                four_letter::connections,
+            )
             .await
         {
             Err(QueryError::NotAllowed) => self
@@ -387,55 +418,10 @@ impl PolledServer {
         }
     }
 
-    /// Lists the connections before and after the watches, because a client takes its watches along when it moves.
-    pub(super) async fn watches(
-        &self,
-        filter: &WatchFilter,
-        own: Option<&OwnSession>,
-    ) -> Result<ServerWatches, SourceProblem> {
-        let explain = |word: &'static str, command: &'static str| {
-            let name = if self.available_admin().is_some() {
-                command
-            } else {
-                word
-            };
-
-            move |error| SourceProblem::WatchesUnknown {
-                failure: FailedQuery {
-                    command: Verbatim::new(name),
-                    error,
-                },
-            }
-        };
-
-        let status = self
-            .status()
-            .await
-            .map_err(explain("srvr", "server_stats"))?;
-        let before = self
-            .connections()
-            .await
-            .map_err(explain("cons", "connections"))?;
-
-        let watchers = self.query_either(
-            |admin| admin.watches(filter),
-            |server| four_letter::watches(server, filter),
-        );
-        let watchers = watchers.await.map_err(explain("wchp", "watches_by_path"))?;
-        let after = self
-            .connections()
-            .await
-            .map_err(explain("cons", "connections"))?;
-
-        if self.is_balanced(&before, own) || self.is_balanced(&after, own) {
-            return Err(SourceProblem::LoadBalanced);
-        }
-        Ok(ServerWatches::new(status.zxid, &before, watchers, &after))
-    }
-
     /// Uses the interface that answered the last query for sessions.
     async fn query_either<'a, T, A, W>(
         &'a self,
+        query: StatusQuery,
         command: impl FnOnce(&'a AdminServer) -> A,
         word: impl FnOnce(&'a Endpoint) -> W,
     ) -> Result<T, QueryError>
@@ -444,56 +430,106 @@ impl PolledServer {
         W: Future<Output = Result<T, QueryError>>,
     {
         match self.available_admin() {
-            Some(admin) => self.query(command(admin)).await,
-            None if self.uses_four_letter_words => self.query(word(&self.endpoint)).await,
+            Some(admin) => self.query(query, command(admin)).await,
+            None if self.uses_four_letter_words => {
+                self.query_word(query, word(&self.endpoint)).await
+            }
             None => Err(QueryError::TurnedOff),
         }
     }
 
-    fn available_admin(&self) -> Option<&AdminServer> {
+    pub(super) fn available_admin(&self) -> Option<&AdminServer> {
         self.admin
             .as_ref()
             .filter(|admin| admin.status == AdminStatus::Available)
             .map(|admin| &admin.server)
     }
 
-    /// Returns `None` if the AdminServer is turned off, unavailable or another server's.
+    /// Afterwards the AdminServer is available only if its answers count. One that is merely slow stays so, because the same words
+    /// would cost the server as much.
     async fn query_admin(
         &mut self,
         filter: &OwnerFilter,
-    ) -> Option<(Option<Vec<ClientConnection>>, Option<SessionDump>)> {
-        let admin = self.admin.as_ref()?;
-        if self.uses_four_letter_words && admin.is_paused() {
-            return None;
-        }
-
-        let server = &admin.server;
-        if let Err(problem) = self.verify(admin).await {
-            self.admin.as_mut()?.status = AdminStatus::Unavailable(Instant::now(), problem);
-            return None;
-        }
+    ) -> (
+        Result<Vec<ClientConnection>, QueryError>,
+        Result<SessionDump, QueryError>,
+    ) {
+        let Ok(admin) = self.find_admin().await else {
+            return (Err(QueryError::TurnedOff), Err(QueryError::TurnedOff));
+        };
 
         let (connections, dump) = tokio::join!(
-            self.query(server.connections()),
-            self.query(server.dump(filter))
+            self.query(StatusQuery::Connections, admin.connections()),
+            self.query(StatusQuery::Sessions, admin.dump(filter))
         );
-        let status = match (&connections, &dump) {
-            (Ok(_), Ok(_)) => AdminStatus::Available,
-            (Err(error), _) | (_, Err(error)) => {
-                AdminStatus::Unavailable(Instant::now(), admin.describe(*error))
-            }
+
+        let error = connections.as_ref().err().or(dump.as_ref().err());
+        let failure = match error.copied() {
+            // A firewall that has begun to drop the requests looks like a slow server.
+            Some(QueryError::Paused) => self.status().await.err(),
+            error => error.filter(|error| !error.is_too_costly()),
         };
-        self.admin.as_mut()?.status = status;
-        Some((connections.ok(), dump.ok()))
+        if let Some(error) = failure {
+            self.give_up_admin(error);
+        }
+        (connections, dump)
     }
 
-    /// Checks that the AdminServer belongs to this server.
+    /// Fails if the AdminServer is turned off, unavailable or another server's. One that has never answered may be disabled, so its
+    /// silence says nothing about the server, and is not charged to the budget.
+    pub(super) async fn find_admin(&mut self) -> Result<AdminServer, QueryError> {
+        let is_due = |admin: &&Admin| !(self.uses_four_letter_words && admin.is_paused());
+        let admin = self
+            .admin
+            .as_ref()
+            .filter(is_due)
+            .ok_or(QueryError::TurnedOff)?;
+        let verified = self.verify(admin).await;
+        self.budget.lock().has_admin |= verified.is_ok();
+
+        let result = match &verified {
+            Ok(()) => Ok(admin.server.clone()),
+            Err(AdminProblem::QueryFailed { error, .. }) => match error {
+                QueryError::ProxyFailed | QueryError::TlsFailed => Err(*error),
+                QueryError::Unreachable | QueryError::Timeout | QueryError::Closed => {
+                    Err(QueryError::TurnedOff)
+                }
+                _ if admin.is_verified => Err(*error),
+                _ => Err(QueryError::TurnedOff),
+            },
+            Err(_) => Err(QueryError::TurnedOff),
+        };
+        if let Some(admin) = &mut self.admin {
+            admin.status = match verified {
+                Ok(()) => AdminStatus::Available,
+                Err(problem) => AdminStatus::Unavailable(Instant::now(), problem),
+            };
+        }
+        result
+    }
+
+    fn give_up_admin(&mut self, error: QueryError) {
+        if let Some(admin) = &mut self.admin {
+            admin.status = AdminStatus::Unavailable(Instant::now(), admin.describe(error));
+        }
+    }
+
+    /// Checks that the AdminServer answers, and belongs to this server.
     async fn verify(&self, admin: &Admin) -> Result<(), AdminProblem> {
-        if admin.status == AdminStatus::Available || admin.is_verified {
+        if admin.status == AdminStatus::Available {
             return Ok(());
         }
 
-        match self.query(admin.server.client_port()).await {
+        let status = self.send(self.timeout, admin.server.status()).await;
+        status.map_err(|error| admin.describe(error))?;
+        if admin.is_verified {
+            return Ok(());
+        }
+
+        match self
+            .query(StatusQuery::Settings, admin.server.client_port())
+            .await
+        {
             Ok(Some(port)) if port != self.target.server.port && !self.target.server.tls => {
                 Err(AdminProblem::OtherServer {
                     url: admin.url(),
@@ -505,68 +541,65 @@ impl PolledServer {
         }
     }
 
-    /// Prefers four-letter words, because they test the port that clients use.
     pub(super) async fn statistics(&mut self) -> Result<Statistics, QueryError> {
-        if !self.uses_four_letter_words {
-            return self.admin_statistics().await;
-        }
-
-        let basic = self.srvr(&self.endpoint).await?;
+        let basic = self.probe().await?;
         let at = Instant::now();
 
-        let command = |admin: AdminServer| async move { admin.monitor().await };
-        let word = |server| async move { four_letter::monitor(&server).await };
-        let more = self.query_allowed("mntr", command, word).await;
-
-        let needs_whitelist = matches!(more, Err(QueryError::NotAllowed));
+        let more = self.metrics().await;
+        let error = more.as_ref().err().copied();
         let more = more.ok().filter(|more| more.can_follow(&basic));
+
         let mut fields = more.unwrap_or_default();
         fields.values.extend(basic.values);
         fields.zxid = basic.zxid;
         Ok(Statistics {
-            needs_whitelist,
+            needs_whitelist: self.uses_four_letter_words && error == Some(QueryError::NotAllowed),
+            is_paused: error.is_some_and(QueryError::is_too_costly),
             ..fields.parse(at)?
         })
     }
 
     /// The statistics of a single query, for an address where the next one may reach another server.
     pub(super) async fn single_answer(&mut self) -> Result<Statistics, QueryError> {
-        if self.allows("mntr") {
-            let command = |admin: AdminServer| async move { admin.monitor().await };
-            let word = |server| async move { four_letter::monitor(&server).await };
-            match self.query_allowed("mntr", command, word).await {
-                Err(QueryError::NotAllowed) => {}
+        if self.allows(StatusQuery::Metrics) {
+            match self.metrics().await {
+                Err(QueryError::NotAllowed | QueryError::AnswerTooLong { .. }) => {}
                 answer => return answer?.parse(Instant::now()),
             }
         }
 
+        let is_paused = self.check_budget(StatusQuery::Metrics).is_err();
         Ok(Statistics {
-            needs_whitelist: self.uses_four_letter_words,
+            needs_whitelist: self.uses_four_letter_words && !is_paused,
+            is_paused,
             ..self.basic_statistics(0).await?
         })
     }
 
     /// Whether a word or its command is worth sending, without first probing the AdminServer.
-    pub(super) fn allows(&self, word: &str) -> bool {
-        self.available_admin().is_some() || self.uses_four_letter_words && !self.is_refused(word)
+    pub(super) fn allows(&self, query: StatusQuery) -> bool {
+        self.has_interface(query) && self.check_budget(query).is_ok()
     }
 
-    fn is_refused(&self, word: &str) -> bool {
-        let refused_at = self.refused_words.get(word);
-        refused_at.is_some_and(|at| at.elapsed() < WORD_RETRY_PAUSE)
+    fn has_interface(&self, query: StatusQuery) -> bool {
+        self.available_admin().is_some() || self.uses_four_letter_words && !self.is_refused(query)
+    }
+
+    fn is_refused(&self, query: StatusQuery) -> bool {
+        self.budget.lock().is_refused(query, Instant::now())
+    }
+
+    fn check_budget(&self, query: StatusQuery) -> Result<(), QueryError> {
+        self.budget.lock().check(query, Instant::now())
     }
 
     /// Like [`Self::statistics`], without `mntr`. If the name of a standalone server has several IP addresses, `turn` selects one,
     /// because clients use them all.
     pub(super) async fn basic_statistics(&mut self, turn: usize) -> Result<Statistics, QueryError> {
-        if !self.uses_four_letter_words {
-            return self.admin_statistics().await;
-        }
-
+        let by_name = self.probe().await?.parse(Instant::now())?;
         let server = &self.target.server;
-        let by_name = self.srvr(&self.endpoint).await?.parse(Instant::now())?;
         // A certificate is valid for the name, and rarely for its addresses.
-        if by_name.role != ServerRole::Standalone || server.tls {
+        if by_name.role != ServerRole::Standalone || server.tls || !self.uses_four_letter_words {
             return Ok(by_name);
         }
 
@@ -586,44 +619,59 @@ impl PolledServer {
         Ok(by_ip.unwrap_or(by_name))
     }
 
+    /// Prefers `srvr`, because it tests the port that clients use.
+    async fn probe(&mut self) -> Result<Fields, QueryError> {
+        let start = Instant::now();
+        let answer = if self.uses_four_letter_words {
+            self.srvr(&self.endpoint).await
+        } else {
+            let admin = self.find_admin().await?;
+            self.send(STATISTICS_TIMEOUT, admin.basic_statistics())
+                .await
+        };
+
+        let error = answer.as_ref().err().copied();
+        self.budget.lock().record_probe(start.elapsed(), error);
+        answer
+    }
+
     async fn srvr(&self, server: &Endpoint) -> Result<Fields, QueryError> {
-        self.query_within(STATISTICS_TIMEOUT, four_letter::basic_statistics(server))
+        self.send(STATISTICS_TIMEOUT, four_letter::basic_statistics(server))
+            .await
+    }
+
+    async fn metrics(&mut self) -> Result<Fields, QueryError> {
+        let command = |admin: AdminServer| async move { admin.monitor().await };
+        let word = |server| async move { four_letter::monitor(&server).await };
+        self.query_allowed(StatusQuery::Metrics, command, word)
             .await
     }
 
     pub(super) async fn settings(&mut self) -> Result<ServerSettings, QueryError> {
         let command = |admin: AdminServer| async move { admin.settings().await };
         let word = |server| async move { four_letter::settings(&server).await };
-        self.query_allowed("conf", command, word).await
+        self.query_allowed(StatusQuery::Settings, command, word)
+            .await
     }
 
     pub(super) async fn folder_sizes(&mut self) -> Result<FolderSizes, QueryError> {
         let command = |admin: AdminServer| async move { admin.folder_sizes().await };
         let word = |server| async move { four_letter::folder_sizes(&server).await };
-        self.query_allowed("dirs", command, word).await
+        self.query_allowed(StatusQuery::FileSizes, command, word)
+            .await
     }
 
     pub(super) async fn sockets(&mut self) -> Result<Vec<Socket>, QueryError> {
         let command = |admin: AdminServer| async move { admin.sockets().await };
         let word = |server| async move { four_letter::sockets(&server).await };
-        self.query_allowed("cons", command, word).await
+        self.query_allowed(StatusQuery::Connections, command, word)
+            .await
     }
 
-    pub(super) async fn all_watches(&mut self) -> Result<WatchedPaths, QueryError> {
-        let command = |admin: AdminServer| async move { admin.all_watches().await };
-        let word = |server| async move { four_letter::all_watches(&server).await };
-        self.query_allowed("wchp", command, word).await
-    }
-
-    /// For a server that may have restarted with another whitelist.
-    pub(super) fn forget_refusals(&mut self) {
-        self.refused_words.clear();
-    }
-
-    /// Sends the word `name` or, if that is not allowed, the command of the AdminServer.
+    /// Sends the word or, if that is not allowed, the command of the AdminServer.
     async fn query_allowed<T, A, W>(
         &mut self,
-        name: &'static str,
+        query: StatusQuery,
         command: impl FnOnce(AdminServer) -> A,
         word: impl FnOnce(Endpoint) -> W,
     ) -> Result<T, QueryError>
@@ -633,81 +681,64 @@ impl PolledServer {
     {
         if !self.uses_four_letter_words {
             let admin = self.available_admin().ok_or(QueryError::TurnedOff)?;
-            return self.query(command(admin.clone())).await;
+            return self.query(query, command(admin.clone())).await;
         }
 
-        if !self.is_refused(name) {
-            match self.query(word(self.endpoint.clone())).await {
-                Err(QueryError::NotAllowed) => self.refused_words.insert(name, Instant::now()),
-                answer => return answer,
-            };
+        match self.query_word(query, word(self.endpoint.clone())).await {
+            Err(QueryError::NotAllowed) => {}
+            answer => return answer,
         }
 
-        let admin = self.admin.as_ref().filter(|admin| !admin.is_paused());
-        let admin = admin.ok_or(QueryError::NotAllowed)?;
-        let answer = match self.verify(admin).await {
-            Ok(()) => match self.query(command(admin.server.clone())).await {
-                Err(error)
-                    if admin.status != AdminStatus::Available
-                        || error == QueryError::Unreachable =>
-                {
-                    Err(admin.describe(error))
-                }
-                answer => Ok(answer),
-            },
-            Err(problem) => Err(problem),
-        };
-
-        if let Some(admin) = &mut self.admin {
-            admin.status = match &answer {
-                Ok(_) => AdminStatus::Available,
-                Err(problem) => AdminStatus::Unavailable(Instant::now(), problem.clone()),
-            };
-        }
-        answer.unwrap_or(Err(QueryError::NotAllowed))
-    }
-
-    /// An AdminServer that has never answered may be disabled, so its silence says nothing about the server.
-    async fn admin_statistics(&mut self) -> Result<Statistics, QueryError> {
-        let admin = self.admin.as_ref().ok_or(QueryError::TurnedOff)?;
-        self.verify(admin).await.map_err(|problem| match problem {
-            AdminProblem::QueryFailed {
-                error: error @ (QueryError::ProxyFailed | QueryError::TlsFailed),
-                ..
-            } => error,
-            _ => QueryError::TurnedOff,
-        })?;
-
-        let status = self.query_within(STATISTICS_TIMEOUT, admin.server.status());
-        let status = match status.await {
-            Err(QueryError::Unreachable | QueryError::Timeout | QueryError::Closed)
-                if admin.status != AdminStatus::Available =>
-            {
-                return Err(QueryError::TurnedOff);
+        let admin = self
+            .find_admin()
+            .await
+            .map_err(|_| QueryError::NotAllowed)?;
+        match self.query(query, command(admin)).await {
+            Err(error @ (QueryError::Unreachable | QueryError::NotAllowed)) => {
+                self.give_up_admin(error);
+                Err(QueryError::NotAllowed)
             }
-            status => status?,
-        };
-        let at = Instant::now();
-
-        let fields = self.query(admin.server.monitor()).await;
-        if let Some(admin) = &mut self.admin {
-            admin.status = AdminStatus::Available;
+            answer => answer,
         }
-
-        Ok(Statistics {
-            zxid: Some(status.zxid),
-            ..fields?.parse(at)?
-        })
     }
 
+    /// Like [`Self::query`], and remembers a refusal.
+    async fn query_word<T>(
+        &self,
+        query: StatusQuery,
+        request: impl Future<Output = Result<T, QueryError>>,
+    ) -> Result<T, QueryError> {
+        if self.is_refused(query) {
+            return Err(QueryError::NotAllowed);
+        }
+
+        let answer = self.query(query, request).await;
+        if matches!(answer, Err(QueryError::NotAllowed)) {
+            self.budget.lock().record_refusal(query, Instant::now());
+        }
+        answer
+    }
+
+    /// Sends a request unless its query is paused, and charges it to the budget.
     async fn query<T>(
         &self,
-        query: impl Future<Output = Result<T, QueryError>>,
+        query: StatusQuery,
+        request: impl Future<Output = Result<T, QueryError>>,
     ) -> Result<T, QueryError> {
-        self.query_within(self.timeout, query).await
+        self.check_budget(query)?;
+
+        let start = Instant::now();
+        let answer = self.send(self.timeout, request).await;
+
+        let error = answer.as_ref().err().copied();
+        self.budget
+            .lock()
+            .charge(query, start.elapsed(), error, Instant::now());
+        answer
     }
 
-    async fn query_within<T>(
+    /// Only `srvr` and `server_stats` may use this directly, and so bypass the budget.
+    async fn send<T>(
         &self,
         limit: Duration,
         query: impl Future<Output = Result<T, QueryError>>,
@@ -725,8 +756,13 @@ impl PolledServer {
         answer
     }
 
-    /// Why neither interface has answered. `failures` are those of the four-letter words.
+    /// Why neither interface has answered. `failures` are those of the one that was tried last.
     fn describe_problem(&self, failures: Vec<FailedQuery>) -> SourceProblem {
+        let is_too_costly = failures.iter().any(|failure| failure.error.is_too_costly());
+        if is_too_costly && !self.budget.lock().is_lost() {
+            return SourceProblem::QueriesPaused { failures };
+        }
+
         let admin = match &self.admin {
             None => AdminProblem::TurnedOff,
             Some(Admin {

@@ -68,6 +68,8 @@ pub(crate) struct Statistics {
     pub(crate) synced_voters: Option<usize>,
     /// Whether values are missing because `mntr` is not in the whitelist.
     pub(crate) needs_whitelist: bool,
+    /// Whether they are missing because `mntr` is too costly.
+    pub(crate) is_paused: bool,
 }
 
 /// Durations since the server started.
@@ -147,7 +149,7 @@ impl Fields {
         (number.is_finite() && number >= 0.0).then_some(number)
     }
 
-    fn count(&self, key: &str) -> Option<u64> {
+    pub(super) fn count(&self, key: &str) -> Option<u64> {
         self.number(key).map(|number| number as u64)
     }
 
@@ -236,6 +238,7 @@ impl Fields {
             elections: self.count("looking_count"),
             synced_voters: self.synced_voters(),
             needs_whitelist: false,
+            is_paused: false,
         }
     }
 }

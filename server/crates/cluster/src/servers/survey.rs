@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::ServerRole;
+use zooscope_protocol::ensemble::{ServerRole, StatusQuery};
 use zooscope_protocol::session::QueryError;
 
 use super::identity::is_continuous;
@@ -35,6 +35,8 @@ pub(super) struct Survey {
     /// When each server last answered `conf`, which it does only while it serves.
     ids: BTreeMap<u64, Instant>,
     timed_out_at: Option<Instant>,
+    /// The time of the timeouts in the current series of queries.
+    wasted: Duration,
     /// When a server last said that it does not serve.
     refused_at: Option<Instant>,
     last_duration: Option<Duration>,
@@ -56,6 +58,8 @@ pub(crate) struct Sightings {
     pub(crate) has_timeout: bool,
     /// Whether `mntr` is refused.
     pub(crate) needs_whitelist: bool,
+    /// Whether `mntr` is paused.
+    pub(crate) is_paused: bool,
 }
 
 impl Sightings {
@@ -105,6 +109,8 @@ impl Survey {
     ) -> Result<Statistics, QueryError> {
         let start = Instant::now();
         let mut result = Err(QueryError::Timeout);
+        self.wasted = Duration::ZERO;
+        let asks_metrics = server.allows(StatusQuery::Metrics);
 
         for asked in 1..=max_queries(members) {
             match self.ask(server.single_answer()).await {
@@ -123,20 +129,28 @@ impl Survey {
                 break;
             }
         }
+
+        if asks_metrics {
+            charge_timeouts(server, StatusQuery::Metrics, self.wasted, result.is_ok());
+        }
         result
     }
 
     async fn ask_ids(&mut self, server: &mut PolledServer, members: usize) {
         let start = Instant::now();
+        self.wasted = Duration::ZERO;
 
         for _ in 0..max_queries(members) / 2 {
-            if !server.allows("conf") || start.elapsed() >= TIME_PER_ROUND {
+            if !server.allows(StatusQuery::Settings) || start.elapsed() >= TIME_PER_ROUND {
                 break;
             }
             if let Ok(settings) = self.ask(server.settings()).await {
                 self.ids.extend(settings.id.map(|id| (id, Instant::now())));
             }
         }
+
+        let has_answer = self.ids.values().any(|at| *at >= start);
+        charge_timeouts(server, StatusQuery::Settings, self.wasted, has_answer);
     }
 
     async fn ask<T>(
@@ -152,7 +166,10 @@ impl Survey {
         let answer = answer.unwrap_or(Err(QueryError::Timeout));
         match &answer {
             Ok(_) => self.last_duration = Some(start.elapsed()),
-            Err(QueryError::Timeout) => self.timed_out_at = Some(Instant::now()),
+            Err(QueryError::Timeout) => {
+                self.timed_out_at = Some(Instant::now());
+                self.wasted += limit;
+            }
             Err(QueryError::NotServing) => self.refused_at = Some(Instant::now()),
             Err(_) => {}
         }
@@ -209,6 +226,7 @@ impl Survey {
             leader: self.leader().cloned(),
             has_timeout: self.timed_out_at.is_some(),
             needs_whitelist: self.answers.iter().any(|answer| answer.needs_whitelist),
+            is_paused: self.answers.iter().any(|answer| answer.is_paused),
         }
     }
 
@@ -233,6 +251,18 @@ impl Survey {
 
         let lengths = series.into_iter().map(|(_, length)| length);
         lengths.max().unwrap_or_default()
+    }
+}
+
+/// The budget does not see the queries that [`Survey::ask`] cuts short. If other servers have answered, only their time counts, so that
+/// one hanging server does not hide the others at once.
+fn charge_timeouts(server: &PolledServer, query: StatusQuery, wasted: Duration, has_answer: bool) {
+    if !wasted.is_zero() {
+        let error = (!has_answer).then_some(QueryError::Timeout);
+        server
+            .budget
+            .lock()
+            .charge(query, wasted, error, Instant::now());
     }
 }
 

@@ -2,9 +2,11 @@
 
 use std::time::Duration;
 
+use zooscope_protocol::ensemble::WatchLimit;
 use zooscope_protocol::session::QueryError;
 
-use super::responses::{MAX_WATCHES, Socket, WatchedPaths};
+use super::identity::check_single_server;
+use super::responses::{Socket, WatchedPaths};
 use super::server::PolledServer;
 
 /// A busy 3.9.6 took up to 2.6 s to list 199,000 watches.
@@ -29,19 +31,19 @@ pub(crate) struct WatchList {
 
 impl WatchSource {
     pub(super) fn new(server: &PolledServer, total: Option<u64>) -> Self {
-        let mut server = server.clone();
-        server.timeout = LIST_TIMEOUT;
+        let server = server.clone();
         Self { server, total }
     }
 
-    pub(crate) async fn list(mut self) -> Result<WatchList, QueryError> {
-        // The only guard if `wchs` is not allowed.
-        if let Some(count) = self.total.filter(|count| *count > MAX_WATCHES) {
-            return Err(QueryError::TooManyWatches { count });
-        }
+    /// `limit` applies to the AdminServer.
+    pub(crate) async fn list(mut self, limit: WatchLimit) -> Result<WatchList, QueryError> {
+        // The sampler prefers words, so it may not have tried the AdminServer.
+        drop(self.server.find_admin().await);
+        check_single_server(&self.server).await?;
+        self.server.timeout = LIST_TIMEOUT;
 
         Ok(WatchList {
-            paths: self.server.all_watches().await?,
+            paths: self.server.all_watches(limit).await?,
             total: self.total,
             sockets: self.server.sockets().await.unwrap_or_default(),
         })

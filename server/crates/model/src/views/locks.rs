@@ -64,6 +64,7 @@ impl Query for LockQuery<'_> {
             detection_reason: lock_detection_reason(revision, self.path),
             remedies,
             fixes,
+            unknown_watches: revision.session_report.unknown_watches.clone(),
         }
     }
 }

@@ -34,6 +34,8 @@ pub enum CheckGap {
     NeedsMntr,
     NeedsDirs,
     NeedsDump,
+    /// The query was too costly for a server.
+    Paused,
     /// The query is allowed, but has given no such value, as before ZooKeeper 3.6.
     NotReported,
     /// The console has not watched for long enough.

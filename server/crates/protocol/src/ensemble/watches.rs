@@ -6,6 +6,24 @@ use crate::notice::WHITELIST;
 use crate::session::{FailedQuery, QueryError};
 use crate::{SessionId, Timestamp};
 
+/// How many watches a server may have to be asked for their list. It applies no write while it makes that list: with 20,000 watches
+/// other clients waited 87 ms, and with 100,000 up to 664 ms (observed with 3.9.6).
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub enum WatchLimit {
+    FourLetterWord,
+    AdminServer,
+    /// Through the AdminServer, after an operator was warned.
+    Forced,
+}
+
+/// A server that has not listed its watches. Each server knows only those of its own clients.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct UnknownWatches {
+    pub server: String,
+    pub error: QueryError,
+}
+
 /// One count of the data, exists and persistent watches. Each pair of a session and a path is one watch, also if it is recursive.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -14,8 +32,8 @@ pub struct WatchCount {
     pub at: Timestamp,
     /// The number of servers that have listed their watches. With 0, the other numbers mean nothing.
     pub servers: u32,
-    /// The servers that have not. Each server knows only the watches of its own clients.
-    pub missing: Vec<MissingServer>,
+    /// The servers that have not.
+    pub missing: Vec<UnknownWatches>,
     /// The number of listed watches.
     pub total: u64,
     /// The number of sessions that have them.
@@ -75,10 +93,26 @@ pub struct MissingServer {
     pub failure: FailedQuery,
 }
 
+impl WatchLimit {
+    /// Inclusive.
+    pub const fn watches(self) -> u64 {
+        match self {
+            Self::FourLetterWord => 500,
+            Self::AdminServer => 20_000,
+            Self::Forced => 200_000,
+        }
+    }
+}
+
 impl WatchCount {
-    /// The line for `zoo.cfg`, if a server has refused the query.
-    pub fn whitelist(&self) -> Option<&'static str> {
-        MissingServer::whitelist(&self.missing)
+    /// Whether a forced count would include more servers.
+    pub fn can_be_forced(&self) -> bool {
+        self.missing.iter().any(|missing| match missing.error {
+            QueryError::TooManyWatches { count, limit } => {
+                limit == WatchLimit::AdminServer.watches() && count <= WatchLimit::Forced.watches()
+            }
+            _ => false,
+        })
     }
 }
 

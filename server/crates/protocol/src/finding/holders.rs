@@ -19,7 +19,7 @@ fact!(
 impl FindingType for HolderDisconnected {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Sessions,
         fix: None,
         figure: None,
     };
@@ -93,7 +93,7 @@ fact!(
 impl FindingType for HolderWithoutSession {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Sessions,
         fix: None,
         figure: None,
     };
@@ -231,7 +231,7 @@ fact!(
 impl FindingType for ReleasedHolderAlive {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Sessions,
         fix: Some(FixKind::Dismiss),
         figure: None,
     };
@@ -408,7 +408,7 @@ fact!(
 impl FindingType for TwoHolders {
     const PROFILE: Profile = Profile {
         role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };

@@ -105,7 +105,7 @@ fact!(
 impl FindingType for ConsumerDisconnected {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Sessions,
         fix: Some(FixKind::GiveBack),
         figure: None,
     };

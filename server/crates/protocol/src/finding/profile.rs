@@ -45,8 +45,10 @@ pub enum Evidence {
     Tree,
     /// How the znodes have changed since the console's start, for as long as a threshold says.
     Changes(Threshold),
-    /// The servers' reports about sessions and watches.
-    Reports,
+    /// The servers' lists of sessions and connections.
+    Sessions,
+    /// The servers' lists of watches.
+    Watches,
     /// The samples of the ensemble, which continue while the mirror is not live. With the health check that it fails, if any.
     Ensemble(Option<CheckTopic>),
 }

@@ -19,7 +19,7 @@ fact!(
 impl FindingType for NeverWakes {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };
@@ -86,7 +86,7 @@ fact!(
 impl FindingType for PredecessorGone {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };
@@ -158,7 +158,7 @@ fact!(
 impl FindingType for WatchesSuccessor {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };
@@ -237,7 +237,7 @@ fact!(
 impl FindingType for HolderWaits {
     const PROFILE: Profile = Profile {
         role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };
@@ -305,7 +305,7 @@ fact!(
 impl FindingType for PhantomWaiter {
     const PROFILE: Profile = Profile {
         role: FindingRole::Routine,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };
@@ -377,7 +377,7 @@ fact!(
 impl FindingType for Herd {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Reports,
+        evidence: Evidence::Watches,
         fix: None,
         figure: None,
     };

@@ -29,9 +29,13 @@ impl Request for EnsembleRequest {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ClientHostsRequest {
-    /// Whether to count the watches. That is costly for a server, so it is done at most every 30 seconds, and up to 200,000 watches.
+    /// Whether to count the watches. That is costly for a server, so it is done at most every 30 seconds, and only up to 20,000
+    /// watches on a server, or 500 without its AdminServer.
     #[serde(default)]
     pub watches: bool,
+    /// Raises the limit of 20,000 to 200,000. **A server may then apply no write for three seconds.** Needs the role `operator`.
+    #[serde(default)]
+    pub force: bool,
     #[serde(default)]
     pub sort: HostSort,
     /// The maximum number of hosts, 1 to 10,000. By default 500.

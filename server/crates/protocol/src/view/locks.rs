@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::ListQuery;
+use crate::ensemble::UnknownWatches;
 use crate::fact::Statement;
 use crate::lock::LockSort;
 use crate::recipe::{DetectionReason, RecipeTrial};
@@ -104,6 +105,8 @@ pub struct LockDetail {
     pub remedies: Vec<HolderRemedies>,
     /// Remedies for known causes of a stuck lock.
     pub fixes: Vec<Remedy>,
+    /// Empty also until the servers were asked.
+    pub unknown_watches: Vec<UnknownWatches>,
 }
 
 already_restricted!(Member);
@@ -139,6 +142,7 @@ impl Redact for LockDetail {
             detection_reason,
             remedies,
             fixes,
+            unknown_watches: _,
         } = self;
 
         lock.redact(reader);

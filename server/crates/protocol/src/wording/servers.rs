@@ -1,11 +1,12 @@
 //! The summary of an ensemble and the table of its servers, for the frontend and the command line.
 
 use super::counted;
-use super::session::failed_queries;
+use super::session::{failed_queries, why_unknown};
 use crate::duration::format_duration;
 use crate::ensemble::{
     CheckGap, CheckResult, ClientHost, ClientHosts, Ensemble, EnsembleHealth, EnsembleServer,
-    HealthCheck, MissingServer, ServerCount, ServerRole, WatchCount,
+    HealthCheck, UnknownWatches, MissingServer, PauseCause, PausedQuery, ServerCount, ServerRole,
+    WatchCount, WatchLimit,
 };
 use crate::finding::{CheckTopic, FindingFact};
 use crate::session::QueryError;
@@ -79,6 +80,27 @@ impl Ensemble {
         })
     }
 
+    /// One line for each address with paused queries. Addresses are not escaped.
+    pub fn pauses(&self) -> Vec<String> {
+        let describe = |paused: &PausedQuery| {
+            let cause = match paused.cause {
+                PauseCause::Slow => "slow",
+                PauseCause::Timeout => "timed out",
+                PauseCause::AnswerTooLong => "answer too long",
+            };
+            format!("`{}` ({cause})", paused.query.word())
+        };
+
+        let lines = self.paused.iter().map(|(address, queries)| {
+            let queries: Vec<_> = queries.iter().map(describe).collect();
+            format!(
+                "Paused to protect {address}: {}. These values are unknown until the next try, within five minutes.",
+                queries.join(", ")
+            )
+        });
+        lines.collect()
+    }
+
     pub fn has_failed(&self, topic: CheckTopic) -> bool {
         let mut checks = self.checks.iter();
         checks.any(|check| check.topic == topic && check.result == CheckResult::Failed)
@@ -135,6 +157,7 @@ impl HealthCheck {
             Some(CheckGap::NeedsMntr) => "needs mntr",
             Some(CheckGap::NeedsDirs) => "needs dirs",
             Some(CheckGap::NeedsDump) => "needs dump",
+            Some(CheckGap::Paused) => "paused",
             Some(CheckGap::NotReported) => "not reported",
             Some(CheckGap::Pending) => "needs more time",
             Some(CheckGap::ServersMissing) => "not all servers report",
@@ -182,12 +205,21 @@ impl WatchCount {
 
     /// One sentence for each part that the count lacks. Names of servers are not escaped.
     pub fn caveats(&self, format_number: fn(u64) -> String) -> Vec<String> {
-        let mut sentences: Vec<_> = self.missing.iter().map(MissingServer::sentence).collect();
+        let sentence = |UnknownWatches { server, error }: &UnknownWatches| {
+            format!(
+                "Not counted on {server}: {}",
+                why_unknown(*error, WatchLimit::Forced)
+            )
+        };
+        let mut sentences: Vec<_> = self.missing.iter().map(sentence).collect();
 
-        let mut errors = self.missing.iter().map(|missing| missing.failure.error);
-        if errors.any(|error| matches!(error, QueryError::TooManyWatches { .. })) {
+        let ceiling = WatchLimit::Forced.watches();
+        let mut errors = self.missing.iter().map(|missing| missing.error);
+        if errors.any(
+            |error| matches!(error, QueryError::TooManyWatches { count, .. } if count > ceiling),
+        ) {
             sentences.push(
-                "Listing so many would stall the server. Restart suspected clients one at a time until its chart of watches \
+                "Restart suspected clients one at a time until its chart of watches \
                  drops, and count again while the leak grows back."
                     .to_owned(),
             );

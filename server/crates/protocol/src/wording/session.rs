@@ -1,7 +1,7 @@
 //! Why details about the sessions of a server are missing, and which setting enables them.
 
 use super::Wording;
-use crate::ensemble::BlindSpot;
+use crate::ensemble::{BlindSpot, UnknownWatches, WatchLimit};
 use crate::notice::WHITELIST;
 use crate::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
 
@@ -27,7 +27,16 @@ impl Wording for SourceProblem {
             Self::LoadBalanced => LOAD_BALANCED.into(),
             Self::MembersUnknown => MEMBERS_UNKNOWN.into(),
             Self::LocalSessions => LOCAL_SESSIONS.into(),
-            Self::WatchesUnknown { failure } => watches_unknown(failure),
+            Self::WatchesUnknown { error } => {
+                format!(
+                    "Watches are not shown: {}",
+                    why_unknown(*error, WatchLimit::AdminServer)
+                )
+            }
+            Self::QueriesPaused { failures } => format!(
+                "{}. The console tries again within five minutes.",
+                failed_queries(failures)
+            ),
             Self::ProxyFailed => BlindSpot::ProxyFailed.advice().into(),
             Self::TlsFailed { admin } => {
                 format!("{} {}", BlindSpot::TlsFailed.advice(), admin.sentence())
@@ -73,16 +82,38 @@ impl Wording for AdminProblem {
     }
 }
 
-fn watches_unknown(failure: &FailedQuery) -> String {
-    let advice = match failure.error {
-        QueryError::NotAllowed => " To allow it, add it to 4lw.commands.whitelist in zoo.cfg.",
-        _ => "",
-    };
+impl UnknownWatches {
+    /// One line for all these servers, with the cause of the first. `None` if there are none. Names of servers are not escaped.
+    pub fn note(servers: &[Self]) -> Option<String> {
+        let (first, others) = servers.split_first()?;
+        let more = match others.len() {
+            0 => String::new(),
+            count => format!(" and {count} more"),
+        };
 
-    format!(
-        "The watches are unknown. {}.{advice}",
-        failed_query(failure)
-    )
+        let cause = why_unknown(first.error, WatchLimit::AdminServer);
+        Some(format!(
+            "Watches are not shown for {}{more}: {cause}",
+            first.server
+        ))
+    }
+}
+
+/// Advises the AdminServer only if it would list these watches, with `admin_limit`.
+pub(super) fn why_unknown(error: QueryError, admin_limit: WatchLimit) -> String {
+    const ADVICE: &str = "Let the console reach the AdminServer (ZooKeeper 3.5 or later).";
+
+    match error {
+        QueryError::NotAllowed | QueryError::TurnedOff => {
+            format!("the console may not list them. {ADVICE}")
+        }
+        QueryError::TooManyWatches { count, limit }
+            if limit == WatchLimit::FourLetterWord.watches() && count <= admin_limit.watches() =>
+        {
+            format!("{count} are too many for a four-letter word. {ADVICE}")
+        }
+        error => format!("{}.", query_error(error)),
+    }
 }
 
 pub(super) fn failed_queries(failures: &[FailedQuery]) -> String {
@@ -115,8 +146,9 @@ fn query_error(error: QueryError) -> String {
         QueryError::Timeout => "timed out".into(),
         QueryError::AnswerTooLong { max_mib } => format!("the answer is longer than {max_mib} MiB"),
         QueryError::InvalidAnswer => "the answer is not ZooKeeper's".into(),
-        QueryError::TooManyWatches { count } => {
-            format!("the server has too many watches to list ({count})")
+        QueryError::Paused => "the query is paused to protect the server".into(),
+        QueryError::TooManyWatches { count, .. } => {
+            format!("listing all {count} would delay the server's writes")
         }
     }
 }

@@ -205,6 +205,7 @@ fn read_refusals() {
         MomentInGap,
         ServersNotRecorded,
         ClientsHidden,
+        CountNeedsOperator,
     ];
     assert_refusals("read_refusals", examples);
 }

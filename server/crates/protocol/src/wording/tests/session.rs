@@ -12,9 +12,8 @@ fn failure(command: &str, error: QueryError) -> FailedQuery {
 #[test]
 fn source_problems() {
     let url = || Verbatim::new("http://zk1:8080/commands");
-    let watches_unknown = |error| SourceProblem::WatchesUnknown {
-        failure: failure("wchp", error),
-    };
+    let watches_unknown = |error| SourceProblem::WatchesUnknown { error };
+    let too_many = |count, limit| watches_unknown(QueryError::TooManyWatches { count, limit });
     let words_failed = |address| SourceProblem::WordsFailed {
         failures: vec![
             failure("cons", QueryError::Unreachable),
@@ -38,7 +37,12 @@ fn source_problems() {
         watches_unknown(QueryError::NotServing),
         watches_unknown(QueryError::AnswerTooLong { max_mib: 64 }),
         watches_unknown(QueryError::InvalidAnswer),
-        watches_unknown(QueryError::TooManyWatches { count: 250_000 }),
+        too_many(501, 500),
+        too_many(20_001, 500),
+        too_many(20_001, 20_000),
+        SourceProblem::QueriesPaused {
+            failures: vec![failure("dump", QueryError::Paused)],
+        },
         watches_unknown(QueryError::ProxyFailed),
         watches_unknown(QueryError::TlsFailed),
         watches_unknown(QueryError::LoadBalanced),

@@ -129,5 +129,8 @@ reasons! {
 
         #[refusal(Forbidden, "you need access to all znodes to list the clients, because the list covers the whole tree")]
         ClientsHidden,
+
+        #[refusal(Forbidden, "only operators can force a count of watches, because it delays the clients of ZooKeeper")]
+        CountNeedsOperator,
     }
 }

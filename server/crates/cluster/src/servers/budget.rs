@@ -1,0 +1,276 @@
+//! Limits the load that status queries put on each server. All pollers of a cluster share one budget, so it does not matter how many
+//! pages are open. `srvr` and `server_stats` are exempt, because they show whether a server is lost.
+
+use std::collections::BTreeMap;
+use std::sync::{Arc, Weak};
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use zooscope_protocol::ensemble::{PauseCause, PausedQuery, StatusQuery};
+use zooscope_protocol::session::QueryError;
+
+/// Each query may take a tenth of a server's time.
+const WAIT_FACTOR: u32 = 10;
+/// A query is paused only when it owes more waiting than this, so that one slow answer, as after a garbage collection, hides nothing.
+const MAX_DEBT: Duration = Duration::from_secs(20);
+/// After a timeout or an oversized answer. It doubles with each further one.
+const FIRST_PAUSE: Duration = Duration::from_secs(5);
+/// The same for a listing of watches, which stops the server's writes.
+const FIRST_WATCHES_PAUSE: Duration = Duration::from_secs(30);
+const MAX_PAUSE: Duration = Duration::from_secs(300);
+/// ZooKeeper logs each refused word, and its whitelist changes only with a restart.
+const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
+/// A single timeout of `srvr` is no loss of the server. It may have waited behind the very query that is now paused.
+const TIMEOUTS_UNTIL_LOST: u32 = 2;
+
+/// The budgets of a cluster's servers.
+#[derive(Debug, Default)]
+pub(crate) struct QueryBudget {
+    servers: Mutex<BTreeMap<String, Weak<Mutex<ServerBudget>>>>,
+    /// Locked while a server lists its watches. It has the time of the last listing that timed out.
+    pub(super) listing: tokio::sync::Mutex<Option<Instant>>,
+}
+
+/// The costs at one address. A word and its command of the AdminServer count as the same query.
+#[derive(Debug, Default)]
+pub(super) struct ServerBudget {
+    accounts: BTreeMap<StatusQuery, Account>,
+    refused_at: BTreeMap<StatusQuery, Instant>,
+    /// The fastest answer to `srvr`. This part of each query's time is the network's.
+    round_trip: Option<Duration>,
+    /// Grows while `srvr` fails.
+    silence: u32,
+    /// Whether its AdminServer has ever answered.
+    pub(super) has_admin: bool,
+    /// How many servers share the address. `None` until the sampler has found out whether it is a load balancer.
+    pub(super) servers: Option<u32>,
+}
+
+#[derive(Debug)]
+struct Account {
+    /// When the waits for all earlier queries are over.
+    paid_at: Instant,
+    /// The pause after the last timeout or oversized answer. Each good answer halves it.
+    penalty: Duration,
+    paused_until: Instant,
+    cause: PauseCause,
+}
+
+impl QueryBudget {
+    /// A budget lasts as long as a poller has its address.
+    pub(super) fn of(&self, address: String) -> Arc<Mutex<ServerBudget>> {
+        let mut servers = self.servers.lock();
+        servers.retain(|_, budget| budget.strong_count() > 0);
+
+        let known = servers.get(&address).and_then(Weak::upgrade);
+        let budget = known.unwrap_or_default();
+        servers.insert(address, Arc::downgrade(&budget));
+        budget
+    }
+}
+
+impl ServerBudget {
+    /// Fails while the query is paused. If the whole server is silent, the error says that instead.
+    pub(super) fn check(&self, query: StatusQuery, now: Instant) -> Result<(), QueryError> {
+        match self.accounts.get(&query) {
+            Some(account) if now < account.paused_until && self.is_lost() => {
+                Err(QueryError::Unreachable)
+            }
+            Some(account) if now < account.paused_until => Err(QueryError::Paused),
+            _ => Ok(()),
+        }
+    }
+
+    /// Charges a query that has just ended.
+    pub(super) fn charge(
+        &mut self,
+        query: StatusQuery,
+        took: Duration,
+        error: Option<QueryError>,
+        now: Instant,
+    ) {
+        let cause = match error {
+            Some(QueryError::Timeout) => PauseCause::Timeout,
+            Some(QueryError::AnswerTooLong { .. }) => PauseCause::AnswerTooLong,
+            Some(QueryError::ProxyFailed | QueryError::TlsFailed) => return,
+            _ => PauseCause::Slow,
+        };
+        let cost =
+            took.saturating_sub(self.round_trip.unwrap_or_default()) / self.servers.unwrap_or(1);
+
+        let account = self.accounts.entry(query).or_insert(Account {
+            paid_at: now,
+            penalty: Duration::ZERO,
+            paused_until: now,
+            cause,
+        });
+        let debt = account.paid_at.saturating_duration_since(now) + cost * WAIT_FACTOR;
+        account.paid_at = now + debt.min(MAX_PAUSE);
+
+        let mut pause = debt.saturating_sub(MAX_DEBT);
+        if cause == PauseCause::Slow {
+            account.penalty /= 2;
+        } else {
+            let first = match query {
+                StatusQuery::Watches => FIRST_WATCHES_PAUSE,
+                _ => FIRST_PAUSE,
+            };
+            account.penalty = (account.penalty * 2).clamp(first, MAX_PAUSE);
+            pause = pause.max(account.penalty);
+        }
+
+        let until = now + pause.min(MAX_PAUSE);
+        if until > account.paused_until {
+            account.paused_until = until;
+            account.cause = cause;
+        }
+    }
+
+    /// How long an optional query should wait, so that it does not use up the budget of the regular ones.
+    pub(super) fn debt(&self, query: StatusQuery, now: Instant) -> Duration {
+        let account = self.accounts.get(&query);
+        account.map_or(Duration::ZERO, |account| {
+            account.paid_at.saturating_duration_since(now)
+        })
+    }
+
+    /// Takes the outcome of `srvr` or `server_stats`. All pauses end when a lost server returns.
+    pub(super) fn record_probe(&mut self, took: Duration, error: Option<QueryError>) {
+        match error {
+            Some(QueryError::Unreachable | QueryError::NotServing) => {
+                self.silence = self.silence.saturating_add(TIMEOUTS_UNTIL_LOST);
+            }
+            Some(_) => self.silence = self.silence.saturating_add(1),
+            None => {
+                if self.is_lost() {
+                    self.restart();
+                }
+                self.silence = 0;
+                self.round_trip = Some(self.round_trip.map_or(took, |fastest| fastest.min(took)));
+            }
+        }
+    }
+
+    /// For a server that may have restarted, with less load or another whitelist.
+    pub(super) fn restart(&mut self) {
+        self.accounts.clear();
+        self.refused_at.clear();
+    }
+
+    pub(super) fn is_lost(&self) -> bool {
+        let are_words_blocked = self.has_admin && self.round_trip.is_none();
+        !are_words_blocked && self.silence >= TIMEOUTS_UNTIL_LOST * self.servers.unwrap_or(1)
+    }
+
+    pub(super) fn record_refusal(&mut self, query: StatusQuery, now: Instant) {
+        self.refused_at.insert(query, now);
+    }
+
+    /// Whether the word is known to be missing in the whitelist. The AdminServer may still answer.
+    pub(super) fn is_refused(&self, query: StatusQuery, now: Instant) -> bool {
+        self.refused_at
+            .get(&query)
+            .is_some_and(|at| now < *at + REFUSAL_PAUSE)
+    }
+
+    pub(super) fn paused(&self, now: Instant) -> Vec<PausedQuery> {
+        let accounts = self.accounts.iter();
+        accounts
+            .filter(|(query, _)| self.check(**query, now) == Err(QueryError::Paused))
+            .map(|(query, account)| PausedQuery {
+                query: *query,
+                cause: account.cause,
+            })
+            .collect()
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    const QUERY: StatusQuery = StatusQuery::Metrics;
+    const SECOND: Duration = Duration::from_secs(1);
+    const TIMEOUT: Option<QueryError> = Some(QueryError::Timeout);
+
+    /// The seconds at which a query is sent that is due every two seconds, for an hour.
+    fn sent_at(mut budget: ServerBudget, took_ms: u64, error: Option<QueryError>) -> Vec<u32> {
+        let start = Instant::now();
+        let took = Duration::from_millis(took_ms);
+
+        let mut seconds = Vec::new();
+        for second in (0..3_600).step_by(2) {
+            let now = start + SECOND * second;
+            if budget.check(QUERY, now).is_ok() {
+                budget.charge(QUERY, took, error, now + took);
+                seconds.push(second);
+            }
+        }
+        seconds
+    }
+
+    #[test]
+    fn query_takes_at_most_a_tenth_of_the_time() {
+        let count = |took_ms| sent_at(ServerBudget::default(), took_ms, None).len();
+        assert_eq!([16, 200, 500, 1_000].map(count), [1_800, 1_800, 724, 362]);
+    }
+
+    #[test]
+    fn distant_server_is_not_slow() {
+        let mut budget = ServerBudget::default();
+        budget.record_probe(Duration::from_millis(600), None);
+        assert_eq!(sent_at(budget, 620, None).len(), 1_800);
+    }
+
+    #[test]
+    fn pause_doubles_up_to_five_minutes() {
+        for error in [TIMEOUT, Some(QueryError::AnswerTooLong { max_mib: 1 })] {
+            let seconds = sent_at(ServerBudget::default(), 0, error);
+            let pauses: Vec<_> = seconds.windows(2).map(|pair| pair[1] - pair[0]).collect();
+            assert_eq!(pauses[..8], [6, 10, 20, 40, 80, 160, 300, 300]);
+        }
+    }
+
+    #[test]
+    fn pause_ends_only_if_the_server_was_lost() {
+        let after = |probes: &[Option<QueryError>]| {
+            let now = Instant::now();
+            let mut budget = ServerBudget::default();
+            budget.charge(QUERY, SECOND, TIMEOUT, now);
+            for error in probes {
+                budget.record_probe(SECOND, *error);
+            }
+            budget.check(QUERY, now)
+        };
+
+        assert_eq!(
+            after(&[TIMEOUT, None, TIMEOUT, None]),
+            Err(QueryError::Paused)
+        );
+        assert_eq!(after(&[TIMEOUT, TIMEOUT]), Err(QueryError::Unreachable));
+        assert_eq!(after(&[TIMEOUT, TIMEOUT, None]), Ok(()));
+        assert_eq!(after(&[Some(QueryError::NotServing), None]), Ok(()));
+    }
+
+    #[test]
+    fn pollers_share_the_pause_of_one_query_to_one_server() {
+        let now = Instant::now();
+        let budget = QueryBudget::default();
+        let [first, same, other] = ["zk1", "zk1", "zk2"].map(|name| budget.of(name.to_owned()));
+        first.lock().charge(QUERY, SECOND, TIMEOUT, now);
+
+        assert_eq!(same.lock().check(QUERY, now), Err(QueryError::Paused));
+        assert_eq!(same.lock().check(StatusQuery::Sessions, now), Ok(()));
+        assert_eq!(other.lock().check(QUERY, now), Ok(()));
+    }
+
+    #[test]
+    fn refused_word_waits_ten_minutes() {
+        let now = Instant::now();
+        let mut budget = ServerBudget::default();
+        budget.record_refusal(QUERY, now);
+
+        let is_refused = |seconds| budget.is_refused(QUERY, now + SECOND * seconds);
+        assert_eq!([599, 600].map(is_refused), [true, false]);
+    }
+}

@@ -1,0 +1,142 @@
+//! Lists the watches of one server. It applies no write meanwhile, and our timeout does not stop it. So it is asked only if it has just
+//! reported few enough watches, and while no other server is listing its own.
+
+use std::time::{Duration, Instant};
+
+use tokio::time::timeout;
+use zooscope_protocol::ensemble::{StatusQuery, WatchLimit};
+use zooscope_protocol::session::QueryError;
+
+use super::{OwnSession, PolledServer, ServerWatches};
+use crate::servers::admin_server::AdminServer;
+use crate::servers::four_letter;
+use crate::servers::responses::{WatchFilter, WatchedPaths};
+
+/// An older total is requested again before the listing.
+const MAX_TOTAL_AGE: Duration = Duration::from_secs(1);
+/// After a timeout that server may still be listing, so the others wait.
+const PAUSE_AFTER_TIMEOUT: Duration = Duration::from_secs(10);
+/// How long a listing waits for those of other servers.
+const TURN_TIMEOUT: Duration = Duration::from_secs(5);
+
+/// Shows that a server was within a limit at this time.
+#[derive(Debug)]
+struct CheckedTotal {
+    at: Instant,
+    limit: WatchLimit,
+}
+
+impl PolledServer {
+    /// `limit` applies to the AdminServer. The caller must have ruled out a load balancer.
+    pub(in crate::servers) async fn all_watches(
+        &self,
+        limit: WatchLimit,
+    ) -> Result<WatchedPaths, QueryError> {
+        let checked = self.check_total(limit).await?;
+        let listing = self.query_either(
+            StatusQuery::Watches,
+            AdminServer::all_watches,
+            four_letter::all_watches,
+        );
+        self.list_in_turn(checked, listing).await
+    }
+
+    /// Lists the connections before and after the watches, because a client takes its watches along when it moves. The caller must
+    /// have ruled out a load balancer.
+    pub(in crate::servers) async fn watches(
+        &self,
+        filter: &WatchFilter,
+        own: Option<&OwnSession>,
+    ) -> Result<ServerWatches, QueryError> {
+        let connections = async || {
+            let connections = self.connections().await?;
+            match self.is_balanced(&connections, own) {
+                true => Err(QueryError::LoadBalanced),
+                false => Ok(connections),
+            }
+        };
+
+        let checked = self.check_total(WatchLimit::AdminServer).await?;
+        let status = self.status().await?;
+        let before = connections().await?;
+
+        let listing = self.query_either(
+            StatusQuery::Watches,
+            |admin| admin.watches(filter),
+            |server| four_letter::watches(server, filter),
+        );
+        let watchers = self.list_in_turn(checked, listing).await?;
+
+        let after = connections().await?;
+        Ok(ServerWatches::new(status.zxid, &before, watchers, &after))
+    }
+
+    /// Fails also if the total is unknown.
+    async fn check_total(&self, admin_limit: WatchLimit) -> Result<CheckedTotal, QueryError> {
+        self.check_budget(StatusQuery::Watches)?;
+
+        let limit = match self.available_admin() {
+            Some(_) => admin_limit,
+            None => WatchLimit::FourLetterWord,
+        };
+        let count = self.watch_total().await?;
+        if count > limit.watches() {
+            let limit = limit.watches();
+            return Err(QueryError::TooManyWatches { count, limit });
+        }
+
+        // This comes after the total, which decides whether the AdminServer would help.
+        if !self.has_interface(StatusQuery::Watches) {
+            return Err(QueryError::NotAllowed);
+        }
+        Ok(CheckedTotal {
+            at: Instant::now(),
+            limit,
+        })
+    }
+
+    /// The number in `mntr` is the second choice, because it includes watches that are not listed.
+    async fn watch_total(&self) -> Result<u64, QueryError> {
+        let total = self.query_either(
+            StatusQuery::WatchTotal,
+            AdminServer::watch_total,
+            four_letter::watch_total,
+        );
+        match total.await {
+            Err(QueryError::NotAllowed) => {}
+            total => return total,
+        }
+
+        let metrics = self.query_either(
+            StatusQuery::Metrics,
+            AdminServer::monitor,
+            four_letter::monitor,
+        );
+        metrics
+            .await?
+            .count("watch_count")
+            .ok_or(QueryError::NotAllowed)
+    }
+
+    async fn list_in_turn<T>(
+        &self,
+        checked: CheckedTotal,
+        listing: impl Future<Output = Result<T, QueryError>>,
+    ) -> Result<T, QueryError> {
+        let turn = timeout(TURN_TIMEOUT, self.cluster_budget.listing.lock()).await;
+        let mut timed_out_at = turn.map_err(|_| QueryError::Paused)?;
+        if timed_out_at.is_some_and(|at| at.elapsed() < PAUSE_AFTER_TIMEOUT) {
+            return Err(QueryError::Paused);
+        }
+
+        if checked.at.elapsed() > MAX_TOTAL_AGE {
+            self.check_total(checked.limit).await?;
+        }
+
+        let answer = listing.await;
+        if matches!(answer, Err(QueryError::Timeout)) {
+            *timed_out_at = Some(Instant::now());
+        }
+        answer
+    }
+}
