@@ -39,6 +39,8 @@ const MAX_LAG_MS: u64 = 3_000;
 const MAX_OUTSTANDING: u64 = 100;
 /// A risk to the quorum that lasts longer is critical. The texts of [`QuorumAtRisk`] name this time.
 const MAX_RESTART_TIME: Duration = Duration::from_secs(5 * 60);
+/// However long a voter was lost, that is forgotten once it has served for this long.
+const MAX_RISK_TIME: Duration = Duration::from_secs(6 * 60);
 /// By then the leader has dropped a lost follower (`syncLimit` ticks, usually 10 s). If it has not, only the console has lost it.
 const LEADER_NOTICES_WITHIN: Duration = Duration::from_secs(30);
 
@@ -67,6 +69,8 @@ struct ServerHistory {
     /// Kept while the server is out, so that each restart of a rolling upgrade does not end the finding.
     version: Option<String>,
     out: Streak,
+    /// How long its absence has put the quorum at risk, less the time that it has served since. So a short return changes little.
+    risk_time: Duration,
     serving: Streak,
     piling_up: Streak,
     lagging_since: Option<Timestamp>,
@@ -301,6 +305,9 @@ impl Evaluation {
     /// Forgets servers that are no members any more.
     fn remember(&mut self, servers: &[EnsembleServer], round: &Round) {
         let now = round.now;
+        let previous = self.previous.as_ref().unwrap_or(round);
+        let elapsed = now.instant.duration_since(previous.now.instant);
+
         let mut known = std::mem::take(&mut self.servers);
         for (server, sample) in servers.iter().zip(&round.samples) {
             if server.role == ServerRole::Removed {
@@ -309,6 +316,15 @@ impl Evaluation {
 
             let mut history = known.remove(&server.name).unwrap_or_default();
             history.version = server.version.clone().or(history.version);
+
+            if server.role.is_serving() {
+                history.risk_time = history.risk_time.saturating_sub(elapsed);
+            } else if history.out.start.is_some()
+                && self.at_risk.since().is_some()
+                && round.is_voter(server.id)
+            {
+                history.risk_time = MAX_RISK_TIME.min(history.risk_time + elapsed);
+            }
 
             history.out.advance(server.role.is_out(), now);
             history.serving.advance(!server.role.is_out(), now);
@@ -395,7 +411,15 @@ impl Evaluation {
 
         let mut findings = Vec::new();
         if let Some(mut fact) = risk.filter(|_| self.at_risk.since().is_some()) {
-            fact.is_prolonged = self.at_risk.duration(round.now) >= MAX_RESTART_TIME;
+            let lost = self
+                .servers
+                .values()
+                .filter(|history| history.out.start.is_some());
+            let longest = lost
+                .map(|history| history.risk_time)
+                .fold(self.at_risk.duration(round.now), Duration::max);
+            fact.is_prolonged = longest >= MAX_RESTART_TIME;
+
             let severity = if fact.is_prolonged {
                 Severity::Critical
             } else {

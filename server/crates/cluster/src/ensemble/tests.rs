@@ -285,6 +285,27 @@ fn lost_voter_is_critical_only_after_five_minutes() {
 }
 
 #[test]
+fn voter_with_short_returns_becomes_critical() {
+    let is_critical = |rounds_of_return| {
+        let mut servers = Servers::healthy();
+        let mut worst = None;
+        for _ in 0..3 {
+            for _ in 0..62 {
+                let findings = servers.answer([LEADER, FOLLOWER, SILENT]).findings;
+                worst = worst.max(findings.first().map(|finding| finding.severity));
+            }
+            for _ in 0..rounds_of_return {
+                servers.answer([LEADER, FOLLOWER, FOLLOWER]);
+            }
+        }
+        worst == Some(Severity::Critical)
+    };
+
+    assert!(is_critical(3));
+    assert!(!is_critical(90), "these are three separate restarts");
+}
+
+#[test]
 fn lost_leader_has_the_time_without_one() {
     let sentence = |ensemble: Ensemble| ensemble.findings.last().unwrap().statement.to_string();
     let mut servers = Servers::healthy();
