@@ -153,7 +153,7 @@ async fn forwarded_servers_count_once_with_srvr_alone() {
     let report = wait_for(
         &only_balancer,
         "all are seen",
-        has_summary("healthy: 3 of 3 servers serving"),
+        has_summary("partly monitored: 3 of 3 servers serving, 0 checked"),
     )
     .await;
     assert_eq!(report.count.tolerated_losses, Some(1));
@@ -212,10 +212,12 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
         let first = report.servers.first();
         first.is_some_and(|server| server.blind_spot == Some(BlindSpot::LoadBalanced))
     };
-    let is_healthy = |report: &Report| {
-        is_balanced(report) && report.summary() == "ZooKeeper is healthy: 3 of 3 servers serving"
+    let is_whole = |report: &Report| {
+        is_balanced(report)
+            && report.summary()
+                == "ZooKeeper is partly monitored: 3 of 3 servers serving, 0 checked"
     };
-    wait_for(&console, "all serve", is_healthy).await;
+    wait_for(&console, "all serve", is_whole).await;
 
     // The console tries this port for the first member. A real server gives this answer only for a moment, while it starts.
     let port = balancer.rsplit_once(':').unwrap().1.parse().unwrap();
@@ -239,7 +241,7 @@ async fn unrelated_server_at_a_guessed_port_is_forgotten() {
         ..Ensemble::options()
     })
     .await;
-    wait_for(&console, "it is no member", is_healthy).await;
+    wait_for(&console, "it is no member", is_whole).await;
 
     drop(unrelated);
     let ended = harness::clock::now();

@@ -115,7 +115,13 @@ fn conclusion(ensemble: &Ensemble) -> String {
         .map(|check| check.topic.label().to_lowercase())
         .collect();
     let state = match failed.is_empty() {
-        true if ensemble.health == EnsembleHealth::Down => verdict(ensemble),
+        true if matches!(
+            ensemble.health,
+            EnsembleHealth::Down | EnsembleHealth::PartlyKnown
+        ) =>
+        {
+            verdict(ensemble)
+        }
         true => ensemble.redundancy().unwrap_or_else(|| verdict(ensemble)),
         false => format!("Failed: {}.", failed.join(", ")),
     };

@@ -19,7 +19,7 @@ pub use load::{ClientHost, ClientHosts, HostSort, LoadHistory, LoadSeries, Metri
 pub use queries::{PauseCause, PausedQuery, StatusQuery};
 pub use quorum::QuorumRule;
 pub use watches::{
-    UnknownWatches, MissingServer, WatchCount, WatchLimit, WatchedDirectory, WatchingSession,
+    MissingServer, UnknownWatches, WatchCount, WatchLimit, WatchedDirectory, WatchingSession,
 };
 
 /// Answer to `GET /clusters/C/ensemble`. The servers are queried every two seconds.
@@ -68,7 +68,7 @@ pub enum EnsembleHealth {
     /// The console cannot query any server.
     #[default]
     Unknown,
-    /// Every member serves, and no check has failed. Some checks may not be possible.
+    /// Every member serves and answers the console, and no check has failed. Some checks may not be possible.
     Healthy,
     /// Nothing is wrong with the servers that the console can query, but there are or may be others.
     PartlyKnown,
@@ -252,6 +252,14 @@ pub enum MarkKind {
     ServerOutage,
     /// Writes took a second or more.
     SlowWrites,
+}
+
+impl EnsembleServer {
+    /// Whether it is a member whose own values the console has not seen, even if others prove that it serves.
+    pub fn is_unchecked(&self) -> bool {
+        self.role == ServerRole::Serving
+            || self.role != ServerRole::Removed && self.blind_spot.is_some()
+    }
 }
 
 impl ServerRole {

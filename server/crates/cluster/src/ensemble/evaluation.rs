@@ -633,7 +633,10 @@ fn health(
         EnsembleHealth::Degraded
     } else if count.serving == 0 && !servers.iter().any(has_answered) {
         EnsembleHealth::Unknown
-    } else if count.unknown == 0 && (is_standalone || round.rule.is_some()) {
+    } else if count.unknown == 0
+        && !servers.iter().any(EnsembleServer::is_unchecked)
+        && (is_standalone || round.rule.is_some())
+    {
         EnsembleHealth::Healthy
     } else {
         EnsembleHealth::PartlyKnown

@@ -5,7 +5,7 @@ use super::session::{failed_queries, why_unknown};
 use crate::duration::format_duration;
 use crate::ensemble::{
     CheckGap, CheckResult, ClientHost, ClientHosts, Ensemble, EnsembleHealth, EnsembleServer,
-    HealthCheck, UnknownWatches, MissingServer, PauseCause, PausedQuery, ServerCount, ServerRole,
+    HealthCheck, MissingServer, PauseCause, PausedQuery, ServerCount, ServerRole, UnknownWatches,
     WatchCount, WatchLimit,
 };
 use crate::finding::{CheckTopic, FindingFact};
@@ -63,7 +63,14 @@ impl Ensemble {
             "known server"
         };
         let servers = counted(total, noun);
+        let is_checked =
+            |server: &&EnsembleServer| server.role.is_serving() && !server.is_unchecked();
+        let checked = self.servers.iter().filter(is_checked).count();
+
         Some(match unknown {
+            0 if self.health == EnsembleHealth::PartlyKnown && checked < serving as usize => {
+                format!("{serving} of {servers} serving, {checked} checked")
+            }
             0 => format!("{serving} of {servers} serving"),
             _ => format!("{serving} of {servers} seen serving, {unknown} unknown"),
         })

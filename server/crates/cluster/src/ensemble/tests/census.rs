@@ -151,7 +151,7 @@ fn servers_behind_a_balancer_count_as_far_as_seen() {
         assert_eq!(numbers(&whole), ([3, 0, 0], Some(1)));
         assert_eq!(
             (whole.health, roles(&whole)),
-            (EnsembleHealth::Healthy, vec![Serving; 3])
+            (EnsembleHealth::PartlyKnown, vec![Serving; 3])
         );
         assert!(whole.servers[2].has_console);
     }
@@ -232,7 +232,7 @@ fn followers_prove_a_leader_that_takes_no_clients() {
     assert_eq!(ensemble.servers[0].role, ServerRole::Leader);
     assert_eq!(
         (ensemble.health, codes(&ensemble)),
-        (EnsembleHealth::Healthy, vec![])
+        (EnsembleHealth::PartlyKnown, vec![])
     );
 
     let ensemble = servers.answer_twice([NOT_SERVING, NOT_SERVING, FOLLOWER]);
@@ -261,4 +261,23 @@ fn server_outside_the_quorum_is_not_taken_for_the_leader() {
         let ensemble = Servers::healthy().answer_twice([leader, NOT_SERVING, FOLLOWER]);
         assert_eq!(ensemble.servers[1].role, ServerRole::NotServing);
     }
+}
+
+#[test]
+fn member_without_an_address_is_not_called_healthy() {
+    let leader = leader_with(2);
+    let summary = |change| {
+        Servers::new()
+            .answer_with([&leader, FOLLOWER, FOLLOWER], change)
+            .summary()
+    };
+
+    assert_eq!(
+        summary(|_| {}),
+        "ZooKeeper is healthy: 3 of 3 servers serving"
+    );
+    assert_eq!(
+        summary(|samples| samples[2].answer = Err(Failure::Blind(BlindSpot::NoAddress))),
+        "ZooKeeper is partly monitored: 3 of 3 servers serving, 2 checked"
+    );
 }
