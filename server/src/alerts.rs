@@ -14,10 +14,10 @@ use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
 use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zooscope_cluster::{IncidentChange, IncidentListener, IncidentRecord};
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
+use zooscope_host::tasks::Tasks;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
 
@@ -100,7 +100,7 @@ impl Alerts {
         addresses: &Addresses,
         authorizer: Arc<Authorizer>,
         metrics: Metrics,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
         stop: &CancellationToken,
     ) -> Result<Self, String> {
         let mut queues = Vec::new();
@@ -118,14 +118,14 @@ impl Alerts {
 
             if receiver.format == Format::Alertmanager {
                 let task = RepeatTask::new(delivery, incidents.subscribe());
-                tasks.spawn(async move { stop.run_until_cancelled(task.run()).await });
+                tasks.spawn_until_stop("alerts", task.run());
                 continue;
             }
 
             let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
             let outbox = Outbox::open(data_dir, receiver, queue);
             let mut task = QueueTask { delivery, outbox };
-            tasks.spawn(async move {
+            tasks.spawn_lasting("alerts", async move {
                 stop.run_until_cancelled(task.run()).await;
                 task.outbox.save().await;
             });

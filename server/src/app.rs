@@ -9,9 +9,9 @@ use std::time::Duration;
 
 use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStats};
 use zooscope_host::secret::Secret;
+use zooscope_host::tasks::Tasks;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
@@ -55,7 +55,7 @@ pub struct AppState {
     pub memory: Arc<MemoryBudget>,
     pub metrics: Metrics,
     /// The server waits for these tasks when it stops.
-    pub tasks: TaskTracker,
+    pub tasks: Tasks,
     /// Cancelled shortly before `stop`, so that load balancers stop sending requests.
     pub draining: CancellationToken,
     /// Cancelled when the server stops.

@@ -325,7 +325,10 @@ impl From<config::Error> for Failure {
 
 impl From<crate::Error> for Failure {
     fn from(error: crate::Error) -> Self {
-        Self::usage(error_chain(&error))
+        match error {
+            crate::Error::TaskFailed(_) => Self::runtime(error_chain(&error)),
+            _ => Self::usage(error_chain(&error)),
+        }
     }
 }
 

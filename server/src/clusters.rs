@@ -3,6 +3,7 @@
 pub(crate) mod accepted;
 mod known;
 mod overlap;
+mod restarts;
 mod running;
 pub(crate) mod saved;
 
@@ -107,7 +108,7 @@ impl ClusterManager {
         running.switch_to(&wanted, None).await
     }
 
-    /// Acts on what the clusters find out about their ensembles, and deletes old recordings. Runs until the console stops.
+    /// Acts on what the clusters find out about their ensembles, restarts failed ones, and deletes old recordings. Runs until the console stops.
     pub async fn supervise(self: Arc<Self>) {
         let mut checks = ticks(SUPERVISION_INTERVAL);
         let mut expiries = ticks(EXPIRY_INTERVAL);
@@ -119,15 +120,15 @@ impl ClusterManager {
                 _ = expiries.tick() => self.state.lock().await.running.expire_recordings().await,
                 _ = checks.tick() => {
                     self.app.clusters().iter().for_each(|cluster| cluster.free_dropped_tree());
-                    self.change_recordings().await;
+                    self.restart_due().await;
                     self.stop_overlapping(&mut overlaps).await;
                 }
             }
         }
     }
 
-    async fn change_recordings(&self) {
-        if let Err(error) = self.state.lock().await.running.change_recordings().await {
+    async fn restart_due(&self) {
+        if let Err(error) = self.state.lock().await.running.restart_due().await {
             tracing::error!(error = error_chain(&error), "cannot start a cluster");
         }
     }

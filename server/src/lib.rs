@@ -46,11 +46,11 @@ use tokio::net::TcpListener;
 use tokio::sync::watch;
 use tokio_rustls::TlsAcceptor;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zooscope_cluster::{Files, MemoryBudget, Recordings, Services};
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::socket_owner::{PeerUser, listener_user, mark_listening};
+use zooscope_host::tasks::Tasks;
 use zooscope_host::{error_chain, signals, storage};
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::Capabilities;
@@ -83,7 +83,7 @@ pub struct Console {
     clusters: Arc<ClusterManager>,
 }
 
-/// Why the server did not start.
+/// Why the server did not start, or has ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error(transparent)]
@@ -119,6 +119,10 @@ pub enum Error {
     Certificate(#[from] config::Error),
     #[error(transparent)]
     Cluster(#[from] clusters::StartError),
+    #[error(
+        "the task `{0}` has crashed; start the console again, and report this bug with its log"
+    )]
+    TaskFailed(&'static str),
 }
 
 fn describe_listener(user: &PeerUser) -> &'static str {
@@ -182,20 +186,26 @@ async fn run(
     let stop = &app.stop;
     let tasks = &app.tasks;
     let limits = || ConnectionLimits::new(&app.config);
-    tokio::spawn(stop_on_signal(app.clone(), signals::terminal_closed()));
-    tasks.spawn(reload::reload_on_sighup(
+    tokio::spawn(stop_on_signal_or_failure(
         app.clone(),
-        console.clusters.clone(),
+        signals::terminal_closed(),
     ));
+    tasks.spawn_lasting(
+        "reload",
+        reload::reload_on_sighup(app.clone(), console.clusters.clone()),
+    );
 
     if let Some(listener) = ops_listener {
-        tasks.spawn(serve(
-            listener,
-            None,
-            http::ops_router(app.clone()),
-            limits(),
-            stop.clone(),
-        ));
+        tasks.spawn_lasting(
+            "ops listener",
+            serve(
+                listener,
+                None,
+                http::ops_router(app.clone()),
+                limits(),
+                stop.clone(),
+            ),
+        );
     }
 
     let url = app.config.listen.url(address);
@@ -218,7 +228,6 @@ async fn run(
     drop(listening);
 
     access::sign_in_page::remove(&app.config.data_dir);
-    tasks.close();
     if tokio::time::timeout(SHUTDOWN_TIMEOUT, tasks.wait())
         .await
         .is_err()
@@ -226,6 +235,9 @@ async fn run(
         tracing::warn!("some tasks did not stop in time");
     }
 
+    if let Some(task) = tasks.failure() {
+        return Err(Error::TaskFailed(task));
+    }
     match reading {
         Some(reading) => Ok(reading.await.map_err(clusters::StartError::from)??),
         None => Ok(()),
@@ -265,7 +277,7 @@ async fn bind(key: &'static str, address: SocketAddr) -> Result<(TcpListener, So
     Ok((listener, address))
 }
 
-async fn stop_on_signal(app: App, terminal_closed: impl Future<Output = ()>) {
+async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output = ()>) {
     let drain = async {
         signals::terminated().await;
         app.draining.cancel();
@@ -275,6 +287,7 @@ async fn stop_on_signal(app: App, terminal_closed: impl Future<Output = ()>) {
         _ = tokio::signal::ctrl_c() => {}
         () = drain => {}
         () = terminal_closed => {}
+        _ = app.tasks.failed() => {}
     }
     app.stop.cancel();
 }
@@ -293,7 +306,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
     let stop = CancellationToken::new();
     // After a failure, the program would wait for the threads that have already started.
     let stop_on_failure = stop.clone().drop_guard();
-    let tasks = TaskTracker::new();
+    let tasks = Tasks::new(stop.clone());
     let audit = AuditLog::open(&config.data_dir, &config.audit)?;
     let clock = Clock::new(clock::now);
     let retention = Arc::new(RetentionClock::open(&config.data_dir, clock.clone()));
@@ -380,21 +393,26 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         );
     }
 
-    tasks.spawn(
+    tasks.spawn_lasting(
+        "audit archive",
         app.audit
             .clone()
             .archive_daily(retention.clone(), stop.clone()),
     );
-    tasks.spawn(app.audit.clone().maintain(stop.clone()));
-    tasks.spawn(retention.save_periodically(stop.clone()));
-    tasks.spawn(app.authenticator.clone().save_periodically(stop.clone()));
-    tasks.spawn(
+    tasks.spawn_lasting("audit upkeep", app.audit.clone().maintain(stop.clone()));
+    tasks.spawn_lasting("retention clock", retention.save_periodically(stop.clone()));
+    tasks.spawn_lasting(
+        "sign-ins",
+        app.authenticator.clone().save_periodically(stop.clone()),
+    );
+    tasks.spawn_lasting(
+        "application secrets",
         app.authorizer
             .clone()
             .follow_application_secrets(stop.clone()),
     );
-    tasks.spawn(app.clone().drop_unused());
-    tasks.spawn(clusters.clone().supervise());
+    tasks.spawn_lasting("caches", app.clone().drop_unused());
+    tasks.spawn_lasting("clusters", clusters.clone().supervise());
 
     stop_on_failure.disarm();
     Ok(Console {

@@ -56,7 +56,7 @@ pub async fn follow(directories: Directories, cluster: Cluster) {
             .ok()
     });
     if api_server.is_none() && !directories.reverse_dns {
-        return;
+        return std::future::pending().await;
     }
 
     let mut locator = Locator {

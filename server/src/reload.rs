@@ -28,11 +28,11 @@ async fn reload_on(hangups: io::Result<ReloadRequests>, app: App, clusters: Arc<
             tracing::info!(
                 "this system has no SIGHUP; restart the console after a change of its configuration"
             );
-            return;
+            return app.stop.cancelled().await;
         }
         Err(error) => {
             tracing::warn!(%error, "cannot handle SIGHUP, so the configuration is never reloaded");
-            return;
+            return app.stop.cancelled().await;
         }
     };
 

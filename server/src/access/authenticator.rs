@@ -15,6 +15,7 @@ use zooscope_host::error_chain;
 use zooscope_host::secret::{Secret, random_id, sha256, sha256_hex};
 use zooscope_host::socket_owner::own_account;
 use zooscope_host::storage::write_atomic_unsynced;
+use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::auth::{AuthMode, Role};
@@ -239,21 +240,20 @@ impl Authenticator {
             let is_stopped = stop.run_until_cancelled(seconds.tick()).await.is_none();
             if self.throttle.has_unsaved() {
                 let this = self.clone();
-                tokio::task::spawn_blocking(move || this.throttle.save())
-                    .await
-                    .ok();
+                run_blocking(move || this.throttle.save()).await;
             }
 
             if self.sessions.has_unsaved() {
                 let this = self.clone();
                 let save = move || {
-                    this.sessions.save(|principal| {
+                    let saved = this.sessions.save(|principal| {
                         settings_hash(&this.auth(), this.access_key.as_ref(), principal)
-                    })
+                    });
+                    if let Err(error) = saved {
+                        tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
+                    }
                 };
-                if let Ok(Err(error)) = tokio::task::spawn_blocking(save).await {
-                    tracing::warn!(%error, "cannot save the sessions; a restart may sign users out");
-                }
+                run_blocking(save).await;
             }
 
             if is_stopped {

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
-use zooscope_host::error_chain;
+use zooscope_host::{error_chain, failpoint};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditOutcome};
 use zooscope_protocol::fact::Statement;
@@ -49,6 +49,8 @@ impl AuditLog {
         while !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL))
                 .await;
+            failpoint::reach("audit-upkeep").await;
+
             if let Err(error) = self.run_blocking(Store::look_after_file).await {
                 tracing::error!(error = %error_chain(&error), "cannot set the audit log aside");
             }

@@ -2,15 +2,17 @@
 
 use std::collections::{BTreeSet, HashMap};
 use std::sync::Arc;
+use std::time::Instant;
 
-use tokio_util::task::TaskTracker;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
+use zooscope_host::tasks::Tasks;
 use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::gap::GapCause;
 
 use super::overlap::Candidate;
+use super::restarts::Restart;
 use crate::access::authorizer::ClusterRules;
 use crate::access::policy::Policy;
 use crate::actions::Actions;
@@ -53,11 +55,28 @@ struct RunningCluster {
     cluster: Cluster,
     /// With the tasks of this cluster alone.
     services: Services,
+    restart: Restart,
 }
 
 impl RunningCluster {
     fn config(&self) -> &config::Cluster {
         &self.mirrored.config
+    }
+
+    fn needs_restart(&mut self, now: Instant) -> bool {
+        if let Some(task) = self.services.tasks.failure()
+            && let Some(pause) = self.restart.schedule(now)
+        {
+            let cluster = &self.config().name;
+            tracing::error!(
+                cluster,
+                task,
+                "a task has crashed; restarting the cluster in {} s",
+                pause.as_secs()
+            );
+        }
+
+        self.restart.is_due(now) || self.cluster.needs_other_recording()
     }
 }
 
@@ -162,30 +181,55 @@ impl RunningClusters {
         });
     }
 
-    /// Starts the clusters again that have found another ensemble than that of their recording. A running action delays that.
-    pub(super) async fn change_recordings(&mut self) -> Result<(), StartError> {
+    /// Starts the clusters again that have failed, or have found another ensemble than that of their recording. A running action delays
+    /// that.
+    pub(super) async fn restart_due(&mut self) -> Result<(), StartError> {
         let wanted: Vec<_> = self
             .all
             .iter()
             .map(|running| running.config().clone())
             .collect();
         let is_ready = |running: &mut RunningCluster| {
-            let name = running.config().name.as_str();
-            running.cluster.needs_other_recording()
-                && self.actions.withdraw_clusters(&[name]).is_ok()
+            running.needs_restart(Instant::now())
+                && self
+                    .actions
+                    .withdraw_clusters(&[&running.config().name])
+                    .is_ok()
         };
 
         let outdated: Vec<_> = self.all.extract_if(.., is_ready).collect();
         if outdated.is_empty() {
             return Ok(());
         }
+
+        let mut result = Ok(());
         for running in outdated {
-            let cluster = self.stop(running).await;
+            result = result.and(self.restart(running).await);
+        }
+        result.and(self.switch_to(&wanted, None).await)
+    }
+
+    async fn restart(&mut self, running: RunningCluster) -> Result<(), StartError> {
+        let config = running.mirrored.config.clone();
+        let earlier = running.restart;
+        let gap_cause = running
+            .services
+            .tasks
+            .failure()
+            .map(|_| GapCause::TaskFailed);
+
+        let cluster = self.stop(running).await;
+        if cluster.needs_other_recording() {
             tokio::task::spawn_blocking(move || cluster.change_recording())
                 .await
                 .ok();
         }
-        self.switch_to(&wanted, None).await
+
+        self.start(&config, gap_cause).await?;
+        if let Some(started) = self.all.last_mut() {
+            started.restart = Restart::new(Some(earlier), Instant::now());
+        }
+        Ok(())
     }
 
     /// Ends the alerts of the clusters that were watched in the last run, and are not in this one. Call it before the first start.
@@ -259,9 +303,10 @@ impl RunningClusters {
         gap_cause: Option<GapCause>,
     ) -> Result<(), StartError> {
         let app = &self.app;
+        let stop = self.services.stop.child_token();
         let services = Services {
-            tasks: TaskTracker::new(),
-            stop: self.services.stop.child_token(),
+            tasks: Tasks::new(stop.clone()),
+            stop,
             ..self.services.clone()
         };
 
@@ -282,9 +327,8 @@ impl RunningClusters {
         // The addresses in a data directory may belong to other machines by now.
         if matches!(self.source, Source::Servers) {
             let locating = locations::follow(config.directories.clone(), cluster.clone());
-            tasks.spawn(services.stop.clone().run_until_cancelled_owned(locating));
+            tasks.spawn_until_stop("locations", locating);
         }
-        tasks.close();
         app.tasks.spawn(async move { tasks.wait().await });
 
         self.add(config, cluster, services, &declarations);
@@ -330,6 +374,7 @@ impl RunningClusters {
             mirrored,
             cluster,
             services,
+            restart: Restart::new(None, Instant::now()),
         });
     }
 

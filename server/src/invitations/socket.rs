@@ -50,7 +50,7 @@ pub async fn ask(data_dir: &Path, request: &Request) -> io::Result<Answer> {
 pub fn listen(app: App, url: String) -> io::Result<()> {
     let mut listener = Listener::bind(&app.config.data_dir.join(FILE))?;
 
-    app.tasks.clone().spawn(async move {
+    app.tasks.clone().spawn_lasting("invitations", async move {
         while let Some(served) = app
             .stop
             .run_until_cancelled(serve_next(&app, &mut listener, &url))

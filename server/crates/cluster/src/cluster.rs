@@ -5,9 +5,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
-use zooscope_host::clock::Clock;
+use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::retention::RetentionClock;
+use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::files::OpeningStage;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
@@ -26,6 +26,7 @@ use crate::servers::{self, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.
 const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
+const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parts of the program that its clusters share.
 #[derive(Debug, Clone)]
@@ -39,8 +40,9 @@ pub struct Services {
     /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
     pub incident_listener: Option<Arc<dyn IncidentListener>>,
     pub session_queries: Arc<QueryCounts>,
-    /// Runs the tasks of the cluster. Wait for it after `stop`, so that the recording is complete.
-    pub tasks: TaskTracker,
+    /// Runs the tasks of the cluster. Wait for it after `stop`, so that the recording is complete. After a failure, the cluster is
+    /// never live again: stop it, and start a new one.
+    pub tasks: Tasks,
     /// Ends the tasks. Dropping a [`Cluster`] does not.
     pub stop: CancellationToken,
 }
@@ -78,7 +80,8 @@ impl Cluster {
         let recording = Self::select_recording(&options, services)?;
 
         let (writer, mirror) = mirror::create(&options, services.clock.clone());
-        tasks.spawn(
+        tasks.spawn_lasting(
+            "landmarks",
             recording
                 .clone()
                 .follow_landmarks(mirror.clone(), stop.clone()),
@@ -93,11 +96,11 @@ impl Cluster {
             &budget,
             &services.session_queries,
         );
-        tasks.spawn(stop.clone().run_until_cancelled_owned(poller.run()));
+        tasks.spawn_until_stop("sessions", poller.run());
 
         let ensemble = EnsembleWatcher::default();
         let summary = Summary::open(&options, &mirror, &recorder, &ensemble)?;
-        tasks.spawn(summary.clone().run(stop.clone()));
+        tasks.spawn_lasting("summary", summary.clone().run(stop.clone()));
 
         let monitor = Arc::new(Monitor::open(
             &options,
@@ -108,7 +111,7 @@ impl Cluster {
             summary.clone(),
             ensemble.clone(),
         ));
-        tasks.spawn(monitor.clone().run(stop.clone()));
+        tasks.spawn_lasting("monitor", monitor.clone().run(stop.clone()));
 
         let incidents = monitor.incidents();
         let open = incidents.iter().filter(|record| record.until.is_none());
@@ -125,20 +128,24 @@ impl Cluster {
             services.memory.clone(),
             budget,
         );
-        tasks.spawn(stop.clone().run_until_cancelled_owned(watching));
+        tasks.spawn_until_stop("ensemble", watching);
 
         // The summary has restored what earlier runs have learned, so the first tree is judged with it.
-        tasks.spawn(mirror::follow(
-            options.clone(),
-            writer,
-            services.memory.clone(),
-            demand.clone(),
-            session_reports,
-            Some(recording.clone()),
-            stop.clone(),
-        ));
+        let stop_mirror = stop.child_token();
+        tasks.spawn_lasting(
+            "mirror",
+            mirror::follow(
+                options.clone(),
+                writer,
+                services.memory.clone(),
+                demand.clone(),
+                session_reports,
+                Some(recording.clone()),
+                stop_mirror.clone(),
+            ),
+        );
 
-        Ok(Self {
+        let cluster = Self {
             mirror,
             demand,
             recorder,
@@ -146,7 +153,29 @@ impl Cluster {
             summary,
             monitor,
             recording: Some(recording),
-        })
+        };
+        tasks.spawn_until_stop("heartbeat", cluster.clone().check_heartbeats());
+        tasks.spawn(cluster.clone().halt_on_failure(tasks.clone(), stop_mirror));
+        Ok(cluster)
+    }
+
+    async fn check_heartbeats(self) {
+        let mut checks = ticks(HEARTBEAT_CHECK_INTERVAL);
+        loop {
+            checks.tick().await;
+            self.mirror.check_heartbeat();
+        }
+    }
+
+    async fn halt_on_failure(self, tasks: Tasks, stop_mirror: CancellationToken) {
+        let Some(task) = stop_mirror.run_until_cancelled(tasks.failed()).await else {
+            return;
+        };
+
+        stop_mirror.cancel();
+        self.mirror.halt(task);
+        self.ensemble.forget_health();
+        run_blocking(move || self.monitor.report_halt()).await;
     }
 
     fn select_recording(

@@ -110,6 +110,17 @@ impl EnsembleWatcher {
         self.current().findings.clone()
     }
 
+    /// Makes the health unknown until the next round, because there may be none.
+    pub(crate) fn forget_health(&self) {
+        let mut state = self.0.lock();
+        let findings = state.current.findings.clone();
+        state.current = Arc::new(Ensemble {
+            findings,
+            ..Ensemble::default()
+        });
+        state.sample_count += 1;
+    }
+
     /// The marks that began or grew since the last call, the oldest first.
     pub(crate) fn take_marks(&self) -> Vec<EnsembleMark> {
         std::mem::take(&mut self.0.lock().unsaved_marks)

@@ -44,12 +44,12 @@ use std::time::Duration;
 use parking_lot::Mutex;
 use tokio::sync::Semaphore;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zooscope_host::clock::Clock;
 use zooscope_host::error_chain;
 use zooscope_host::file::escape_name;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
+use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::gap::{GapCause, KeptHolds};
@@ -110,7 +110,7 @@ impl Recorder {
         mirror: &Mirror,
         demand: &Demand,
         retention: &Arc<RetentionClock>,
-        tasks: &TaskTracker,
+        tasks: &Tasks,
         stop: &CancellationToken,
     ) -> Arc<Self> {
         let recorder = Self::open(options, mirror, retention, None);
@@ -120,11 +120,17 @@ impl Recorder {
             RecordingThread::new(recorder.clone(), mirror.clone(), demand.clone(), options);
         mirror.record_to(sender);
         if options.history.keep_days > 0 {
-            tasks.spawn(recorder.clone().enforce_limit(stop.clone()));
+            tasks.spawn_lasting(
+                "recording limit",
+                recorder.clone().enforce_limit(stop.clone()),
+            );
         }
 
         let stop = stop.clone();
-        tasks.spawn_blocking(move || writer.run(&revisions, &stop));
+        tasks.spawn_lasting(
+            "recorder",
+            run_blocking(move || writer.run(&revisions, &stop)),
+        );
 
         recorder
     }

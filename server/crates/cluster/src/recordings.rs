@@ -18,6 +18,7 @@ use zooscope_host::error_chain;
 use zooscope_host::file::{escape_name, unescape_name};
 use zooscope_host::schema::{DocumentSchema, VersionError};
 use zooscope_host::storage::{create_private_folder, list_folder, write_atomic_unsynced};
+use zooscope_host::tasks::run_blocking;
 use zooscope_model::Tree;
 use zooscope_protocol::{ClusterStatus, Timestamp};
 
@@ -296,9 +297,7 @@ impl ActiveRecording {
             let revision = mirror.current();
             if revision.info.status == ClusterStatus::Live {
                 let recording = self.clone();
-                tokio::task::spawn_blocking(move || recording.note(&revision.tree))
-                    .await
-                    .ok();
+                run_blocking(move || recording.note(&revision.tree)).await;
             }
         }
     }

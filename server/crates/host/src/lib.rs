@@ -15,6 +15,7 @@ pub mod secret;
 pub mod signals;
 pub mod socket_owner;
 pub mod storage;
+pub mod tasks;
 pub mod tcp;
 pub mod temporary;
 

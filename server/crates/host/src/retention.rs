@@ -13,6 +13,7 @@ use zooscope_protocol::Timestamp;
 use crate::clock::{Clock, ClockReading};
 use crate::error_chain;
 use crate::storage::write_atomic;
+use crate::tasks::run_blocking;
 
 const FILE: &str = "retention-clock";
 const SAVE_INTERVAL: Duration = Duration::from_secs(600);
@@ -102,9 +103,7 @@ impl RetentionClock {
             stop.run_until_cancelled(tokio::time::sleep(SAVE_INTERVAL))
                 .await;
             let clock = self.clone();
-            if let Err(error) = tokio::task::spawn_blocking(move || clock.save()).await {
-                tracing::warn!(%error, "cannot save the retention clock");
-            }
+            run_blocking(move || clock.save()).await;
         }
     }
 

@@ -14,6 +14,8 @@ fact!(
         /// The mirror has started again with new settings.
         Reconfigured,
         Disconnected,
+        /// The cluster has started again after a crash of one of its tasks.
+        TaskFailed,
         /// The process was stopped, or got no processor time.
         Paused,
         /// The mirror has dropped its tree.

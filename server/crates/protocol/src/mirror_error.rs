@@ -33,6 +33,10 @@ fact!(
         Paused {
             since: Timestamp,
         },
+        /// A lasting task of the cluster has panicked or ended. The cluster starts again after a pause.
+        TaskFailed {
+            task: Verbatim,
+        },
         /// The tree is scanned again after a lost connection.
         Rescanning,
         /// The tree changes faster than the read rate allows.

@@ -6,8 +6,8 @@ use std::process::Command;
 use serde_json::Value;
 use tempfile::TempDir;
 use tokio_util::sync::CancellationToken;
-use tokio_util::task::TaskTracker;
 use zooscope_host::retention::RetentionClock;
+use zooscope_host::tasks::Tasks;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::event::ContenderEnd;
@@ -46,7 +46,7 @@ fn open(name: &str, server: &str) -> Fixture {
         memory: Arc::new(crate::MemoryBudget::new(None)),
         incident_listener: None,
         session_queries: Arc::default(),
-        tasks: TaskTracker::new(),
+        tasks: Tasks::new(CancellationToken::new()),
         stop: CancellationToken::new(),
     };
     let options = Options {

@@ -13,6 +13,7 @@ use futures::{FutureExt as _, StreamExt as _};
 use tokio::sync::{mpsc, oneshot, watch};
 use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
+use zooscope_host::failpoint;
 use zooscope_model::Tree;
 use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath, Zxid};
@@ -137,6 +138,7 @@ impl Driver {
         let mut input = Input::Scanned(gaps);
         let mut last_step = self.mirror.clock().now();
         loop {
+            self.mirror.record_heartbeat();
             let outputs = match self.tracker.handle(input, self.moment()) {
                 Ok(outputs) => outputs,
                 Err(interruption) => return interruption,
@@ -151,6 +153,10 @@ impl Driver {
             // The client's channels never make this task yield.
             tokio::task::coop::consume_budget().await;
             let next = self.next_input(&mut publisher).await;
+            if matches!(next, Ok(Input::Health(..))) {
+                failpoint::reach("mirror").await;
+            }
+
             last_step = self.check_pause(last_step, &mut publisher);
             input = match next {
                 Ok(input) => input,
@@ -212,7 +218,9 @@ impl Driver {
                     self.follow_watches(reply.watches);
                     return Ok(reply.input);
                 }
-                Ok(()) = self.health.changed() => {
+                probed = self.health.changed() => {
+                    // Its last result would stand for ever. The next session has a new probe.
+                    probed.map_err(|_| Error::Client("the health probe has crashed".to_owned()))?;
                     if let Some(input) = self.receive_health() {
                         return Ok(input);
                     }

@@ -14,11 +14,11 @@ use zooscope_model::{
 };
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::event::EventNote;
-use zooscope_protocol::fact::Statement;
+use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::location::Location;
 use zooscope_protocol::memory::Oversize;
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::mirror_error::{MirrorError, MirrorErrorCode};
 use zooscope_protocol::{
     Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
     Stat, Timestamp, ZnodePath, Zxid,
@@ -49,6 +49,8 @@ struct MirrorState {
     recorder: OnceLock<SyncSender<Arc<Revision>>>,
     /// Held while the next revision is made from the newest one. Readers don't wait for it.
     publishing: Mutex<()>,
+    /// The last step of the mirror's task while it followed changes.
+    heartbeat: Mutex<Option<ClockReading>>,
     journal: Journal,
     values: EarlierValues,
     tombstones: Tombstones,
@@ -150,6 +152,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         revisions: sender,
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
+        heartbeat: Mutex::default(),
         journal: Journal::new(options.journal_events, clock.clone()),
         values: EarlierValues::new(options.values_bytes),
         tombstones: Tombstones::default(),
@@ -493,19 +496,88 @@ impl Mirror {
         self.state.recorder.set(recorder).ok();
     }
 
+    pub(super) fn record_heartbeat(&self) {
+        *self.state.heartbeat.lock() = Some(self.clock().read());
+    }
+
+    /// Makes a live mirror stale if its task has hung. That task makes it live again when it has caught up.
+    pub(crate) fn check_heartbeat(&self) {
+        let newest = self.current();
+        let heartbeat = *self.state.heartbeat.lock();
+
+        if let Some(last) = heartbeat
+            && last.instant.elapsed() >= Duration::from_millis(Self::MIN_PAUSE_MS)
+            && newest.info.status == ClusterStatus::Live
+        {
+            self.interrupt(&newest, MirrorError::Paused { since: last.time });
+        }
+    }
+
+    /// Publishes the last revision, which is not live.
+    pub(crate) fn halt(&self, failed_task: &str) {
+        let task = Verbatim::new(failed_task);
+        let error = MirrorError::TaskFailed { task };
+        while !self.interrupt(&self.current(), error.clone()) {}
+
+        // The last state would otherwise begin or end an outage.
+        *self.state.session_state.lock() = SessionState::Opening;
+        *self.state.reader.lock() = None;
+    }
+
+    /// Whether a task of the cluster had failed.
+    pub(crate) fn is_halted(revision: &Revision) -> bool {
+        revision.info.error.as_ref().map(Statement::code) == Some(MirrorErrorCode::TaskFailed)
+    }
+
+    /// Does not wait for `publishing`, which a hung task may hold. Returns `false` if `newest` has been replaced.
+    fn interrupt(&self, newest: &Arc<Revision>, error: MirrorError) -> bool {
+        let now = self.clock().now();
+        let status = match newest.info.status.is_without_tree() {
+            true => ClusterStatus::Connecting,
+            false => ClusterStatus::Stale,
+        };
+        let info = ClusterInfo {
+            status,
+            since: now,
+            error: Some(error.into()),
+            ..newest.info.clone()
+        };
+
+        self.replace(
+            newest,
+            &Arc::new(newest.next(newest.tree.clone(), info, now)),
+        )
+    }
+
     /// Makes the next revision from the newest one, unless `next` returns `None`. Returns the newest revision.
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
         let _publishing = self.state.publishing.lock();
-        let newest = self.current();
-        let Some(next) = next(&newest).map(Arc::new) else {
+        let mut newest = self.current();
+        let Some(mut next) = next(&newest).map(Arc::new) else {
             return newest;
         };
 
-        self.state.revisions.send_replace(next.clone());
-        if let Some(recorder) = self.state.recorder.get() {
-            recorder.try_send(next.clone()).ok();
+        while !Self::is_halted(&newest) && !self.replace(&newest, &next) {
+            // An interruption has taken this revision's number, and its status stays.
+            newest = self.current();
+            next = Arc::new(next.next(next.tree.clone(), newest.info.clone(), newest.at));
         }
-        next
+        self.current()
+    }
+
+    /// Returns `false` if `newest` has already been replaced.
+    fn replace(&self, newest: &Arc<Revision>, next: &Arc<Revision>) -> bool {
+        self.state.revisions.send_if_modified(|current| {
+            if !Arc::ptr_eq(current, newest) {
+                return false;
+            }
+
+            *current = next.clone();
+            if let Some(recorder) = self.state.recorder.get() {
+                recorder.try_send(next.clone()).ok();
+            }
+            true
+        })
     }
 }
 
@@ -663,7 +735,12 @@ impl Writer {
     }
 
     /// Publishes time-dependent values, such as rates.
-    pub(super) fn tick(&self) {
+    pub(super) fn tick(&mut self) {
+        // The heartbeat may have been late by too little for this task to notice a pause itself.
+        if self.mirror.current().info.status != self.info.status {
+            return self.publish();
+        }
+
         self.mirror
             .publish(|newest| newest.tick(self.mirror.clock().now()));
     }

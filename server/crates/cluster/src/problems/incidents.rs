@@ -239,6 +239,16 @@ impl Incidents {
         self.close_old(&present, is_live, now);
     }
 
+    /// For a cause that needs no confirmation. The next update announces it.
+    pub(super) fn open_at_once(&mut self, cause: &Cause, now: Timestamp) {
+        if !self
+            .open_records()
+            .any(|record| record.key() == cause.key())
+        {
+            self.open(cause, now, now);
+        }
+    }
+
     fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
         let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
 

@@ -9,14 +9,17 @@ use parking_lot::{Mutex, MutexGuard};
 use rusqlite::Transaction;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
+use zooscope_host::failpoint;
+use zooscope_host::tasks::run_blocking;
 use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::finding::Evidence;
+use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
-    ClusterStatus, Finding, FindingFact, FindingScope, LockKind, SessionId, Severity, Timestamp,
-    ZnodePath, Zxid,
+    ClusterStatus, Finding, FindingCode, FindingFact, FindingScope, LockKind, SessionId, Severity,
+    Timestamp, ZnodePath, Zxid,
 };
 
 use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
@@ -117,13 +120,41 @@ impl Monitor {
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let monitor = self.clone();
             // The findings of a large cluster take a while.
-            if let Err(error) = tokio::task::spawn_blocking(move || monitor.observe()).await {
-                tracing::error!(cluster = self.cluster, %error, "incidents cannot be detected");
-            }
+            run_blocking(move || monitor.observe()).await;
         }
     }
 
+    /// Opens the incident of a halted mirror at once, because this monitor's own task may be the one that has failed. Blocks.
+    pub(crate) fn report_halt(&self) {
+        let now = self.mirror.clock().read();
+        let mut incidents = self.incidents.lock();
+        for cause in ensemble_causes(Vec::from_iter(self.halt_finding())) {
+            incidents.open_at_once(&cause, now.time);
+        }
+
+        drop(incidents);
+        self.update_incidents(None, now);
+    }
+
+    /// After the restart, the ensemble's watcher continues it until the mirror is live.
+    fn halt_finding(&self) -> Option<Finding> {
+        let revision =
+            Some(self.mirror.current()).filter(|revision| Mirror::is_halted(revision))?;
+        let fact = NoLiveData {
+            since: revision.info.since,
+            cause: revision.info.error.as_ref()?.fact().cloned().map(Box::new),
+        };
+        Some(Finding::new(
+            fact,
+            Severity::Critical,
+            FindingScope::Ensemble,
+            Vec::new(),
+        ))
+    }
+
     fn observe(&self) {
+        failpoint::reach_blocking("monitor");
+
         let last_answer = self.mirror.last_answer();
         let revision = self.mirror.current();
         let now = self.mirror.clock().read();
@@ -288,7 +319,13 @@ impl Monitor {
 
     /// The current problems of the ensemble, the worst first. They are known also while the mirror is not live.
     pub fn ensemble_causes(&self) -> Vec<Cause> {
-        ensemble_causes(self.ensemble.findings())
+        let mut findings = self.ensemble.findings();
+        if let Some(halt) = self.halt_finding() {
+            findings.retain(|finding| finding.code() != FindingCode::NoLiveData);
+            findings.push(halt);
+        }
+
+        ensemble_causes(findings)
     }
 
     /// All incidents, the newest first.

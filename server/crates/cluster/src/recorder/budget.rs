@@ -10,6 +10,7 @@ use std::time::Duration;
 
 use tokio_util::sync::CancellationToken;
 use zooscope_host::resources::free_bytes;
+use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::gap::KeptHolds;
@@ -50,11 +51,7 @@ impl Recorder {
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let recorder = self.clone();
             let stop = stop.clone();
-            let fitting = tokio::task::spawn_blocking(move || recorder.fit_into_limit(&stop));
-
-            if let Err(error) = fitting.await {
-                tracing::error!(%error, "cannot thin out the recording");
-            }
+            run_blocking(move || recorder.fit_into_limit(&stop)).await;
         }
     }
 

@@ -6,6 +6,7 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
+use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
 use zooscope_model::{ReleasedHolder, Revision, UsualHolds};
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
@@ -104,9 +105,7 @@ impl Summary {
         let mut ticks = clock::ticks(INTERVAL);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
             let summary = self.clone();
-            if let Err(error) = tokio::task::spawn_blocking(move || summary.save_present()).await {
-                tracing::error!(cluster = self.cluster, %error, "the summary cannot be saved");
-            }
+            run_blocking(move || summary.save_present()).await;
         }
 
         let save = move || {
@@ -119,7 +118,7 @@ impl Summary {
             self.save_holds(&revision, &mut saved);
             self.save_released_holders(&revision, &mut saved);
         };
-        tokio::task::spawn_blocking(save).await.ok();
+        run_blocking(save).await;
     }
 
     fn save_present(&self) {

@@ -40,13 +40,13 @@ impl FindingType for NoLiveData {
         label: "no live data",
     };
     const MEANING: &str = "\
-        The tree does not fit into the console's memory, or the console has had no live data for \
-        two minutes and no scan is making progress. It detects no problems of locks and queues \
-        until it is live again. ZooKeeper itself may be healthy.";
+        The tree does not fit into the console's memory, one of the console's tasks has crashed, or \
+        it has had no live data for two minutes and no scan is making progress. It detects no \
+        problems of locks and queues until it is live again. ZooKeeper itself may be healthy.";
     const FIX: &str = "\
         If the tree is too large, leave out subtrees as the Overview suggests, or raise the memory \
-        limit. Otherwise, check the console's connect string and credentials, and the load of its \
-        server.";
+        limit. A crashed task restarts by itself. Otherwise, check the console's connect string and \
+        credentials, and the load of its server.";
 
     fn sentence(&self) -> String {
         let since = self.since;

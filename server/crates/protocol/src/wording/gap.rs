@@ -12,6 +12,7 @@ impl Wording for GapCause {
             Self::ConsoleNotRunning => "The console was not running.".into(),
             Self::Reconfigured => "The settings of the cluster changed, so the console read its tree again.".into(),
             Self::Disconnected => "The console was not connected to ZooKeeper.".into(),
+            Self::TaskFailed => "A task of the console crashed.".into(),
             Self::Paused => "The console was suspended or overloaded.".into(),
             Self::MemoryShort => "The console had too little memory for the tree.".into(),
             Self::NotComputedYet => "This time is still being computed.".into(),

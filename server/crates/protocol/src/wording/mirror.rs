@@ -16,6 +16,7 @@ impl Wording for MirrorError {
             Self::LoginFailed { error } | Self::SessionFailed { error } => as_sentence(error),
             Self::Unresponsive => "ZooKeeper accepts the connection and does not answer. The server is paused, overloaded or cut off from its leader.".into(),
             Self::Paused { .. } => "The console was suspended or overloaded, so changes arrive late.".into(),
+            Self::TaskFailed { task } => format!("The console's task `{}` has crashed, and restarts by itself. Please report this bug with the console's log.", task.text()),
             Self::Throttled => "ZooKeeper is overloaded and throttles the console's requests.".into(),
             Self::Rescanning => "The console is catching up after a lost connection.".into(),
             Self::FallingBehind => "Updates are delayed. Catching up.".into(),

@@ -11,6 +11,7 @@ fn gap_causes() {
         GapCause::Disconnected,
         GapCause::Paused,
         GapCause::MemoryShort,
+        GapCause::TaskFailed,
         GapCause::FilesNotExact,
         GapCause::NotComputedYet,
         GapCause::DiskTooSlow { revisions: 12 },

@@ -26,6 +26,9 @@ fn mirror_errors() {
             since: Timestamp(0),
         },
         MirrorError::Rescanning,
+        MirrorError::TaskFailed {
+            task: Verbatim::new("mirror"),
+        },
         MirrorError::FallingBehind,
         MirrorError::TreeTooLarge {
             limit_bytes: 512 * 1024 * 1024,
