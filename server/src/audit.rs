@@ -21,6 +21,7 @@ use prometheus_client::metrics::counter::Counter;
 use serde::de::DeserializeOwned;
 use tokio_util::sync::CancellationToken;
 use zooscope_changes::ZnodeSnapshot;
+use zooscope_cluster::AuditStatus;
 use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
@@ -32,6 +33,7 @@ use zooscope_protocol::audit::{
 };
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Client, Statement, Verbatim};
+use zooscope_protocol::finding::console::AuditLogUnwritable;
 use zooscope_protocol::redact::{Masks, Redact as _};
 use zooscope_protocol::{
     Action, Plan, Refusal, RefusalCode, SessionId, Step, Timestamp, ZnodePath,
@@ -76,6 +78,16 @@ pub enum AuditError {
     NoIntent(String),
     #[error("the server is stopping")]
     Stopped,
+}
+
+impl AuditStatus for AuditLog {
+    fn fault(&self) -> Option<AuditLogUnwritable> {
+        let error = match self.damage().refusal() {
+            Some(_) => None,
+            None => Some(Verbatim::new(self.store.write_error.lock().as_ref()?)),
+        };
+        Some(AuditLogUnwritable { error })
+    }
 }
 
 /// The refusal of an action that cannot be recorded.

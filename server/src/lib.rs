@@ -83,6 +83,13 @@ pub struct Console {
     clusters: Arc<ClusterManager>,
 }
 
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum Purpose {
+    Server,
+    /// The console answers one command, with a temporary data folder.
+    Command,
+}
+
 /// Why the server did not start, or has ended.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
@@ -181,7 +188,7 @@ async fn run(
     } else {
         Source::Servers
     };
-    let console = start_with(config, address, source).await?;
+    let console = start_with(config, address, source, Purpose::Server).await?;
     let app = console.app.clone();
     let stop = &app.stop;
     let tasks = &app.tasks;
@@ -294,15 +301,20 @@ async fn stop_on_signal_or_failure(app: App, terminal_closed: impl Future<Output
 
 /// Opens the data folder and starts the mirrors, without a listener. Alerts link to `address`.
 async fn start(config: Config, address: SocketAddr) -> Result<Console, Error> {
-    start_with(config, address, Source::Servers).await
+    start_with(config, address, Source::Servers, Purpose::Command).await
 }
 
 /// Like [`start`], for a configuration from [`Config::into_files`]. It returns when the files are replayed.
 async fn start_files(config: Config, address: SocketAddr, files: Files) -> Result<Console, Error> {
-    start_with(config, address, Source::Files(files)).await
+    start_with(config, address, Source::Files(files), Purpose::Command).await
 }
 
-async fn start_with(config: Config, address: SocketAddr, source: Source) -> Result<Console, Error> {
+async fn start_with(
+    config: Config,
+    address: SocketAddr,
+    source: Source,
+    purpose: Purpose,
+) -> Result<Console, Error> {
     let stop = CancellationToken::new();
     // After a failure, the program would wait for the threads that have already started.
     let stop_on_failure = stop.clone().drop_guard();
@@ -351,6 +363,7 @@ async fn start_with(config: Config, address: SocketAddr, source: Source) -> Resu
         clock,
         retention: retention.clone(),
         incident_listener: alerts.has_receivers().then(|| Arc::new(alerts) as _),
+        audit: (purpose == Purpose::Server).then(|| Arc::new(audit.clone()) as _),
         session_queries: metrics.session_queries.clone(),
         tasks: tasks.clone(),
         stop: stop.clone(),

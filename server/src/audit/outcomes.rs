@@ -2,10 +2,10 @@
 //! waits in memory. The queue stays short, because no action starts while the log is unwritable.
 
 use std::collections::BTreeSet;
-use std::time::Duration;
+use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
-use zooscope_host::{error_chain, failpoint};
+use zooscope_host::{error_chain, failpoint, tasks};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditOutcome};
 use zooscope_protocol::fact::Statement;
@@ -15,6 +15,7 @@ use super::store::{PendingOutcome, Store};
 use super::{AuditError, AuditLog, snapshot_entry};
 
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
+const PROBE_INTERVAL: Duration = Duration::from_secs(5);
 
 impl AuditLog {
     /// Records how an action ended, now or as soon as the log is writable. `unchanged` znodes are removed from its snapshots.
@@ -43,9 +44,11 @@ impl AuditLog {
         self.run_blocking(write_pending).await
     }
 
-    /// Writes the outcomes that wait, and sets the log aside on request. Runs until the server stops. Outcomes that are still missing
-    /// then are determined after the next start.
+    /// Writes the outcomes that wait, probes the disk, and sets the log aside on request. Runs until the server stops. Outcomes that
+    /// are still missing then are determined after the next start.
     pub async fn maintain(self, stop: CancellationToken) {
+        let mut probed_at = Instant::now();
+
         while !stop.is_cancelled() {
             stop.run_until_cancelled(tokio::time::sleep(RETRY_INTERVAL))
                 .await;
@@ -53,6 +56,12 @@ impl AuditLog {
 
             if let Err(error) = self.run_blocking(Store::look_after_file).await {
                 tracing::error!(error = %error_chain(&error), "cannot set the audit log aside");
+            }
+
+            if probed_at.elapsed() >= PROBE_INTERVAL {
+                probed_at = Instant::now();
+                let store = self.store.clone();
+                tasks::run_blocking(move || store.probe()).await;
             }
 
             // The first failure was logged.

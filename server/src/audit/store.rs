@@ -6,6 +6,7 @@
 pub(super) mod recovery;
 
 use std::collections::{BTreeSet, VecDeque};
+use std::io::Write as _;
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 use std::sync::atomic::AtomicU64;
@@ -31,6 +32,8 @@ pub(crate) const FILE: &str = "audit.db";
 pub(super) const HEAD_FILE: &str = "audit.head";
 
 const MAX_READERS: usize = 4;
+/// About what the entries of one action write.
+const PROBE_BYTES: usize = 64 * 1024;
 
 /// A step must not change a value that a hash covers. Archives are never upgraded, so verification must read all versions.
 pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
@@ -83,6 +86,8 @@ pub(super) struct Store {
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
     pub(super) write_failures: Counter,
+    /// Why the last entry or probe could not be written.
+    pub(super) write_error: Mutex<Option<String>>,
 }
 
 #[derive(Debug)]
@@ -113,6 +118,7 @@ impl Store {
             pending_outcomes: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             write_failures: Counter::default(),
+            write_error: Mutex::default(),
         };
         store.load()?;
         sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
@@ -155,7 +161,9 @@ impl Store {
         mut entry: AuditEntry,
         snapshots: &[ZnodeSnapshot],
     ) -> Result<(), AuditError> {
-        if let Err(error) = append(writer, &mut entry, snapshots) {
+        let written = append(writer, &mut entry, snapshots);
+        self.note_write(&written);
+        if let Err(error) = written {
             self.write_failures.inc();
             return Err(self.database_error("write")(error));
         }
@@ -173,6 +181,21 @@ impl Store {
             tracing::warn!(error = %error_chain(&error), "cannot update `audit.head`");
         }
         Ok(())
+    }
+
+    /// Finds out whether an entry could be written, before an operator needs one. The log itself is tried only in doubt. Blocks.
+    pub(super) fn probe(&self) {
+        let has_failed = self.write_error.lock().is_some();
+        let scratch = write_scratch_file(&self.folder, has_failed);
+
+        let may_have_changed = scratch.is_ok() == has_failed;
+        if may_have_changed && self.check_intact().is_ok() {
+            self.note_write(&write_and_roll_back(&mut self.writer.lock()));
+        }
+    }
+
+    fn note_write(&self, result: &rusqlite::Result<()>) {
+        *self.write_error.lock() = result.as_ref().err().map(ToString::to_string);
     }
 
     /// Blocks. It uses the writer, so that slow searches of the log don't delay actions.
@@ -240,6 +263,26 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
 
     // Commits return when they are on disk.
     SCHEMA.open(path, "full").map_err(database_error)
+}
+
+/// A network file system may report a full disk only with `syncs`.
+fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
+    let mut file = tempfile::tempfile_in(folder)?;
+    file.write_all(&vec![1; PROBE_BYTES])?;
+    if syncs {
+        file.sync_data()?;
+    }
+    Ok(())
+}
+
+/// The pages reach the write-ahead log, but no reader ever sees them.
+fn write_and_roll_back(connection: &mut Connection) -> rusqlite::Result<()> {
+    let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
+    transaction.execute_batch(&format!(
+        "CREATE TABLE probe AS SELECT zeroblob({PROBE_BYTES})"
+    ))?;
+    transaction.cache_flush()?;
+    transaction.rollback()
 }
 
 fn append(

@@ -76,7 +76,9 @@ impl RunningCluster {
             );
         }
 
-        self.restart.is_due(now) || self.cluster.needs_other_recording()
+        self.restart.is_due(now)
+            || self.cluster.needs_other_recording()
+            || self.cluster.needs_reopening()
     }
 }
 
@@ -219,11 +221,14 @@ impl RunningClusters {
             .map(|_| GapCause::TaskFailed);
 
         let cluster = self.stop(running).await;
-        if cluster.needs_other_recording() {
-            tokio::task::spawn_blocking(move || cluster.change_recording())
-                .await
-                .ok();
-        }
+        let close = move || {
+            if cluster.needs_other_recording() {
+                cluster.change_recording();
+            } else if cluster.needs_reopening() {
+                cluster.monitor().close_incidents();
+            }
+        };
+        tokio::task::spawn_blocking(close).await.ok();
 
         self.start(&config, gap_cause).await?;
         if let Some(started) = self.all.last_mut() {

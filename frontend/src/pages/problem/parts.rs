@@ -132,8 +132,11 @@ pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
 
     problem_part(
         problem,
-        |problem| scope_page(&problem.finding.about),
-        move |(page, label)| {
+        |problem| (!problem.finding.is_about_storage()).then(|| scope_page(&problem.finding.about)),
+        move |link| {
+            let Some((page, label)) = link else {
+                return ().into_any();
+            };
             view! { <a class="button small" href=router.live_href(page) data-testid="problem-scope">{label}</a> }.into_any()
         },
     )

@@ -18,7 +18,7 @@ use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
-use crate::problems::{IncidentListener, Monitor};
+use crate::problems::{AuditStatus, IncidentListener, Monitor, StorageCheck};
 use crate::recorder::{Recorder, Summary};
 use crate::recordings::{ActiveRecording, Recordings};
 use crate::replay_recorder::ReplayRecorder;
@@ -39,6 +39,8 @@ pub struct Services {
     pub memory: Arc<MemoryBudget>,
     /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
     pub incident_listener: Option<Arc<dyn IncidentListener>>,
+    /// `None` if the data folder is temporary. Its disk is then not checked either.
+    pub audit: Option<Arc<dyn AuditStatus>>,
     pub session_queries: Arc<QueryCounts>,
     /// Runs the tasks of the cluster. Wait for it after `stop`, so that the recording is complete. After a failure, the cluster is
     /// never live again: stop it, and start a new one.
@@ -112,6 +114,10 @@ impl Cluster {
             ensemble.clone(),
         ));
         tasks.spawn_lasting("monitor", monitor.clone().run(stop.clone()));
+        if let Some(audit) = services.audit.clone() {
+            let check = StorageCheck::new(&options, audit);
+            tasks.spawn_until_stop("storage", monitor.clone().check_storage(check));
+        }
 
         let incidents = monitor.incidents();
         let open = incidents.iter().filter(|record| record.until.is_none());
@@ -218,6 +224,12 @@ impl Cluster {
         self.recording
             .as_ref()
             .is_some_and(|recording| recording.has_successor())
+    }
+
+    /// Whether the cluster has started without its `summary.db`, as on a full disk, and can open it now. Stop the cluster, close its
+    /// incidents, and start it again.
+    pub fn needs_reopening(&self) -> bool {
+        self.summary.database.needs_reopening()
     }
 
     /// Ends the incidents of a stopped cluster, and gives its name the recording of the ensemble that it has found. Blocks.

@@ -27,7 +27,8 @@ pub use mirror::{
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
-    IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory, Problems,
+    AuditStatus, IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory,
+    Problems,
 };
 pub use recorder::{
     ChangesQuery, ContentionQuery, ItemsQuery, LockRecords, PathFilter, Recorder, Summary,

@@ -405,6 +405,16 @@ impl Finding {
         matches!(self.profile().evidence, Evidence::Ensemble(_))
     }
 
+    /// Whether it is about the console's own data folder, so that ZooKeeper is not to blame.
+    pub fn is_about_storage(&self) -> bool {
+        matches!(
+            self.code(),
+            FindingCode::AuditLogUnwritable
+                | FindingCode::LowDiskSpace
+                | FindingCode::RecordingFailed
+        )
+    }
+
     /// The locks in the cycle of a deadlock, sorted. Empty for other findings.
     pub fn deadlocked_locks(&self) -> Vec<&ZnodePath> {
         let FindingScope::Sessions(sessions) = &self.about else {

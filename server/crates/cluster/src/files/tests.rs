@@ -45,6 +45,7 @@ fn open(name: &str, server: &str) -> Fixture {
         clock,
         memory: Arc::new(crate::MemoryBudget::new(None)),
         incident_listener: None,
+        audit: None,
         session_queries: Arc::default(),
         tasks: Tasks::new(CancellationToken::new()),
         stop: CancellationToken::new(),

@@ -15,6 +15,7 @@ use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
@@ -24,6 +25,7 @@ use zooscope_protocol::{
 
 use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
 use super::incidents::{self, DueAlert, Incidents};
+use super::storage::StorageCheck;
 use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
@@ -74,6 +76,7 @@ pub struct Monitor {
     masks: Masks,
     summary: Arc<Summary>,
     incidents: Mutex<Incidents>,
+    storage_findings: Mutex<Vec<Finding>>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
 }
@@ -110,6 +113,7 @@ impl Monitor {
             masks: Masks(options.masks.clone()),
             summary,
             incidents: Mutex::new(incidents),
+            storage_findings: Mutex::default(),
             sampling: Mutex::default(),
             requested_addresses: Mutex::default(),
         }
@@ -122,6 +126,29 @@ impl Monitor {
             // The findings of a large cluster take a while.
             run_blocking(move || monitor.observe()).await;
         }
+    }
+
+    /// Runs until it is dropped.
+    pub(crate) async fn check_storage(self: Arc<Self>, check: StorageCheck) {
+        let check = Arc::new(Mutex::new(check));
+        let mut ticks = clock::ticks(INTERVAL);
+
+        loop {
+            ticks.tick().await;
+            let monitor = self.clone();
+            let check = check.clone();
+            run_blocking(move || monitor.observe_storage(&mut check.lock())).await;
+        }
+    }
+
+    fn observe_storage(&self, check: &mut StorageCheck) {
+        let recording_error = match self.recorder.open_gap_cause() {
+            Some(GapCause::WriteFailed { error }) => Some(error),
+            _ => self.summary.database.error(),
+        };
+
+        let findings = check.findings(recording_error);
+        *self.storage_findings.lock() = findings;
     }
 
     /// Opens the incident of a halted mirror at once, because this monitor's own task may be the one that has failed. Blocks.
@@ -317,7 +344,7 @@ impl Monitor {
         *requested = sessions;
     }
 
-    /// The current problems of the ensemble, the worst first. They are known also while the mirror is not live.
+    /// The current problems of the ensemble and of the console, the worst first. They are known also while the mirror is not live.
     pub fn ensemble_causes(&self) -> Vec<Cause> {
         let mut findings = self.ensemble.findings();
         if let Some(halt) = self.halt_finding() {
@@ -325,6 +352,7 @@ impl Monitor {
             findings.push(halt);
         }
 
+        findings.extend_from_slice(&self.storage_findings.lock());
         ensemble_causes(findings)
     }
 
@@ -376,12 +404,34 @@ fn is_paused(finding: &Finding, revision: &Revision) -> bool {
         Evidence::Watches => revision.session_report.are_watches_paused(),
         Evidence::Tree | Evidence::Changes(_) | Evidence::Ensemble(_) => false,
     };
-    lacks_report && has_same_znodes(finding, revision)
+    lacks_report && needs_report(finding, revision)
 }
 
-fn has_same_znodes(finding: &Finding, revision: &Revision) -> bool {
-    let exists = |path| revision.tree.get(path).is_some();
-    !finding.members.is_empty() && finding.members.iter().all(exists)
+/// False if the tree has ended a finding, or the servers that still answer have reported all its sessions.
+fn needs_report(finding: &Finding, revision: &Revision) -> bool {
+    // The znode that a herd watches changes with each holder.
+    let paths: Vec<_> = match finding.code() {
+        FindingCode::Herd => finding.about.path().into_iter().collect(),
+        _ => finding.members.iter().collect(),
+    };
+    let znodes: Option<Vec<_>> = paths.iter().map(|path| revision.tree.get(path)).collect();
+    let Some(znodes) = znodes.filter(|znodes| !znodes.is_empty()) else {
+        return false;
+    };
+
+    let report = &revision.session_report;
+    let is_reported = |session: SessionId| match finding.profile().evidence {
+        Evidence::Watches => report
+            .watches
+            .values()
+            .any(|it| it.reported.contains_key(&session)),
+        _ => report.client_address(session).is_some(),
+    };
+    let mut owners = znodes
+        .iter()
+        .filter_map(|znode| znode.stat().owner())
+        .peekable();
+    owners.peek().is_none() || !owners.all(is_reported)
 }
 
 /// Whether an ACL or `leave_out` now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
@@ -429,6 +479,6 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
 
     let has_lost_watches = record.finding.profile().evidence == Evidence::Watches
         && revision.session_report.are_watches_hidden() == Some(true)
-        && has_same_znodes(&record.finding, revision);
+        && needs_report(&record.finding, revision);
     has_lost_blocker || has_lost_scope || has_lost_evidence || has_lost_watches
 }

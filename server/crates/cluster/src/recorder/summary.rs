@@ -122,6 +122,7 @@ impl Summary {
     }
 
     fn save_present(&self) {
+        self.database.retry_file();
         self.save_marks();
         self.save_servers(SAVE_INTERVAL);
         self.save_revision(&self.mirror.current(), Instant::now());

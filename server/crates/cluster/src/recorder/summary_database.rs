@@ -2,6 +2,7 @@
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
+use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
@@ -10,6 +11,7 @@ use zooscope_host::file::escape_name;
 use zooscope_host::schema::{DatabaseSchema, VersionError};
 use zooscope_host::storage::create_private_folder;
 use zooscope_host::{error_chain, private};
+use zooscope_protocol::fact::Verbatim;
 
 use super::periods::is_damage;
 
@@ -110,19 +112,36 @@ const PAUSED: &str =
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;
+/// Long enough for the recorder to try again, and for the incidents about the disk to be resolved.
+const REOPEN_DELAY: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
 pub(crate) struct SummaryDatabase {
     path: PathBuf,
     clock: Clock,
     connection: Mutex<Connection>,
-    /// Whether the last write failed. Only the first failure is logged.
-    is_failing: AtomicBool,
+    /// Why the last write failed. Only the first failure is logged.
+    write_error: Mutex<Option<Verbatim>>,
+    /// Set while `connection` has no file.
+    unopened: Mutex<Option<Unopened>>,
     was_replaced: AtomicBool,
 }
 
+#[derive(Debug)]
+enum Unopened {
+    Failing(Verbatim),
+    /// The file can be opened since this time. Its incidents have other numbers than those in memory, so the cluster must start again.
+    Usable(Instant),
+}
+
+impl Unopened {
+    fn after(error: &rusqlite::Error) -> Self {
+        Self::Failing(Verbatim::new(error.to_string()))
+    }
+}
+
 impl SummaryDatabase {
-    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the console stops.
+    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the cluster stops.
     pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir
             .join("history")
@@ -137,6 +156,7 @@ impl SummaryDatabase {
             }
         });
 
+        let unopened = opened.as_ref().err().map(Unopened::after);
         let connection = opened.or_else(|error| {
             let error = error_chain(&error);
             tracing::error!(path = %path.display(), error, "cannot save contention and incidents");
@@ -147,7 +167,8 @@ impl SummaryDatabase {
             path,
             clock: clock.clone(),
             connection: Mutex::new(connection),
-            is_failing: AtomicBool::new(false),
+            write_error: Mutex::default(),
+            unopened: Mutex::new(unopened),
             was_replaced: AtomicBool::new(false),
         })
     }
@@ -162,6 +183,27 @@ impl SummaryDatabase {
         query: impl Fn(&Connection) -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
         self.run(|connection| query(connection))
+    }
+
+    /// Why changes are not saved. `None` if they are.
+    pub(crate) fn error(&self) -> Option<Verbatim> {
+        match &*self.unopened.lock() {
+            Some(Unopened::Failing(error)) => Some(error.clone()),
+            _ => self.write_error.lock().clone(),
+        }
+    }
+
+    /// Finds out whether a file that could not be opened has become usable. Blocks.
+    pub(super) fn retry_file(&self) {
+        let is_failing = matches!(*self.unopened.lock(), Some(Unopened::Failing(_)));
+        if is_failing && open_file(&self.path).is_ok() {
+            tracing::info!(path = %self.path.display(), "the file is usable again; its cluster will restart to open it");
+            *self.unopened.lock() = Some(Unopened::Usable(Instant::now()));
+        }
+    }
+
+    pub(crate) fn needs_reopening(&self) -> bool {
+        matches!(*self.unopened.lock(), Some(Unopened::Usable(since)) if since.elapsed() >= REOPEN_DELAY)
     }
 
     /// Later changes stay in memory.
@@ -184,7 +226,8 @@ impl SummaryDatabase {
                 // Close the old file first, because SQLite then deletes the journal of that name.
                 *connection = open_in_memory()?;
                 self.was_replaced.store(true, Ordering::Relaxed);
-                *connection = replace_file(&self.path, &self.clock)?;
+                *connection = replace_file(&self.path, &self.clock)
+                    .inspect_err(|error| *self.unopened.lock() = Some(Unopened::after(error)))?;
                 work(&mut connection)
             }
             result => result,
@@ -200,7 +243,11 @@ impl SummaryDatabase {
             transaction.commit()
         });
 
-        let was_failing = self.is_failing.swap(result.is_err(), Ordering::Relaxed);
+        let error = result
+            .as_ref()
+            .err()
+            .map(|error| Verbatim::new(error.to_string()));
+        let was_failing = std::mem::replace(&mut *self.write_error.lock(), error).is_some();
         match &result {
             Err(error) if !was_failing => {
                 let error = error_chain(error);

@@ -1,13 +1,21 @@
-//! Whether the console itself still watches a cluster.
+//! Whether the console itself still watches a cluster, and can save its data.
 
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::SINCE;
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
-use crate::fact::{Wording as _, fact};
+use crate::fact::{Verbatim, Wording as _, fact};
 use crate::mirror_error::MirrorError;
 use crate::summary::Summary;
+
+/// These are found also while the mirror is not live, and say nothing about ZooKeeper's health.
+const CONSOLE_FAULT: Profile = Profile {
+    role: FindingRole::Fault,
+    evidence: Evidence::Ensemble(None),
+    fix: None,
+    figure: None,
+};
 
 fact!(
     /// The mirror is not live, and no outage explains that.
@@ -28,12 +36,7 @@ impl NoLiveData {
 }
 
 impl FindingType for NoLiveData {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(None),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = CONSOLE_FAULT;
     const NAMES: Names = Names {
         singular: "unwatched cluster",
         plural: "unwatched clusters",
@@ -105,5 +108,179 @@ impl FindingType for NoLiveData {
             example(Some(MirrorError::Throttled)),
             example(None),
         ]
+    }
+}
+
+fact!(
+    /// The last write to the audit log has failed, or the log is damaged.
+    pub struct AuditLogUnwritable {
+        /// `None` if the log is damaged.
+        pub error: Option<Verbatim>,
+    }
+);
+
+impl FindingType for AuditLogUnwritable {
+    const PROFILE: Profile = CONSOLE_FAULT;
+    const NAMES: Names = Names {
+        singular: "unwritable audit log",
+        plural: "unwritable audit logs",
+        label: "actions refused",
+    };
+    const MEANING: &str = "\
+        The console cannot write its audit log, so it refuses all actions, such as releasing a \
+        lock. It still shows everything and sends alerts. Each cluster reports this problem.";
+    const FIX: &str = "\
+        Make room on the disk of the console's data folder, and check that it is writable. Set a \
+        damaged log aside with `zooscope audit set-aside`. No restart is needed.";
+
+    fn sentence(&self) -> String {
+        match &self.error {
+            Some(error) => format!(
+                "The console refuses all actions, because it cannot write its audit log: {}. \
+                 Check the disk of its data folder.",
+                error.text()
+            ),
+            None => "The console refuses all actions, because its audit log is damaged. Set the \
+                     log aside, or restore a backup."
+                .to_owned(),
+        }
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        "The console cannot write its audit log: all actions are refused.".to_owned()
+    }
+
+    fn past(&self) -> Past {
+        Past::brief("The console could not write its audit log.".to_owned())
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let error = Some(Verbatim::new("database or disk is full"));
+        vec![Self { error }, Self { error: None }]
+    }
+}
+
+fact!(
+    /// The last write to the recording of a cluster has failed.
+    pub struct RecordingFailed {
+        pub error: Verbatim,
+    }
+);
+
+impl FindingType for RecordingFailed {
+    const PROFILE: Profile = CONSOLE_FAULT;
+    const NAMES: Names = Names {
+        singular: "failed recording",
+        plural: "failed recordings",
+        label: "not recorded",
+    };
+    const MEANING: &str = "\
+        The console cannot write the recording of this cluster, or has stopped it because less \
+        than 512 MiB of the disk are free. History and Rewind will lack this time. Live views \
+        and alerts still work.";
+    const FIX: &str = "\
+        Make room on the disk of the console's data folder, and check that it is writable. The \
+        recording continues by itself. If you need none, set `history.keep_days = 0`.";
+
+    fn sentence(&self) -> String {
+        format!(
+            "The console cannot write its recording: {}. History and Rewind will lack this time. \
+             Check the disk of its data folder.",
+            self.error.text()
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        "The console cannot write its recording: the history will have a gap.".to_owned()
+    }
+
+    fn past(&self) -> Past {
+        Past::brief("The console could not write its recording.".to_owned())
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self {
+            error: Verbatim::new("database or disk is full"),
+        }]
+    }
+}
+
+fact!(
+    /// The disk of the data folder is nearly full.
+    pub struct LowDiskSpace {
+        /// Less than this is free.
+        pub limit_mib: u64,
+        /// False if the recording is switched off.
+        pub has_recording: bool,
+    }
+);
+
+impl FindingType for LowDiskSpace {
+    const PROFILE: Profile = CONSOLE_FAULT;
+    const NAMES: Names = Names {
+        singular: "nearly full console disk",
+        plural: "nearly full console disks",
+        label: "disk nearly full",
+    };
+    const MEANING: &str = "\
+        Less than 768 MiB are free on the disk of the console's data folder, or less than 64 MiB \
+        if the recording is switched off. Near 512 MiB the console deletes its oldest history, \
+        and then stops recording. On a full disk it refuses all actions.";
+    const FIX: &str = "\
+        Make room on that disk, enlarge it, or set a lower `history.max_mib`.";
+
+    fn sentence(&self) -> String {
+        let consequence = match self.has_recording {
+            true => "deletes its history and refuses actions",
+            false => "refuses actions",
+        };
+        format!(
+            "Less than {} MiB are free on the disk of the console's data folder. Make room \
+             before the console {consequence}.",
+            self.limit_mib
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        "The disk of the console's data folder is nearly full.".to_owned()
+    }
+
+    fn past(&self) -> Past {
+        Past::brief("The disk of the console's data folder was nearly full.".to_owned())
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |limit_mib, has_recording| Self {
+            limit_mib,
+            has_recording,
+        };
+        vec![example(768, true), example(64, false)]
     }
 }

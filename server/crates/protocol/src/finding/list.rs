@@ -110,6 +110,7 @@ macro_rules! findings {
 
 // The names are in alphabetical order, because lists of findings are sorted by their codes.
 findings! {
+    console::AuditLogUnwritable,
     application_work::Backlog,
     application_work::BlockedQueue,
     leases::BlockedSemaphore,
@@ -142,6 +143,7 @@ findings! {
     leases::LeaseValid,
     directories::LeftOverDirectories,
     directories::ListSize,
+    console::LowDiskSpace,
     ensemble::MixedVersions,
     load::NeverPurged,
     watches::NeverWakes,
@@ -163,6 +165,7 @@ findings! {
     queues::QueueGrows,
     ensemble::QuorumAtRisk,
     directories::QuotaNearlyFull,
+    console::RecordingFailed,
     holders::ReleasedHolderAlive,
     load::RequestsPileUp,
     load::RequestsThrottled,

@@ -1,0 +1,118 @@
+//! Finds out whether the console can save its data, from the free space and from the last writes.
+
+use std::fmt::Debug;
+use std::path::PathBuf;
+use std::sync::Arc;
+
+use zooscope_host::resources::free_bytes;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::finding::console::{AuditLogUnwritable, LowDiskSpace, RecordingFailed};
+use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
+
+use crate::options::Options;
+
+/// The recorder begins to delete old files at 576 MiB. The texts of [`LowDiskSpace`] name both limits.
+const LOW_MIB: u64 = 768;
+const LOW_MIB_WITHOUT_RECORDING: u64 = 64;
+
+/// The program's audit log, without which no cluster allows actions.
+pub trait AuditStatus: Debug + Send + Sync {
+    /// `None` while it can be written. Called once a second, and must not block.
+    fn fault(&self) -> Option<AuditLogUnwritable>;
+}
+
+#[derive(Debug)]
+pub(crate) struct StorageCheck {
+    audit: Arc<dyn AuditStatus>,
+    data_dir: PathBuf,
+    has_recording: bool,
+    low_space: Option<LowDiskSpace>,
+}
+
+impl StorageCheck {
+    pub(crate) fn new(options: &Options, audit: Arc<dyn AuditStatus>) -> Self {
+        Self {
+            audit,
+            data_dir: options.data_dir.clone(),
+            has_recording: options.history.keep_days > 0,
+            low_space: None,
+        }
+    }
+
+    /// Blocks.
+    pub(super) fn findings(&mut self, recording_error: Option<Verbatim>) -> Vec<Finding> {
+        self.observe_space(free_bytes(&self.data_dir) >> 20);
+        let recording = recording_error
+            .filter(|_| self.has_recording)
+            .map(|error| RecordingFailed { error });
+
+        let facts = [
+            (
+                self.audit.fault().map(FindingFact::from),
+                Severity::Critical,
+            ),
+            (recording.map(FindingFact::from), Severity::Warn),
+            (
+                self.low_space.clone().map(FindingFact::from),
+                Severity::Warn,
+            ),
+        ];
+        let findings = facts.into_iter().filter_map(|(fact, severity)| {
+            Some(Finding::new(
+                fact?,
+                severity,
+                FindingScope::Ensemble,
+                Vec::new(),
+            ))
+        });
+        findings.collect()
+    }
+
+    /// The warning ends a little above its limit, so that it does not come and go with each temporary file.
+    fn observe_space(&mut self, free_mib: u64) {
+        let has_recording = self.has_recording;
+        let mut limit_mib = match has_recording {
+            true => LOW_MIB,
+            false => LOW_MIB_WITHOUT_RECORDING,
+        };
+        if self.low_space.is_some() && free_mib >= limit_mib {
+            limit_mib += limit_mib / 8;
+        }
+
+        self.low_space = (free_mib < limit_mib).then_some(LowDiskSpace {
+            limit_mib,
+            has_recording,
+        });
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[derive(Debug)]
+    struct Writable;
+
+    impl AuditStatus for Writable {
+        fn fault(&self) -> Option<AuditLogUnwritable> {
+            None
+        }
+    }
+
+    #[test]
+    fn warning_depends_on_free_bytes_and_does_not_flap() {
+        let warnings = |keep_days| {
+            let mut options = Options::for_tests();
+            options.history.keep_days = keep_days;
+            let mut check = StorageCheck::new(&options, Arc::new(Writable));
+
+            [770, 760, 770, 900, 60].map(|free_mib| {
+                check.observe_space(free_mib);
+                check.low_space.is_some()
+            })
+        };
+
+        assert_eq!(warnings(14), [false, true, true, false, true]);
+        assert_eq!(warnings(0), [false, false, false, false, true]);
+    }
+}
