@@ -9,6 +9,7 @@
 //!
 //! Only this module reads clusters without redaction. Its public functions redact their results.
 
+mod busy_locks;
 mod caller;
 mod digest_key;
 mod landmarks;

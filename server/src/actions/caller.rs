@@ -10,6 +10,7 @@ use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Refusal, ZnodePath};
 
+use super::busy_locks::BusyLocks;
 use crate::access::{Principal, Visibility};
 use crate::app::{App, MirroredCluster};
 
@@ -22,6 +23,7 @@ pub(super) struct Caller {
     pub(super) principal: Principal,
     /// A form plans half-typed input, which is no attempt to act.
     pub(super) is_dry_run: bool,
+    pub(super) busy_locks: BusyLocks,
     clusters: Arc<RwLock<Clusters>>,
     /// The generation of the clusters when the request began.
     generation: u64,
@@ -34,6 +36,7 @@ pub(super) struct Clusters {
     pub(super) by_name: HashMap<String, (MirroredCluster, Mirror)>,
     /// How often clusters were withdrawn.
     pub(super) generation: u64,
+    busy_locks: BusyLocks,
 }
 
 impl Caller {
@@ -53,6 +56,7 @@ impl Caller {
             mirror,
             principal,
             is_dry_run: false,
+            busy_locks: current.busy_locks.clone(),
             clusters: clusters.clone(),
             generation: current.generation,
         })

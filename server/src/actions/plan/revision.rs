@@ -23,7 +23,7 @@ pub(in crate::actions) async fn fresh_revision(caller: &Caller, action: &Action)
     let depends_on_sessions = |action: &Action| matches!(action, Action::GiveBack(_));
     match action {
         Action::Revoke(target) | Action::Fix(target) => {
-            if let Some(path) = views::lock_around(&caller.mirror.current(), &target.path) {
+            if let Some(path) = views::lock_of(&caller.mirror.current(), &target.path) {
                 caller.cluster.refresh_watches(&path).await;
             }
         }

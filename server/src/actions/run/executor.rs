@@ -10,7 +10,7 @@ use zooscope_cluster::Mirror;
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
-use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following};
+use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following, views};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
@@ -185,8 +185,15 @@ impl Execution {
         reach("intent").await;
 
         let before = caller.mirror.current();
+        let znodes = self.plan.work.identities.iter();
+        let locks = znodes
+            .filter_map(|znode| views::lock_of(&before, &znode.path))
+            .collect();
+        let turn = caller.busy_locks.wait_for_turn(locks).await;
+
         let mut result = self.commit_when_free(caller).await;
         if let Ok(commit) = &mut result {
+            drop(turn);
             commit.gone = wait_for_revoke(caller, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = result {
             let action = OpenAction {

@@ -237,9 +237,9 @@ pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> O
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }
 
-/// The lock whose directory or inner directory contains a znode.
-pub fn lock_around(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
-    revision.lock_around(path).map(|(lock, _)| lock)
+/// The lock that is this one znode, or whose directory or inner directory contains it.
+pub fn lock_of(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
+    revision.lock_of(path).map(|(lock, _)| lock)
 }
 
 pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<ZnodePath> {

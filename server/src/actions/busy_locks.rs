@@ -1,0 +1,51 @@
+//! Lets one action at a time change a lock.
+//!
+//! ZooKeeper checks only the version of a deleted znode, and the next holder of a lock of one znode has the same path and version. Two
+//! releases that have both verified the old holder would delete its successor too.
+
+use std::collections::BTreeSet;
+
+use tokio::sync::watch;
+use zooscope_protocol::ZnodePath;
+
+/// The locks on which actions run. It has no clusters, because two of them may show the same tree. Clones share the locks.
+#[derive(Debug, Clone, Default)]
+pub(super) struct BusyLocks(watch::Sender<BTreeSet<ZnodePath>>);
+
+/// Ends on drop.
+#[derive(Debug)]
+pub(super) struct Turn {
+    busy: BusyLocks,
+    locks: BTreeSet<ZnodePath>,
+}
+
+impl BusyLocks {
+    /// Takes all locks at once, so that two actions never wait for each other.
+    pub(super) async fn wait_for_turn(&self, locks: BTreeSet<ZnodePath>) -> Turn {
+        let take = |busy: &mut BTreeSet<ZnodePath>| {
+            let are_free = busy.is_disjoint(&locks);
+            if are_free {
+                busy.extend(locks.iter().cloned());
+            }
+            are_free
+        };
+
+        let mut changes = self.0.subscribe();
+        while !self.0.send_if_modified(take) {
+            // This cannot fail, because `self` has the sender.
+            changes.changed().await.ok();
+        }
+        Turn {
+            busy: self.clone(),
+            locks,
+        }
+    }
+}
+
+impl Drop for Turn {
+    fn drop(&mut self) {
+        self.busy
+            .0
+            .send_modify(|busy| busy.retain(|lock| !self.locks.contains(lock)));
+    }
+}
