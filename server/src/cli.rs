@@ -575,6 +575,12 @@ pub(crate) fn print(text: impl AsRef<str>) -> Result<bool, Failure> {
     print_bytes(Stream::Output.adapt(text.as_ref()))
 }
 
+/// Prints a text of a running server, as JSON if its log is. It ignores a closed terminal.
+pub(crate) fn print_notice(text: &str) {
+    let json = crate::telemetry::as_json(tracing::Level::INFO, text);
+    print(json.as_deref().unwrap_or(text)).ok();
+}
+
 /// Prints a message that is the result of a command. It may be untrusted.
 pub(crate) fn say(message: &str) -> Result<(), Failure> {
     print(Stream::Output.wrap_message(&one_line(message)) + "\n").map(drop)

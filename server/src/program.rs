@@ -32,7 +32,7 @@ use crate::audit::ExpectedEntry;
 use crate::build_info::{self, BuildInfo};
 use crate::cli::browser::BrowserFlag;
 use crate::cli::terminal::{self, Stream, Tone};
-use crate::cli::{self, Failure, help, print, say};
+use crate::cli::{self, Failure, help, print, print_notice, say};
 use crate::clusters::{self, KnownClusters};
 use crate::config::{self, Config, Setting};
 use crate::recipes::Recipes;
@@ -238,7 +238,16 @@ pub fn main(build: BuildInfo) -> ExitCode {
         .try_get_matches()
         .and_then(|matches| Cli::from_arg_matches(&matches))
         .unwrap_or_else(|stop| help::exit(&stop));
-    telemetry::start(matches!(cli.command, Some(Command::Client(_))));
+
+    let is_json = telemetry::start(matches!(cli.command, Some(Command::Client(_))));
+    if is_json
+        && matches!(
+            cli.command,
+            None | Some(Command::Serve(_) | Command::Open(_))
+        )
+    {
+        telemetry::make_all_output_json();
+    }
     process::protect_memory();
 
     match run(cli.command.unwrap_or(Command::Serve(cli.serve))) {
@@ -624,8 +633,7 @@ fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
         text += &describe_access_key(app, &url, key);
     }
 
-    // `println!` would panic if the terminal has closed.
-    print(text).ok();
+    print_notice(&text);
 
     if app.config.auth.mode == AuthMode::Key {
         announce_one_time_keys(app, address);
@@ -656,7 +664,7 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
     }
 
     if !app.config.auth.print_links {
-        print("to print a sign-in link, run: zooscope invite\n").ok();
+        print_notice("to print a sign-in link, run: zooscope invite\n");
         return;
     }
 
@@ -665,10 +673,9 @@ fn announce_one_time_keys(app: &App, address: SocketAddr) {
     tokio::spawn(async move {
         while keys.changed().await.is_ok() {
             let link = access_key::link(&url, &keys.borrow_and_update());
-            print(format!(
+            print_notice(&format!(
                 "\n  Open {link}\n  This link works once, with any name or address of this machine. `zooscope invite` prints more.\n\n"
-            ))
-            .ok();
+            ));
         }
     });
 }

@@ -12,7 +12,7 @@ use zooscope_host::desktop;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::AuthMode;
 
-use super::{print, terminal};
+use super::{print_notice, terminal};
 use crate::access::{access_key, sign_in_page};
 use crate::app::App;
 use crate::config::Config;
@@ -53,7 +53,7 @@ impl BrowserFlag {
 
         match start_browser(config, address, key) {
             Ok(browser) => {
-                print("opening the browser; --no-browser turns this off\n").ok();
+                print_notice("opening the browser; --no-browser turns this off\n");
                 std::thread::Builder::new()
                     .spawn(move || report_failure(browser))
                     .ok();
@@ -70,10 +70,9 @@ fn print_tunnel(config: &Config, address: SocketAddr) {
     }
 
     let command = desktop::tunnel_command(address);
-    print(format!(
+    print_notice(&format!(
         "  To reach the console from your own computer, run this there first:\n  {command}\n\n"
-    ))
-    .ok();
+    ));
 }
 
 fn start_browser(

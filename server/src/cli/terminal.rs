@@ -9,6 +9,7 @@ use std::io::Write as _;
 use anstream::{AutoStream, ColorChoice};
 use anstyle::{AnsiColor, Style};
 use console::{Term, measure_text_width};
+use tracing::Level;
 use zooscope_protocol::Severity;
 use zooscope_protocol::escape::{escape_invisible, is_invisible};
 
@@ -131,20 +132,28 @@ impl Stream {
 
 /// Prints a message on the standard error.
 pub(crate) fn note(text: &str) {
-    let line = Stream::Error.adapt(&Stream::Error.wrap_message(text)) + "\n";
+    note_as(Level::INFO, text);
+}
+
+fn note_as(level: Level, text: &str) {
+    let line = crate::telemetry::as_json(level, text)
+        .unwrap_or_else(|| Stream::Error.adapt(&Stream::Error.wrap_message(text)) + "\n");
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
 /// Prints a warning on the standard error. The text may be untrusted.
 pub(crate) fn warn(text: impl Display) {
     let label = Tone::Warning.paint("Warning:");
-    note(&format!("{label} {}", one_line(&text.to_string())));
+    note_as(
+        Level::WARN,
+        &format!("{label} {}", one_line(&text.to_string())),
+    );
 }
 
 /// Prints an error on the standard error. The text may be untrusted, and keeps its line breaks.
 pub(crate) fn error(text: &str) {
     let label = Tone::Bad.paint("zooscope:");
-    note(&format!("{label} {}", escape_invisible(text)));
+    note_as(Level::ERROR, &format!("{label} {}", escape_invisible(text)));
 }
 
 /// Like [`note`], for data and commands, whose lines must stay as they are.
