@@ -5,6 +5,7 @@ use std::time::Duration;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::console::CLUSTER;
+use harness::stand_in::{Answer, StandIn};
 use harness::zookeeper::{self, Options, silent_session};
 use harness::{Console, Fixture};
 
@@ -103,7 +104,7 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     // As in the link of a finding.
     open_screen(&browser, &console, "ensemble?panel=watches").await;
     browser
-        .wait_for_text("[data-testid=watches]:focus", "It is costly")
+        .wait_for_text("[data-testid=watches]:focus", "Each server in turn")
         .await;
     browser.wait_for_text(HEALTH, "Healthy").await;
     let healthy_at = browser.script("return new Date().toISOString()").await;
@@ -186,4 +187,54 @@ async fn assert_answers_are_above_the_fold(browser: &Browser) {
         .filter(part => document.querySelector(part).getBoundingClientRect().bottom > 900)";
     assert_eq!(browser.script(below_the_fold).await, serde_json::json!([]));
     assert_eq!(browser.count("[data-testid=server-load] .legend").await, 1);
+}
+
+#[tokio::test]
+async fn pages_say_which_queries_would_harm_the_server() {
+    let server = zookeeper::start(Options {
+        admin_server: true,
+        ..zookeeper::long_session_options()
+    })
+    .await;
+    let client = zookeeper::long_session_client(&server.connect()).await;
+    harness::history::block_lock(&[client.clone(), client.clone()], "/lock").await;
+
+    let stand_in = StandIn::start(&server.connect(), server.admin_port()).await;
+    stand_in.report_watches(30_000);
+    stand_in.answer("dirs", Answer::Silence);
+    let config = stand_in.cluster_config() + "four_letter_words = false";
+    let console = Console::start_configured(&config).await;
+    let browser = Browser::start().await;
+
+    // The first answers of a new AdminServer can time out, and are then paused.
+    let has_total = |lock: &serde_json::Value| lock.to_string().contains("too_many_watches");
+    console
+        .wait_for_json_within(
+            "/clusters/test/locks/at?path=/lock",
+            harness::TIMEOUT * 5,
+            has_total,
+        )
+        .await;
+
+    open_screen(&browser, &console, "lock?path=/lock").await;
+    browser
+        .wait_for_text("[data-testid=unknown-watches]", "listing all 30000")
+        .await;
+
+    open_screen(&browser, &console, "ensemble").await;
+    browser
+        .wait_for_text("[data-testid=paused-queries]", "(timed out)")
+        .await;
+    browser.click("count-watches").await;
+    browser
+        .wait_for_text("[data-testid=watches]", "applies no write")
+        .await;
+    assert_eq!(stand_in.listings(), 0);
+
+    browser.click("force-count").await;
+    browser
+        .wait_for_text("[data-testid=watching-session]", "this console")
+        .await;
+    assert_eq!(stand_in.listings(), 1);
+    browser.close().await;
 }

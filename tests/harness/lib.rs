@@ -37,6 +37,7 @@ pub mod requirements;
 pub mod reverse_proxy;
 pub mod scale;
 pub mod service;
+pub mod stand_in;
 pub mod stream;
 pub mod tls_server;
 pub mod transaction_log;

@@ -10,6 +10,7 @@ mod kerberos;
 mod load;
 mod members;
 mod outages;
+mod query_budget;
 mod read_only;
 mod routes;
 mod sessions;

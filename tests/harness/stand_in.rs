@@ -1,0 +1,163 @@
+//! Stands in front of a real server, and takes over chosen status queries, so that no test has to overload one.
+
+use std::collections::HashMap;
+use std::io;
+use std::sync::Arc;
+use std::time::{Duration, Instant};
+
+use parking_lot::Mutex;
+use serde_json::json;
+use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _, copy_bidirectional};
+use tokio::net::{TcpListener, TcpStream};
+
+use crate::service::unused_port;
+use crate::{HTTP, TIMEOUT, eventually};
+
+/// One port serves sessions, four-letter words and the commands of the AdminServer. Clones share it.
+#[derive(Debug, Clone)]
+pub struct StandIn {
+    port: u16,
+    target: String,
+    admin_port: Option<u16>,
+    answers: Arc<Mutex<HashMap<String, Answer>>>,
+    arrivals: Arc<Mutex<HashMap<String, Vec<Instant>>>>,
+}
+
+#[derive(Debug, Clone)]
+pub enum Answer {
+    Real,
+    /// The real one, after this time.
+    Late(Duration),
+    Text(String),
+    /// As for a word that is not in the whitelist.
+    Refusal,
+    /// The server does not get the query.
+    Silence,
+}
+
+impl StandIn {
+    /// `target` is `HOST:PORT`. The AdminServer must listen on 127.0.0.1.
+    pub async fn start(target: &str, admin_port: Option<u16>) -> Self {
+        let stand_in = Self {
+            port: unused_port(),
+            target: target.to_owned(),
+            admin_port,
+            answers: Arc::default(),
+            arrivals: Arc::default(),
+        };
+        let listener = TcpListener::bind(stand_in.connect()).await.unwrap();
+
+        let serving = stand_in.clone();
+        tokio::spawn(async move {
+            while let Ok((client, _)) = listener.accept().await {
+                tokio::spawn(serving.clone().serve(client));
+            }
+        });
+        stand_in
+    }
+
+    pub fn connect(&self) -> String {
+        format!("127.0.0.1:{}", self.port)
+    }
+
+    /// The start of the console's table for the cluster `test`.
+    pub fn cluster_config(&self) -> String {
+        let admin = match self.admin_port {
+            Some(_) => format!("http://{{host}}:{}/commands", self.port),
+            None => "off".to_owned(),
+        };
+        format!(
+            "[[cluster]]\nname = 'test'\nzookeeper = '{}'\nadmin = '{admin}'\n",
+            self.connect()
+        )
+    }
+
+    /// `query` is a word or a command.
+    pub fn answer(&self, query: &str, answer: Answer) {
+        self.answers.lock().insert(query.to_owned(), answer);
+    }
+
+    /// The lists themselves stay those of the real server.
+    pub fn report_watches(&self, count: u64) {
+        let summary = json!({"command": "watch_summary", "num_total_watches": count});
+        self.answer("watch_summary", Answer::Text(summary.to_string()));
+        self.answer("wchs", Answer::Text(format!("Total watches:{count}\n")));
+    }
+
+    pub fn arrivals(&self, query: &str) -> Vec<Instant> {
+        self.arrivals.lock().get(query).cloned().unwrap_or_default()
+    }
+
+    /// How often it was asked to list its watches, in any way.
+    pub fn listings(&self) -> usize {
+        let queries = ["wchp", "wchc", "watches", "watches_by_path"];
+        queries.map(|query| self.arrivals(query).len()).iter().sum()
+    }
+
+    pub async fn wait_for_more(&self, query: &str, more: usize) {
+        let wanted = self.arrivals(query).len() + more;
+        eventually(&format!("{query} arrives"), TIMEOUT * 4, async || {
+            let count = self.arrivals(query).len();
+            (count >= wanted).then_some(()).ok_or(count)
+        })
+        .await;
+    }
+
+    async fn serve(self, mut client: TcpStream) -> io::Result<()> {
+        let mut start = [0; 4];
+        client.read_exact(&mut start).await?;
+        if &start == b"GET " {
+            return self.serve_command(client).await;
+        }
+        if let Some(text) = self.own_answer(&String::from_utf8_lossy(&start)).await {
+            return client.write_all(text.as_bytes()).await;
+        }
+
+        let mut server = TcpStream::connect(&self.target).await?;
+        client.set_nodelay(true)?;
+        server.set_nodelay(true)?;
+        server.write_all(&start).await?;
+        copy_bidirectional(&mut client, &mut server).await.map(drop)
+    }
+
+    async fn serve_command(&self, mut client: TcpStream) -> io::Result<()> {
+        let mut head = String::new();
+        while !head.ends_with("\r\n\r\n") {
+            head.push(client.read_u8().await?.into());
+        }
+        let (path, _) = head.split_once(' ').unwrap();
+
+        let url = format!("http://127.0.0.1:{}{path}", self.admin_port.unwrap());
+        let real = async { HTTP.get(url).send().await?.text().await };
+        let body = match self.own_answer(path.trim_start_matches("/commands/")).await {
+            Some(text) => text,
+            None => real.await.map_err(io::Error::other)?,
+        };
+
+        let reply = format!("HTTP/1.1 200 OK\r\nconnection: close\r\n\r\n{body}");
+        client.write_all(reply.as_bytes()).await
+    }
+
+    /// `None` if the real server answers.
+    async fn own_answer(&self, query: &str) -> Option<String> {
+        self.arrivals
+            .lock()
+            .entry(query.to_owned())
+            .or_default()
+            .push(Instant::now());
+
+        let answer = self.answers.lock().get(query).cloned()?;
+        match answer {
+            Answer::Real => None,
+            Answer::Late(delay) => {
+                tokio::time::sleep(delay).await;
+                None
+            }
+            Answer::Text(text) => Some(text),
+            Answer::Refusal => Some(format!(
+                "{query} is not executed because it is not in the whitelist.\n"
+            )),
+            Answer::Silence => std::future::pending().await,
+        }
+    }
+}
