@@ -4,12 +4,13 @@ use std::time::Duration;
 
 use harness::lock_fixture::{matching_lock, release_action};
 use harness::queue_fixture::requeue_action;
+use harness::user::users_config;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::audit::{AuditOutcome, AuditPhase};
-use zooscope_protocol::{Lock, Outcome, RefusalCode, ZnodePath, Zxid};
+use zooscope_protocol::{Lock, Outcome, RefusalCode, Role, ZnodePath, Zxid};
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {
     console
@@ -361,4 +362,44 @@ async fn read_only_or_stale_console_refuses_actions() {
         .unwrap_err();
     assert_eq!((problem.status, problem.code), (503, RefusalCode::NotLive));
     fixture.zookeeper.resume().unwrap();
+}
+
+#[tokio::test]
+async fn two_releases_of_one_holder_spare_its_successor() {
+    const LOCK: &str = "/jobs/lock";
+
+    let recipe =
+        "[[recipe]]\nname = 'job'\npath = '/jobs/lock'\nkind = 'single_znode'\nmembers = 'lock'\n";
+    let users = users_config(&[("ada", Role::Admin, false), ("bob", Role::Admin, false)]);
+    let server = zookeeper::start(zookeeper::long_session_options()).await;
+    let client = zookeeper::long_session_client(&server.connect()).await;
+    let acquire = async || client.create(LOCK, b"", &zookeeper::EPHEMERAL).await;
+    zookeeper::put(&client, "/jobs", b"").await;
+    acquire().await.unwrap();
+
+    let console = Console::start_with_config(&server.connect(), &(users + recipe)).await;
+    let [ada, bob] = console.sign_in_each(["ada", "bob"]).await;
+    let release = release_action(&ada.wait_for_holder(LOCK).await);
+    let plans = [
+        ada.wait_for_plan(&release).await,
+        bob.wait_for_plan(&release).await,
+    ];
+
+    // Ada's request has verified the holder, and is then delayed for long enough that Bob's could overtake it.
+    console.arm_failpoint("read_again", 1);
+    let overtake = async {
+        console.wait_for_failpoint().await;
+        let delay = async {
+            tokio::time::sleep(Duration::from_secs(2)).await;
+            console.disarm_failpoint();
+        };
+        tokio::join!(bob.execute_plan(&plans[1], "second"), delay).0
+    };
+    let successor = eventually("the successor holds", TIMEOUT, acquire);
+    let (first, second, _) =
+        tokio::join!(ada.execute_plan(&plans[0], "first"), overtake, successor);
+
+    assert!(client.check_stat(LOCK).await.unwrap().is_some());
+    assert_eq!(first.unwrap().outcome, Outcome::Done);
+    assert!(!second.is_ok_and(|result| result.outcome == Outcome::Done));
 }

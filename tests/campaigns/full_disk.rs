@@ -14,7 +14,7 @@ async fn delete_on_a_full_disk_can_be_undone_later() {
     let client = zookeeper::client(&server.connect()).await;
     zookeeper::put(&client, "/app/config", b"precious").await;
 
-    let console = Console::start_on_small_disk(&server.connect()).await;
+    let console = Console::start_on_small_disk(&server.connect(), "").await;
     console.wait_until_live(TIMEOUT).await;
     let delete = Action::Delete(console.wait_for_target("/app/config").await);
     let plan = console.plan(&delete).await.unwrap();

@@ -138,9 +138,9 @@ impl Console {
     }
 
     /// The data folder is a file system of 16 MiB, which ends with the process.
-    pub async fn start_on_small_disk(connect: &str) -> Self {
+    pub async fn start_on_small_disk(connect: &str, config: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
-        Self::launch(arguments, "", HTTP.clone(), |_| {
+        Self::launch(arguments, config, HTTP.clone(), |_| {
             process::small_disk_command()
         })
         .await
@@ -380,6 +380,11 @@ impl Console {
             .stdout(Stdio::null())
             .status();
         assert!(status.expect("renice").success());
+    }
+
+    /// `None` while it runs.
+    pub fn exit_code(&mut self) -> Option<i32> {
+        self.child.exit_status().ok()??.code()
     }
 
     pub fn is_running(&mut self) -> bool {

@@ -209,3 +209,30 @@ async fn clusters_are_mirrored_independently() {
     );
     assert_eq!(ready.text().await.unwrap(), "ready\nnot connected: dead\n");
 }
+
+#[tokio::test]
+async fn json_log_has_no_plain_line_from_start_to_crash() {
+    let folder = tempfile::tempdir().unwrap();
+    harness::write_private_file(folder.path(), "arm", "audit-upkeep panic");
+    let variables = [
+        ("ZOOSCOPE_LOG_FORMAT", "json"),
+        ("ZOOSCOPE_FAILPOINTS", folder.path().to_str().unwrap()),
+    ];
+
+    let arguments = [
+        "serve",
+        "--zookeeper",
+        NO_ZOOKEEPER,
+        "--listen",
+        "127.0.0.1:0",
+    ];
+    let (_, output) = run_command_with_env(&arguments, &variables).await;
+
+    for line in output.lines() {
+        let entry: serde_json::Value = serde_json::from_str(line).expect(line);
+        assert!(entry["fields"]["message"].is_string(), "{line}");
+    }
+    for part in ["listening on", "panicked at", "has crashed"] {
+        assert!(output.contains(part), "{output}");
+    }
+}

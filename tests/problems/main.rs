@@ -2,6 +2,7 @@
 
 mod applications;
 mod claim_places;
+mod console_faults;
 mod damaged_files;
 mod deadlocks;
 mod declared_recipes;
