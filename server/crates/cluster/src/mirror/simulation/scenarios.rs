@@ -285,3 +285,50 @@ async fn leaves_are_searched_slowly_and_only_after_writes() {
     sleep(LAP).await;
     assert_eq!(simulation.take_read_count(), 0);
 }
+
+/// An empty directory that is no known lock is a leaf. If all its first members are private, they wait for the search, and the age of
+/// the mirror does not cover them.
+#[tokio::test(start_paused = true)]
+async fn unlisted_lock_appears_with_its_private_members() {
+    let simulation = Simulation::start_settled(Setting {
+        idle_locks: 130,
+        delay_ms: (30, 30),
+        ..Setting::PLAIN
+    })
+    .await;
+    let visible_write = || Write::SetData(path("/app/a"), 1);
+    let [mixed, private] = [lock(200), lock(201)];
+
+    for directory in [&mixed, &private] {
+        simulation.commit([create(directory.clone(), false)]);
+        for is_private in [true, false] {
+            let path = directory.clone();
+            simulation
+                .network
+                .commit(Transaction::SetAcl { path, is_private });
+            sleep(SECOND).await;
+        }
+    }
+    sleep(60 * SECOND).await;
+
+    let add_members = |lock: &ZnodePath, is_waiter_private| {
+        simulation.commit([
+            visible_write(),
+            create(member(lock, 0), true),
+            create(member(lock, 1), is_waiter_private),
+        ]);
+    };
+    add_members(&mixed, false);
+    assert!(simulation.shows_within(&member(&mixed, 0), SECOND).await);
+
+    // That write has started a search, and the next one keeps its distance.
+    sleep(2 * SECOND).await;
+    add_members(&private, true);
+    assert!(!simulation.shows_within(&member(&private, 0), SECOND).await);
+    assert!(simulation.mirror.stats().is_live);
+    assert!(
+        simulation
+            .shows_within(&member(&private, 0), 4 * SECOND)
+            .await
+    );
+}
