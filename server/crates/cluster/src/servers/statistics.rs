@@ -182,17 +182,20 @@ impl Fields {
             && roles.is_none_or(|(later, earlier)| later == earlier)
     }
 
+    /// The default provider writes `sum_NAME` and `cnt_NAME`, and that for Prometheus `NAME_sum` and `NAME_count`. All other keys that
+    /// we read are the same (observed with the provider of 3.9.5).
     fn totals(&self, summaries: &[&str]) -> Option<LatencyTotals> {
-        let total = |prefix: &str| {
-            let mut counts = summaries
-                .iter()
-                .map(|name| self.count(&format!("{prefix}_{name}")));
+        let total = |prefix: &str, suffix: &str| {
+            let mut counts = summaries.iter().map(|name| {
+                let usual = self.count(&format!("{prefix}_{name}"));
+                usual.or_else(|| self.count(&format!("{name}_{suffix}")))
+            });
             counts.try_fold(0_u64, |sum, count| sum.checked_add(count?))
         };
 
         Some(LatencyTotals {
-            sum_ms: total("sum")?,
-            count: total("cnt")?,
+            sum_ms: total("sum", "sum")?,
+            count: total("cnt", "count")?,
         })
     }
 
@@ -301,6 +304,32 @@ mod tests {
             Some(LatencyTotals {
                 sum_ms: 10,
                 count: 3
+            })
+        );
+    }
+
+    /// The keys of a leader with `PrometheusMetricsProvider`. Java writes a large double with an exponent.
+    #[test]
+    fn prometheus_provider_gives_every_value() {
+        let text = "\
+            zk_avg_latency\t13.122\nzk_connection_rejected\t0.0\nzk_digest_mismatches_count\t0.0\n\
+            zk_fsynctime_count\t21.0\nzk_fsynctime_sum\t4.8E7\nzk_global_sessions\t1.0\n\
+            zk_local_sessions\t0.0\nzk_looking_count\t1.0\nzk_max_file_descriptor_count\t20000.0\n\
+            zk_max_latency\t64.0\nzk_num_alive_connections\t2.0\nzk_open_file_descriptor_count\t63.0\n\
+            zk_outstanding_requests\t0.0\nzk_packets_received\t42.0\nzk_readlatency_count\t20.0\n\
+            zk_readlatency_sum\t64.0\nzk_server_state\tleader\nzk_stale_sessions_expired\t0.0\n\
+            zk_synced_followers\t1.0\nzk_synced_non_voting_followers\t0.0\nzk_throttled_ops\t0.0\n\
+            zk_updatelatency_count\t21.0\nzk_updatelatency_sum\t474.0\nzk_uptime\t11091.0\n\
+            zk_version\t3.9.6\nzk_watch_count\t1.0\nzk_znode_count\t25.0\n\
+            Zxid: 0x1";
+        let found = Statistics::from_lines(text, Instant::now()).unwrap();
+
+        assert!(!format!("{found:?}").contains("None"), "{found:?}");
+        assert_eq!(
+            found.fsyncs,
+            Some(LatencyTotals {
+                sum_ms: 48_000_000,
+                count: 21
             })
         );
     }
