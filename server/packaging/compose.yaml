@@ -5,7 +5,7 @@ services:
   zookeeper:
     image: ${ZOOKEEPER_IMAGE:-zookeeper:3.9}
     environment:
-      ZOO_4LW_COMMANDS_WHITELIST: srvr,mntr,conf,cons,dirs,dump,wchs,wchp
+      ZOO_4LW_COMMANDS_WHITELIST: srvr,mntr,conf,cons,dirs,dump
       ZOO_MAX_CLIENT_CNXNS: "200"
   clients:
     image: localhost/zooscope-clients
