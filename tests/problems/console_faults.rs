@@ -140,7 +140,7 @@ async fn filling_disk_warns_before_the_audit_log_fails() {
     let console = Console::start_on_small_disk(&server.connect(), &config).await;
     wait_for_alerts(&receiver, "opened", &["low_disk_space"]).await;
 
-    // It goes on writing, because the console frees a little now and then.
+    // Keep filling the disk, because the console sometimes frees a few blocks.
     let filler = console.small_disk().join("filler");
     let mut file = std::fs::File::create(&filler).unwrap();
     eventually("the audit log fails", TIMEOUT, async || {
