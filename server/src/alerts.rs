@@ -1,45 +1,40 @@
-//! Alerts about incidents, for webhooks, Slack and Alertmanager.
+//! Delivers the alerts of all clusters to webhooks, Slack and Alertmanager.
 //!
-//! Each receiver but Alertmanager has a bounded queue and a task that retries while it is down. Nothing else waits for a receiver.
-//! Undelivered alerts are saved in the data folder and sent after a restart. Rules may change while an alert waits, so it is
-//! redacted before it is saved, and again before each attempt.
+//! Each receiver has its own task, which retries while it is down. Nothing else waits for a receiver.
 
 use std::collections::BTreeSet;
 use std::path::Path;
 use std::sync::Arc;
-use std::time::Duration;
 
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
-use tokio::sync::{mpsc, watch};
 use tokio_util::sync::CancellationToken;
-use zooscope_cluster::{IncidentChange, IncidentListener, IncidentRecord};
+use zooscope_cluster::{Alert, AlertListener};
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
 use zooscope_host::tasks::Tasks;
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity};
+use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity, Timestamp};
 
 use crate::access::Authorizer;
 use crate::http_client;
 use crate::metrics::Metrics;
 
 mod alertmanager;
+mod channel;
 mod message;
 pub(crate) mod outbox;
 
 pub use alertmanager::ALERTS_PATH;
-pub(crate) use alertmanager::problem_labels;
-use alertmanager::{IncidentsByCluster, PostableAlert, RepeatTask};
+use alertmanager::PostableAlert;
+pub(crate) use alertmanager::{Series, series};
+use channel::Channel;
+use message::Message;
 pub use message::{Addresses, Format, incident_link, problem_link};
-use message::{Alert, Message};
-use outbox::{Outbox, QUEUE_LENGTH};
 
 /// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
-const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
-const MAX_RETRY_DELAY: Duration = Duration::from_secs(10);
 
 /// `[[alert]]` in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -60,32 +55,12 @@ pub struct Receiver {
 
 #[derive(Debug)]
 pub struct Alerts {
-    queues: Vec<(Receiver, mpsc::Sender<Alert>)>,
-    /// Read by the task of each Alertmanager.
-    incidents: watch::Sender<IncidentsByCluster>,
-    authorizer: Arc<Authorizer>,
-    metrics: Metrics,
-}
-
-/// Everything that a task needs to send alerts to one receiver.
-#[derive(Debug)]
-struct Delivery {
-    receiver: Receiver,
-    client: reqwest::Client,
-    addresses: Addresses,
-    authorizer: Arc<Authorizer>,
-    metrics: Metrics,
-}
-
-/// Delivers each alert of one receiver once.
-#[derive(Debug)]
-struct QueueTask {
-    delivery: Delivery,
-    outbox: Outbox,
+    /// In the order of the configuration.
+    pub(crate) channels: Vec<Arc<Channel>>,
 }
 
 #[derive(Debug, thiserror::Error)]
-enum SendError {
+pub(crate) enum SendError {
     #[error("the request failed")]
     Request(#[source] reqwest::Error),
     #[error("the receiver answered with status {0}")]
@@ -93,109 +68,46 @@ enum SendError {
 }
 
 impl Alerts {
-    /// Starts a task for each receiver.
-    pub fn start(
+    /// Reads what each receiver knows from the data folder.
+    pub fn open(
         receivers: &[Receiver],
         data_dir: &Path,
         addresses: &Addresses,
-        authorizer: Arc<Authorizer>,
-        metrics: Metrics,
-        tasks: &Tasks,
-        stop: &CancellationToken,
-    ) -> Result<Self, String> {
-        let mut queues = Vec::new();
-        let incidents = watch::Sender::default();
-
-        for receiver in receivers {
-            let stop = stop.clone();
-            let delivery = Delivery {
-                receiver: receiver.clone(),
-                client: http_client::for_url(receiver.url.expose())?,
-                addresses: addresses.clone(),
-                authorizer: authorizer.clone(),
-                metrics: metrics.clone(),
-            };
-
-            if receiver.format == Format::Alertmanager {
-                let task = RepeatTask::new(delivery, incidents.subscribe());
-                tasks.spawn_until_stop("alerts", task.run());
-                continue;
-            }
-
-            let (sender, queue) = mpsc::channel(QUEUE_LENGTH);
-            let outbox = Outbox::open(data_dir, receiver, queue);
-            let mut task = QueueTask { delivery, outbox };
-            tasks.spawn_lasting("alerts", async move {
-                stop.run_until_cancelled(task.run()).await;
-                task.outbox.save().await;
-            });
-            queues.push((receiver.clone(), sender));
+        authorizer: &Arc<Authorizer>,
+        metrics: &Metrics,
+    ) -> Self {
+        let open = |receiver| {
+            Arc::new(Channel::open(
+                receiver, data_dir, addresses, authorizer, metrics,
+            ))
+        };
+        Self {
+            channels: receivers.iter().map(open).collect(),
         }
-
-        Ok(Self {
-            queues,
-            incidents,
-            authorizer,
-            metrics,
-        })
     }
 
-    pub fn has_receivers(&self) -> bool {
-        !self.queues.is_empty() || !self.incidents.is_closed()
+    /// Starts a task for each receiver.
+    pub fn start(&self, tasks: &Tasks, stop: &CancellationToken) -> Result<(), String> {
+        for channel in &self.channels {
+            let client = http_client::for_url(channel.receiver.url.expose())?;
+            tasks.spawn_lasting("alerts", channel.clone().run(client, stop.clone()));
+        }
+        Ok(())
     }
 }
 
-impl IncidentListener for Alerts {
-    /// Wakes no task, because that is only needed after a change.
-    fn update(&self, cluster: &str, incidents: Vec<Arc<IncidentRecord>>) {
-        if !self.incidents.is_closed() {
-            self.incidents.send_if_modified(|all| {
-                all.insert(cluster, incidents);
-                false
-            });
+impl AlertListener for Alerts {
+    fn update(&self, cluster: &str, alerts: Vec<Alert>, now: Timestamp) {
+        for channel in &self.channels {
+            channel.update(cluster, alerts.clone(), now);
         }
     }
 
-    /// Wakes the task of each Alertmanager, and queues an alert for each other receiver that needs it.
-    fn notify(&self, change: &IncidentChange<'_>) {
-        self.incidents.send_modify(|_| {});
-
-        let policy = self.authorizer.policy();
-        for (receiver, queue) in &self.queues {
-            let visibility = policy.visibility(receiver.role, change.cluster);
-            if !receiver.needs(&as_seen_by(change, &visibility)) {
-                continue;
-            }
-
-            let visible = change.incident.redacted(&visibility);
-            let alert = Alert::new(change.cluster, visible.as_ref().unwrap_or(change.incident));
-            let Some(alert) = alert.redacted(&visibility) else {
-                continue;
-            };
-
-            if queue.try_send(alert).is_err() {
-                self.metrics.alerts_failed.inc();
-                tracing::error!(
-                    host = receiver.host,
-                    incident = change.incident.id,
-                    "an alert was dropped, because too many are waiting"
-                );
-            }
-        }
-    }
-}
-
-/// Treats an open incident as new if the reader could not see any of its earlier alerts.
-fn as_seen_by<'a>(change: &IncidentChange<'a>, reader: &dyn Reader) -> IncidentChange<'a> {
-    let was_sent =
-        |finding: &Finding| finding.severity >= Severity::Warn && finding.is_visible_to(reader);
-    let earlier = change.announced_findings;
-    let was_hidden = !earlier.is_empty() && !earlier.iter().any(was_sent);
-    let is_new = was_hidden && change.incident.until.is_none();
-
-    IncidentChange {
-        announced: if is_new { None } else { change.announced },
-        ..*change
+    fn findings(&self, now: Timestamp) -> Vec<Finding> {
+        let channels = self.channels.iter();
+        channels
+            .filter_map(|channel| channel.finding(now))
+            .collect()
     }
 }
 
@@ -212,100 +124,22 @@ pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> 
     result.map_err(|error| error_chain(&error))
 }
 
-impl QueueTask {
-    /// Sends the alerts in their order. Retries while the receiver is down.
-    async fn run(&mut self) {
-        let mut delay = MIN_RETRY_DELAY;
-        while let Some(alert) = self.outbox.oldest().await {
-            let result = match self.body(alert) {
-                Some(body) => self.send(&body).await,
-                None => Ok(()),
-            };
-
-            let host = &self.delivery.receiver.host;
-            match result {
-                Ok(()) => {}
-                Err(error) if error.is_temporary() => {
-                    if delay == MIN_RETRY_DELAY {
-                        let error = error_chain(&error);
-                        tracing::warn!(host, error, "cannot deliver an alert; trying again");
-                    }
-
-                    self.outbox.save_during(tokio::time::sleep(delay)).await;
-                    delay = (delay * 2).min(MAX_RETRY_DELAY);
-                    continue;
-                }
-                Err(error) => {
-                    let error = error_chain(&error);
-                    tracing::error!(host, error, "a receiver refused an alert");
-                }
-            }
-
-            delay = MIN_RETRY_DELAY;
-            self.outbox.remove_oldest().await;
-        }
-    }
-
-    /// The body according to the current rules. `None` if they hide the alert from the receiver, or if it would page too late.
-    fn body(&self, alert: Alert) -> Option<String> {
-        if self.outbox.is_outdated(&alert) {
-            return None;
-        }
-
-        let policy = self.delivery.authorizer.policy();
-        let Receiver { role, format, .. } = self.delivery.receiver;
-
-        let visibility = policy.visibility(role, &alert.cluster);
-        let alert = alert.redacted(&visibility)?;
-
-        // A hidden incident is resolved only for a receiver that would otherwise keep it open for ever.
-        let is_due = alert.finding.is_some() || self.outbox.is_unresolved(&alert);
-        is_due.then(|| alert.message(&self.delivery.addresses).body(format))
-    }
-
-    async fn send(&mut self, body: &str) -> Result<(), SendError> {
-        let request = self.delivery.receiver.post(&self.delivery.client, body);
-        let result = self.outbox.save_during(request).await;
-
-        if !result.as_ref().is_err_and(SendError::is_unconnected) {
-            self.outbox.mark_oldest_as_sent();
-        }
-
-        match result {
-            Ok(()) => self.delivery.metrics.alerts_delivered.inc(),
-            Err(_) => self.delivery.metrics.alerts_failed.inc(),
-        };
-        result
-    }
-}
-
 impl Receiver {
-    /// A receiver gets one alert when the cause or a symptom first matches, and one when the incident is resolved.
-    fn needs(&self, change: &IncidentChange<'_>) -> bool {
-        let incident = change.incident;
-        let was_alerted = change.announced.is_some_and(|severity| {
-            let mut findings = change.announced_findings.iter();
-            findings.any(|finding| self.matches(finding, severity))
-        });
-        if incident.until.is_some() {
-            return was_alerted;
-        }
+    /// The severity of an alert for this receiver. `None` if the alert is hidden, or neither its cause nor a symptom passes the filters.
+    fn severity_of(&self, alert: &Alert, reader: &dyn Reader) -> Option<Severity> {
+        let (_, severity) = alert.identity(reader)?;
+        let mut findings = alert.record.findings.iter();
 
-        let severity = incident.finding.severity;
-        let severity = severity.max(change.announced.unwrap_or(severity));
-        let mut findings = incident
-            .announced_findings
-            .iter()
-            .chain(incident.findings());
-        !was_alerted && findings.any(|finding| self.matches(finding, severity))
+        let is_wanted =
+            findings.any(|finding| self.matches(finding) && finding.is_visible_to(reader));
+        (is_wanted && severity >= self.min_severity).then_some(severity)
     }
 
-    fn matches(&self, finding: &Finding, severity: Severity) -> bool {
+    fn matches(&self, finding: &Finding) -> bool {
         let matches_path =
             |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
 
-        severity >= self.min_severity
-            && (self.types.is_empty() || self.types.contains(&finding.code()))
+        (self.types.is_empty() || self.types.contains(&finding.code()))
             && self.path.as_ref().is_none_or(matches_path)
     }
 
@@ -358,13 +192,15 @@ impl SendError {
 #[cfg(test)]
 mod tests {
     use serde_json::json;
+    use zooscope_cluster::{AlertRecord, AlertState, IncidentRecord};
     use zooscope_protocol::fact::{Client, Statement};
     use zooscope_protocol::finding::holds::{HoldStart, WaitingLong};
     use zooscope_protocol::link::LinkTemplate;
     use zooscope_protocol::problem::{Blocker, Cause};
     use zooscope_protocol::redact::{Masks, Unrestricted};
-    use zooscope_protocol::{FindingScope, TeamNote, Timestamp, ZnodePath};
+    use zooscope_protocol::{FindingScope, TeamNote, ZnodePath};
 
+    use super::message::Notification;
     use super::*;
 
     pub(super) fn receiver() -> Receiver {
@@ -430,37 +266,22 @@ mod tests {
         }
     }
 
-    fn change(incident: &IncidentRecord, announced: Option<Severity>) -> IncidentChange<'_> {
-        IncidentChange {
-            cluster: "prod",
-            incident,
-            announced,
-            announced_findings: announced
-                .map_or(&[][..], |_| std::slice::from_ref(&incident.finding)),
+    pub(super) fn alert(incident: &IncidentRecord) -> Alert {
+        let state = incident
+            .until
+            .map_or(AlertState::Firing, |at| AlertState::Ended { at });
+        Alert {
+            record: Arc::new(AlertRecord {
+                state,
+                ..AlertRecord::new(incident)
+            }),
+            incident: Arc::new(incident.clone()),
+            may_page: incident.until.is_none(),
         }
     }
 
-    #[test]
-    fn receiver_gets_one_alert_when_severe_enough() {
-        use Severity::{Critical, Warn};
-
-        let pager = Receiver {
-            min_severity: Critical,
-            ..receiver()
-        };
-        for (severity, announced, is_open, to_default, to_pager) in [
-            (Warn, None, true, true, false),
-            (Critical, Some(Warn), true, false, true),
-            (Critical, None, true, true, true),
-            (Warn, Some(Warn), false, true, false),
-            (Critical, Some(Critical), false, true, true),
-            (Critical, None, false, false, false),
-        ] {
-            let incident = incident(severity, is_open);
-            let change = change(&incident, announced);
-            assert_eq!(receiver().needs(&change), to_default, "{change:?}");
-            assert_eq!(pager.needs(&change), to_pager, "{change:?}");
-        }
+    fn notification(incident: &IncidentRecord) -> Notification {
+        Notification::new("prod", &alert(incident), &Unrestricted, Timestamp(20_000))
     }
 
     #[test]
@@ -485,7 +306,9 @@ mod tests {
             };
 
             assert_eq!(
-                receiver.needs(&change(&incident, None)),
+                receiver
+                    .severity_of(&alert(&incident), &Unrestricted)
+                    .is_some(),
                 expected,
                 "{receiver:?}"
             );
@@ -493,30 +316,27 @@ mod tests {
     }
 
     #[test]
-    fn new_symptom_alerts_only_who_asked_for_it() {
+    fn filters_match_symptoms() {
         let mut incident = incident(Severity::Warn, true);
-        let announced = [incident.finding.clone()];
         let lock = ZnodePath::parse("/other").unwrap();
         incident.symptoms.push(Finding {
             about: FindingScope::Lock(lock),
             ..finding(Severity::Warn)
         });
 
-        let change = IncidentChange {
-            announced_findings: &announced,
-            ..change(&incident, Some(Severity::Warn))
-        };
         let other_team = Receiver {
             path: Some(PathPattern::parse("/other").unwrap()),
             ..receiver()
         };
-        assert!(other_team.needs(&change));
-        assert!(!receiver().needs(&change));
+        assert_eq!(
+            other_team.severity_of(&alert(&incident), &Unrestricted),
+            Some(Severity::Warn)
+        );
     }
 
     #[test]
     fn slack_message_is_escaped_and_links_to_the_problem() {
-        let alert = Alert::new("prod", &incident(Severity::Critical, false));
+        let alert = notification(&incident(Severity::Critical, false));
         let body = alert.message(&addresses()).body(Format::Slack);
         let text = serde_json::from_str::<serde_json::Value>(&body).unwrap()["text"].to_string();
         assert!(text.contains("Long wait: /locks/a&amp;b (prod)"), "{text}");
@@ -533,7 +353,7 @@ mod tests {
                 until: Some(Timestamp(600_000)),
                 ..incident(Severity::Warn, false)
             };
-            let sentence = Alert::new("prod", &incident).message(&addresses()).sentence;
+            let sentence = notification(&incident).message(&addresses()).sentence;
 
             assert_eq!(sentence.contains("between"), is_in_gap, "{sentence}");
             assert_eq!(
@@ -555,7 +375,7 @@ mod tests {
             .symptoms
             .push(finding(FindingCode::QuorumAtRisk, "Two are left."));
 
-        let alert = Alert::new("prod", &IncidentRecord::new(1, &cause, Timestamp(0)));
+        let alert = notification(&IncidentRecord::new(1, &cause, Timestamp(0)));
         assert_eq!(
             alert.message(&addresses()).sentence,
             "It is down. Two are left."
@@ -570,7 +390,7 @@ mod tests {
             runbook: Some("https://wiki.example/pay".to_owned()),
         }));
 
-        let alert = Alert::new("prod", &incident);
+        let alert = notification(&incident);
         let body = |format| {
             let body = alert.message(&addresses()).body(format);
             serde_json::from_str::<serde_json::Value>(&body).unwrap()
@@ -590,7 +410,7 @@ mod tests {
         let mut incident = incident(Severity::Warn, true);
         incident.blockers.push(holder_in_pod());
         let body = |reader: &dyn Reader, format| {
-            let alert = Alert::new("prod", &incident).redacted(reader).unwrap();
+            let alert = notification(&incident).redacted(reader);
             let body = alert.message(&addresses()).body(format);
             serde_json::from_str::<serde_json::Value>(&body).unwrap()
         };
@@ -609,25 +429,6 @@ mod tests {
 
         let masks = Masks(vec![PathPattern::parse("/locks/**").unwrap()]);
         assert_eq!(body(&masks, Format::Json)["links"], json!([session]));
-    }
-
-    #[tokio::test]
-    async fn waiting_alert_is_outdated_by_its_resolution() {
-        let folder = tempfile::tempdir().unwrap();
-        let (sender, queue) = mpsc::channel(1);
-        let mut outbox = Outbox::open(folder.path(), &receiver(), queue);
-        let alert = |cluster, is_open| Alert::new(cluster, &incident(Severity::Critical, is_open));
-
-        for (cluster, is_open, is_outdated) in [
-            ("prod", true, false),
-            ("other", false, false),
-            ("prod", false, true),
-        ] {
-            sender.try_send(alert(cluster, is_open)).unwrap();
-            outbox.save().await;
-            assert_eq!(outbox.is_outdated(&alert("prod", true)), is_outdated);
-        }
-        assert!(!outbox.is_outdated(&alert("prod", false)));
     }
 
     #[test]

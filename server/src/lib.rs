@@ -346,23 +346,22 @@ async fn start_with(
 
     let recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
-    let alerts = Alerts::start(
+    let addresses = config.alert_addresses(address);
+    let alerts = Alerts::open(
         &config.alerts,
         &config.data_dir,
-        &config.alert_addresses(address),
-        authorizer.clone(),
-        metrics.clone(),
-        &tasks,
-        &stop,
+        &addresses,
+        &authorizer,
+        &metrics,
     );
-    let alerts = alerts.map_err(Error::Alerts)?;
+    alerts.start(&tasks, &stop).map_err(Error::Alerts)?;
     let memory = Arc::new(MemoryBudget::new(config.limits.memory_bytes()));
     let services = Services {
         memory: memory.clone(),
         recordings: Arc::new(Recordings::new(&config.data_dir, clock.clone())),
         clock,
         retention: retention.clone(),
-        incident_listener: alerts.has_receivers().then(|| Arc::new(alerts) as _),
+        alert_listener: (!config.alerts.is_empty()).then(|| Arc::new(alerts) as _),
         audit: (purpose == Purpose::Server).then(|| Arc::new(audit.clone()) as _),
         session_queries: metrics.session_queries.clone(),
         tasks: tasks.clone(),

@@ -298,6 +298,7 @@ fn database_shape(file: &Path) -> (i64, BTreeSet<String>) {
 
     for (table, column) in [
         ("incident", "record"),
+        ("alert", "record"),
         ("ensemble", "state"),
         ("log", "plan"),
     ] {

@@ -3,7 +3,7 @@ rule_files:
   - zooscope.rules.yml
 evaluation_interval: 15s
 tests:
-  - name: an incident pages once, also across a new type and a restart
+  - name: an incident pages once, also across a restart
     interval: 15s
     input_series:
       - series: zooscope_build_info{version="1"}
@@ -14,14 +14,10 @@ tests:
         values: 1x3 stale _ 1x34
       - series: zooscope_live{instance="b", cluster="prod"}
         values: 1x3 stale _ 1x34
-      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="warning", state="open", type="held_long"}
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="warning"}
         values: 7 7 stale
-      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="open", type="held_long"}
-        values: _x2 7 stale
-      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="open", type="waiting_long"}
-        values: _x3 7 stale
-      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="unconfirmed", type="held_long"}
-        values: _x6 7 7 stale
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical"}
+        values: _x2 7 7 stale _ 7 7 stale
     alert_rule_test:
       - eval_time: 15s
         alertname: ZooKeeperProblem
@@ -88,8 +84,8 @@ tests:
         values: 1x10
       - series: zooscope_live{instance="b", cluster="prod"}
         values: 1x10
-      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical", state="unconfirmed", type="held_long"}
-        values: 7x10
+      - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical"}
+        values: 7 stale
     alert_rule_test:
       - eval_time: 1m
         alertname: ZooKeeperProblem

@@ -3,14 +3,14 @@
 groups:
   - name: zooscope
     rules:
-      # An alert starts only while the console sees the problem. It then lasts as long as the incident, and for ten minutes without
-      # metrics, so that a restart of the console does not page again. There is no `for`, because the console has waited already.
+      # The console decides when an alert opens, escalates and ends. It also lasts for ten minutes without metrics, so that a restart
+      # of the console does not page again. There is no `for`, because the console has waited already.
       - alert: ZooKeeperProblem
         expr: |
-          max without (instance, pod, state, type) (
-            zooscope_incident{severity="critical", state="open"}
+          max without (instance, pod) (
+            zooscope_incident{severity="critical"}
             or
-            (zooscope_incident or (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live))
+            (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
               and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="critical"}
           )
         labels:
@@ -23,10 +23,10 @@ groups:
             {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ printf "%.0f" $value }}{{ end }}
       - alert: ZooKeeperProblem
         expr: |
-          max without (instance, pod, state, type) (
-            zooscope_incident{severity="warning", state="open"}
+          max without (instance, pod) (
+            zooscope_incident{severity="warning"}
             or
-            (zooscope_incident or (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live))
+            (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
               and on (job, cluster, problem, severity) ALERTS{alertname="ZooKeeperProblem", severity="warning"}
           )
         labels:
@@ -62,16 +62,6 @@ groups:
           description: These rules detect no problems. If the console opens, check the scrape. Otherwise read its log, and restart it.
           runbook_url: >-
             {{ with query "last_over_time(zooscope_console_info[1d])" }}{{ . | first | label "url" }}/{{ end }}
-      - alert: ZooscopeAlertsNotDelivered
-        expr: increase(zooscope_alerts_failed_total[5m]) > 0
-        for: 5m
-        labels:
-          severity: warning
-        annotations:
-          summary: Zooscope cannot deliver its own alerts
-          description: "`zooscope test-alert` shows why."
-          runbook_url: >-
-            {{ with printf "zooscope_console_info{instance=%q}" $labels.instance | query }}{{ . | first | label "url" }}/{{ end }}
       - alert: ZooscopeAuditLogDamaged
         expr: zooscope_audit_log_damaged > 0
         labels:

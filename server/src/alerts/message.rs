@@ -1,7 +1,7 @@
-//! An alert, and its body for a webhook or Slack.
+//! A notification about an alert, and its body for a webhook or Slack.
 
 use serde::{Deserialize, Serialize};
-use zooscope_cluster::IncidentRecord;
+use zooscope_cluster::Alert;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::link::{Link, LinkClient, LinkTemplate, Period, links};
@@ -32,14 +32,16 @@ pub struct Addresses {
     pub links: Vec<LinkTemplate>,
 }
 
-/// An incident has opened or has ended. It is worded only when it is sent.
+/// An alert has opened, escalated or ended. It is worded only when it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Alert {
+pub(super) struct Notification {
+    pub(super) event: Event,
     pub(super) cluster: String,
     pub(super) incident: u64,
     /// Set if a later incident continues the alert of `incident`.
     continued_by: Option<u64>,
-    pub(super) code: FindingCode,
+    /// `None` if the alert is lost.
+    code: Option<FindingCode>,
     pub(super) severity: Severity,
     /// `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
@@ -51,18 +53,17 @@ pub(super) struct Alert {
     /// `None` while the incident is open.
     pub(super) until: Option<Timestamp>,
     ended_after: Option<Timestamp>,
-    /// It has ended only because the console can no longer see its fault.
-    #[serde(default)]
-    pub(super) is_unwatched: bool,
     /// Its durations are those of this time, however late it is delivered.
     pub(super) raised_at: Timestamp,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize)]
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
-enum Event {
+pub(super) enum Event {
     Opened,
+    Escalated,
     Resolved,
+    /// It has ended only because the console can no longer see its fault.
     Unwatched,
 }
 
@@ -75,7 +76,7 @@ pub(super) struct Message<'a> {
     /// The same for all incidents of one problem.
     problem: Option<ProblemKey>,
     pub(super) title: String,
-    /// The type of the problem, or `test`.
+    /// The type of the problem, `test` or `unknown`.
     #[serde(rename = "type")]
     pub(super) code: &'static str,
     pub(super) severity: Severity,
@@ -98,16 +99,26 @@ pub(super) struct Message<'a> {
     pub(super) links: Vec<Link>,
 }
 
-impl Alert {
-    pub(super) fn new(cluster: &str, incident: &IncidentRecord) -> Self {
+impl Notification {
+    /// About the newest incident of an alert, as the reader may see it.
+    pub(super) fn new(cluster: &str, alert: &Alert, reader: &dyn Reader, now: Timestamp) -> Self {
+        let visible = alert.incident.redacted(reader);
+        let incident = visible.as_ref().unwrap_or(&alert.incident);
         let holder = incident.holder().filter(|_| incident.finding.has_holders());
 
-        Self {
+        let notification = Self {
+            event: match incident.until {
+                None => Event::Opened,
+                Some(_) if incident.is_unwatched => Event::Unwatched,
+                Some(_) => Event::Resolved,
+            },
             cluster: cluster.to_owned(),
-            incident: incident.alert_id(),
-            continued_by: incident.announced_as.map(|_| incident.id),
-            code: incident.finding.code(),
-            severity: incident.finding.severity,
+            incident: alert.record.id,
+            continued_by: (incident.id != alert.record.id).then_some(incident.id),
+            code: Some(incident.finding.code()),
+            severity: alert
+                .identity(reader)
+                .map_or(alert.record.severity, |(_, severity)| severity),
             finding: Some(incident.finding.clone()),
             severity_reason: incident.severity_reason.clone(),
             clients: incident.clients.iter().take(MAX_CLIENTS).cloned().collect(),
@@ -115,14 +126,46 @@ impl Alert {
             since: incident.since,
             until: incident.until,
             ended_after: incident.ended_after(),
-            is_unwatched: incident.is_unwatched,
-            raised_at: clock::now(),
+            raised_at: now,
+        };
+        notification.redacted(reader)
+    }
+
+    /// Ends an alert of which the console has no record, for example because its file was damaged.
+    pub(super) fn of_lost_alert(
+        cluster: &str,
+        id: u64,
+        severity: Severity,
+        now: Timestamp,
+    ) -> Self {
+        Self {
+            event: Event::Unwatched,
+            cluster: cluster.to_owned(),
+            incident: id,
+            continued_by: None,
+            code: None,
+            severity,
+            finding: None,
+            severity_reason: None,
+            clients: Vec::new(),
+            holder: None,
+            since: now,
+            until: Some(now),
+            ended_after: None,
+            raised_at: now,
         }
     }
 
-    /// `None` for the opening of a hidden incident. Its resolution loses the finding, because the receiver may know the incident from
-    /// the time before it was hidden.
-    pub(super) fn redacted(mut self, reader: &dyn Reader) -> Option<Self> {
+    pub(super) fn with_event(self, event: Event) -> Self {
+        Self { event, ..self }
+    }
+
+    pub(super) fn has_same_alert(&self, other: &Self) -> bool {
+        self.incident == other.incident && self.cluster == other.cluster
+    }
+
+    /// A hidden incident loses its finding. Its ending is still needed if the receiver knows it from the time before.
+    pub(super) fn redacted(mut self, reader: &dyn Reader) -> Self {
         self.finding = self.finding.and_then(|finding| finding.redacted(reader));
         self.severity_reason = self
             .severity_reason
@@ -135,7 +178,7 @@ impl Alert {
             self.severity_reason = None;
         }
 
-        (self.finding.is_some() || self.until.is_some()).then_some(self)
+        self
     }
 
     /// About its holder, or else about its clients that do not wait. Redact the alert first.
@@ -180,11 +223,7 @@ impl Alert {
         let finding = self.finding.as_ref();
         let about = finding.map(|finding| finding.about.clone());
         let key = finding.map(ProblemKey::of);
-        let event = match self.until {
-            None => Event::Opened,
-            Some(_) if self.is_unwatched => Event::Unwatched,
-            Some(_) => Event::Resolved,
-        };
+        let event = self.event;
 
         let sentence = match finding {
             _ if event == Event::Unwatched => {
@@ -200,7 +239,7 @@ impl Alert {
             event,
             cluster: &self.cluster,
             incident: self.incident,
-            code: self.code.into(),
+            code: self.code.map_or("unknown", Into::into),
             severity: self.severity,
             url: incident_link(
                 &addresses.public_url,
@@ -212,7 +251,10 @@ impl Alert {
             clients: &self.clients,
             about,
             sentence,
-            explanation: self.until.is_none().then(|| self.code.explanation()),
+            explanation: self
+                .code
+                .filter(|_| self.until.is_none())
+                .map(FindingCode::explanation),
             fact: finding.and_then(|finding| finding.statement.fact()),
             note: finding.and_then(|finding| finding.note.as_deref()),
             since: self.since,
@@ -270,6 +312,7 @@ impl<'a> Message<'a> {
         let state = match (self.event, self.severity) {
             (Event::Resolved, _) => ":large_green_circle: *Resolved",
             (Event::Unwatched, _) => ":white_circle: *No longer watched",
+            (Event::Escalated, _) => ":red_circle: *Now critical",
             (Event::Opened, Severity::Critical) => ":red_circle: *Critical",
             (Event::Opened, Severity::Warn) => ":large_orange_circle: *Warning",
             (Event::Opened, Severity::Info) => ":large_blue_circle: *Info",

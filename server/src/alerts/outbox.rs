@@ -1,139 +1,153 @@
-//! The undelivered alerts of one receiver, saved in the data folder.
+//! What one receiver knows, and the notifications that wait for it. They are the difference between that and the alerts.
 
-use std::collections::VecDeque;
-use std::path::{Path, PathBuf};
+use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
-use serde_json::Value;
-use tokio::sync::mpsc;
-use zooscope_host::error_chain;
+use serde_json::{Value, json};
+use zooscope_cluster::Alert;
 use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::sha256;
-use zooscope_host::storage::write_atomic_unsynced;
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::{Severity, Timestamp};
 
 use super::Receiver;
-use super::message::Alert;
+use super::message::{Event, Notification};
 
 /// Each receiver has its own file.
 pub(crate) const FILES: &str = "alerts-*.json";
 pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
-    steps: &[add_raised_at, add_optional_fields, add_optional_fields],
+    steps: &[
+        add_raised_at,
+        add_optional_fields,
+        add_optional_fields,
+        add_open_alerts,
+    ],
 };
-pub(super) const QUEUE_LENGTH: usize = 1_000;
-/// Muted incidents are never resolved, so the oldest ones are forgotten.
-const MAX_UNRESOLVED: usize = 5_000;
-
-#[derive(Debug)]
-pub(super) struct Outbox {
-    file: PathBuf,
-    state: State,
-    incoming: mpsc::Receiver<Alert>,
-}
+/// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.
+const QUEUE_LENGTH: usize = 1_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
-struct State {
-    pending: VecDeque<Alert>,
-    /// The incidents whose opening may have reached the receiver, by cluster and number. The oldest first.
-    unresolved: VecDeque<(String, u64)>,
+pub(super) struct Outbox {
+    pending: VecDeque<Notification>,
+    /// The alerts that are open for the receiver once it has got all notifications, by cluster and number. Each has the severity that
+    /// it was sent with, which version 4 did not save.
+    open: BTreeMap<String, BTreeMap<u64, Option<Severity>>>,
+    /// Whether a failed attempt may have delivered the oldest notification.
+    #[serde(default)]
+    may_have_sent_oldest: bool,
+    pub(super) failure: Option<Failure>,
+}
+
+/// No delivery has succeeded since one failed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+pub(super) struct Failure {
+    pub(super) since: Timestamp,
+    /// Of the last answer.
+    pub(super) status: Option<u16>,
+    /// Of the worst alert that was not delivered.
+    pub(super) severity: Severity,
 }
 
 impl Outbox {
-    pub(super) fn open(
-        data_dir: &Path,
+    /// Queues what the receiver does not know about the alerts of a cluster. Returns whether there is any.
+    pub(super) fn update(
+        &mut self,
+        cluster: &str,
+        alerts: &[Alert],
         receiver: &Receiver,
-        incoming: mpsc::Receiver<Alert>,
-    ) -> Self {
-        let file = data_dir.join(file_name(receiver));
-        let state = SCHEMA.read_or_default(&file);
+        reader: &dyn Reader,
+        now: Timestamp,
+    ) -> bool {
+        let earlier_count = self.pending.len();
+        let mut earlier = self.open.remove(cluster).unwrap_or_default();
+        let mut open = BTreeMap::new();
 
-        Self {
-            file,
-            state,
-            incoming,
-        }
-    }
+        for alert in alerts {
+            let notification = || Notification::new(cluster, alert, reader, now);
+            let first_severity = || {
+                let first = alert.record.findings.first();
+                receiver
+                    .min_severity
+                    .max(first.map_or(Severity::Warn, |first| first.severity))
+            };
+            let mut known = earlier
+                .remove(&alert.record.id)
+                .map(|sent| sent.unwrap_or_else(first_severity));
 
-    /// Waits for an alert.
-    pub(super) async fn oldest(&mut self) -> Option<Alert> {
-        if self.state.pending.is_empty() {
-            let alert = self.incoming.recv().await?;
-            self.state.pending.push_back(alert);
-            self.save().await;
-        }
-
-        self.state.pending.front().cloned()
-    }
-
-    pub(super) async fn remove_oldest(&mut self) {
-        if let Some(alert) = self.state.pending.pop_front()
-            && alert.until.is_some()
-        {
-            let unresolved = &mut self.state.unresolved;
-            unresolved.retain(|incident| !is_about(&alert, incident));
-        }
-
-        self.save().await;
-    }
-
-    /// Records that the oldest alert may have reached the receiver.
-    pub(super) fn mark_oldest_as_sent(&mut self) {
-        let Some(alert) = self.state.pending.front() else {
-            return;
-        };
-        if alert.until.is_some() || self.is_unresolved(alert) {
-            return;
-        }
-
-        let incident = (alert.cluster.clone(), alert.incident);
-        if self.state.unresolved.len() >= MAX_UNRESOLVED {
-            self.state.unresolved.pop_front();
-        }
-        self.state.unresolved.push_back(incident);
-    }
-
-    /// Whether the receiver may consider the incident of an alert open.
-    pub(super) fn is_unresolved(&self, alert: &Alert) -> bool {
-        let mut unresolved = self.state.unresolved.iter();
-        unresolved.any(|incident| is_about(alert, incident))
-    }
-
-    /// Whether the alert opens an incident whose resolution already waits behind it.
-    pub(super) fn is_outdated(&self, alert: &Alert) -> bool {
-        let incident = (alert.cluster.clone(), alert.incident);
-        let resolves = |later: &Alert| {
-            later.until.is_some() && !later.is_unwatched && is_about(later, &incident)
-        };
-
-        alert.until.is_none() && self.state.pending.iter().any(resolves)
-    }
-
-    /// Saves the alerts that arrive until `work` is done.
-    pub(super) async fn save_during<T>(&mut self, work: impl Future<Output = T>) -> T {
-        let mut work = std::pin::pin!(work);
-        loop {
-            let has_room = self.state.pending.len() < QUEUE_LENGTH;
-            tokio::select! {
-                result = &mut work => return result,
-                Some(alert) = self.incoming.recv(), if has_room => self.state.pending.push_back(alert),
+            if alert.ended_at().is_some() {
+                self.pending.extend(known.map(|_| notification()));
+                continue;
             }
-            self.save().await;
+
+            let severity = receiver.severity_of(alert, reader);
+            if severity > known && alert.may_page && self.pending.len() < QUEUE_LENGTH {
+                let event = known.map_or(Event::Opened, |_| Event::Escalated);
+                self.pending.push_back(notification().with_event(event));
+                known = severity;
+            }
+            if known.is_some() {
+                open.insert(alert.record.id, known);
+            }
+        }
+
+        for (id, severity) in earlier {
+            let severity = severity.unwrap_or(Severity::Warn);
+            self.pending
+                .push_back(Notification::of_lost_alert(cluster, id, severity, now));
+        }
+        if !open.is_empty() {
+            self.open.insert(cluster.to_owned(), open);
+        }
+        self.pending.len() > earlier_count
+    }
+
+    /// The next notification, redacted by the reader for its cluster. Drops those that are hidden by now, or would page too late.
+    pub(super) fn oldest<R: Reader>(&mut self, reader: impl Fn(&str) -> R) -> Option<Notification> {
+        loop {
+            let oldest = self.pending.front()?;
+            let oldest = oldest.clone().redacted(&reader(&oldest.cluster));
+            let is_hidden = oldest.finding.is_none();
+
+            if oldest.until.is_some() || !is_hidden && !self.is_resolved(&oldest) {
+                return Some(oldest);
+            }
+            if is_hidden && oldest.event == Event::Opened && !self.may_have_sent_oldest {
+                self.forget(&oldest);
+            } else {
+                self.remove_oldest();
+            }
         }
     }
 
-    pub(super) async fn save(&mut self) {
-        while self.state.pending.len() < QUEUE_LENGTH
-            && let Ok(alert) = self.incoming.try_recv()
-        {
-            self.state.pending.push_back(alert);
-        }
+    fn is_resolved(&self, notification: &Notification) -> bool {
+        let mut pending = self.pending.iter();
+        pending.any(|later| later.event == Event::Resolved && later.has_same_alert(notification))
+    }
 
-        let file = self.file.clone();
-        let json = SCHEMA.encode(&self.state);
-        let written = tokio::task::spawn_blocking(move || write_atomic_unsynced(&file, &json));
-        if let Ok(Err(error)) = written.await {
-            let error = error_chain(&error);
-            tracing::warn!(error, "cannot save the undelivered alerts");
+    /// The receiver must not learn of a hidden alert from its ending.
+    fn forget(&mut self, opening: &Notification) {
+        self.pending.retain(|other| !other.has_same_alert(opening));
+        if let Some(open) = self.open.get_mut(&opening.cluster) {
+            open.remove(&opening.incident);
         }
+    }
+
+    pub(super) fn mark_oldest_as_sent(&mut self) {
+        self.may_have_sent_oldest = true;
+    }
+
+    pub(super) fn remove_oldest(&mut self) {
+        self.pending.pop_front();
+        self.may_have_sent_oldest = false;
+    }
+
+    /// Of the waiting openings and escalations.
+    pub(super) fn worst_pending(&self) -> Option<Severity> {
+        let pages = self
+            .pending
+            .iter()
+            .filter(|pending| pending.until.is_none());
+        pages.map(|page| page.severity).max()
     }
 }
 
@@ -153,12 +167,46 @@ fn add_optional_fields(state: Value) -> Value {
     state
 }
 
-fn is_about(alert: &Alert, (cluster, incident): &(String, u64)) -> bool {
-    alert.incident == *incident && alert.cluster == *cluster
+/// Version 4 lists only the openings that were sent, in `unresolved`, and its notifications have no `event`.
+fn add_open_alerts(mut state: Value) -> Value {
+    let mut pending = state
+        .get_mut("pending")
+        .and_then(Value::as_array_mut)
+        .map(std::mem::take)
+        .unwrap_or_default();
+    let mut unresolved: Vec<(String, u64)> =
+        Deserialize::deserialize(&state["unresolved"]).unwrap_or_default();
+
+    for notification in &mut pending {
+        let (Some(cluster), Some(id)) = (
+            notification["cluster"].as_str(),
+            notification["incident"].as_u64(),
+        ) else {
+            continue;
+        };
+        let alert = (cluster.to_owned(), id);
+        unresolved.retain(|other| *other != alert);
+
+        let event = if notification["until"].is_null() {
+            unresolved.push(alert);
+            Event::Opened
+        } else if notification["is_unwatched"] == true {
+            Event::Unwatched
+        } else {
+            Event::Resolved
+        };
+        notification["event"] = json!(event);
+    }
+
+    let mut open = json!({});
+    for (cluster, id) in unresolved {
+        open[cluster][id.to_string()] = Value::Null;
+    }
+    json!({"pending": pending, "open": open})
 }
 
 /// Depends on the receiver's settings: after a change of the configuration, saved alerts must not reach another receiver.
-fn file_name(receiver: &Receiver) -> String {
+pub(super) fn file_name(receiver: &Receiver) -> String {
     let Receiver {
         url,
         format,
@@ -170,7 +218,59 @@ fn file_name(receiver: &Receiver) -> String {
     } = receiver;
 
     let path = path.as_ref().map(ToString::to_string);
-    let identity = serde_json::json!([url.expose(), format, types, min_severity, path, role]);
+    let identity = json!([url.expose(), format, types, min_severity, path, role]);
     let hash = sha256(identity.to_string().as_bytes());
     FILES.replace('*', &hex::encode(&hash[..8]))
+}
+
+#[cfg(test)]
+mod tests {
+    use std::sync::Arc;
+
+    use zooscope_protocol::redact::Unrestricted;
+
+    use super::super::tests::{alert, incident, receiver};
+    use super::*;
+
+    fn events(outbox: &mut Outbox, alerts: &[Alert]) -> Vec<Event> {
+        outbox.update("prod", alerts, &receiver(), &Unrestricted, Timestamp(0));
+        outbox.pending.drain(..).map(|sent| sent.event).collect()
+    }
+
+    #[test]
+    fn upgrade_sends_only_what_the_receiver_has_missed() {
+        let mut escalated = alert(&incident(Severity::Warn, true));
+        Arc::make_mut(&mut escalated.record).severity = Severity::Critical;
+
+        for (alerts, expected) in [
+            (vec![alert(&incident(Severity::Warn, true))], vec![]),
+            (vec![alert(&incident(Severity::Critical, true))], vec![]),
+            (vec![escalated], vec![Event::Escalated]),
+            (
+                vec![alert(&incident(Severity::Warn, false))],
+                vec![Event::Resolved],
+            ),
+            (vec![], vec![Event::Unwatched]),
+        ] {
+            let old = json!({"pending": [], "unresolved": [["prod", 7]]});
+            let mut outbox = serde_json::from_value(add_open_alerts(old)).unwrap();
+
+            assert_eq!(events(&mut outbox, &alerts), expected);
+            assert_eq!(events(&mut outbox, &alerts), []);
+        }
+    }
+
+    #[test]
+    fn opening_waits_for_room() {
+        let alerts = (0..=QUEUE_LENGTH as u64).map(|id| {
+            let mut incident = incident(Severity::Warn, true);
+            incident.id = id;
+            alert(&incident)
+        });
+        let alerts: Vec<Alert> = alerts.collect();
+
+        let mut outbox = Outbox::default();
+        assert_eq!(events(&mut outbox, &alerts).len(), QUEUE_LENGTH);
+        assert_eq!(events(&mut outbox, &alerts), [Event::Opened]);
+    }
 }

@@ -21,6 +21,7 @@ use zooscope_replay::Position;
 use super::MirroredCluster;
 use crate::access::Visibility;
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
+use crate::alerts;
 
 /// A cluster as a caller may see it. It has what several reads, the stream, exports and metrics share.
 #[derive(Debug)]
@@ -284,6 +285,11 @@ impl VisibleCluster {
             .iter()
             .filter_map(|record| record.redacted(&self.visibility).map(Arc::new))
             .collect()
+    }
+
+    pub(crate) fn alert_series(&self) -> Vec<alerts::Series> {
+        let all = self.cluster.unredacted.monitor().alerts();
+        alerts::series(&self.cluster.config.name, &all, &self.visibility)
     }
 
     /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.

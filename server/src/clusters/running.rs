@@ -240,7 +240,7 @@ impl RunningClusters {
     /// Ends the alerts of the clusters that were watched in the last run, and are not in this one. Call it before the first start.
     pub(super) fn end_earlier_alerts(&self, wanted: &[config::Cluster]) -> Result<(), StartError> {
         // Without receivers, the alerts must wait for a run that can send their end.
-        let (Some(any), Some(_)) = (wanted.first(), &self.services.incident_listener) else {
+        let (Some(any), Some(_)) = (wanted.first(), &self.services.alert_listener) else {
             return Ok(());
         };
 

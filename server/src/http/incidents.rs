@@ -35,7 +35,7 @@ pub(super) async fn get(
     report::respond(&context, ProblemRequest { key, at: None }).await
 }
 
-/// Stops the alerts of an incident for a while.
+/// Delays the new alerts of a problem for a while.
 pub(super) async fn mute(
     context: ClusterContext,
     Query(request): Query<IncidentRequest>,

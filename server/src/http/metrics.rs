@@ -14,18 +14,16 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{self, Registry};
-use zooscope_cluster::{IncidentRecord, MirrorStats, Problems};
+use zooscope_cluster::{IncidentRecord, MirrorStats};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
 use zooscope_protocol::lock::{Lock, LockSort};
 use zooscope_protocol::mirror_error::MirrorError;
-use zooscope_protocol::problem::ProblemState;
 use zooscope_protocol::prometheus::Metric;
 use zooscope_protocol::queue::{Queue, QueueSort};
 use zooscope_protocol::view::{
-    DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, ProblemFilter, SeveritiesQuery,
-    StatusQuery,
+    DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
 };
 use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp};
 
@@ -34,7 +32,7 @@ use super::extractors::accepts;
 use super::server::Peer;
 use crate::access::Principal;
 use crate::access::visibility::VisibleRevision;
-use crate::alerts::problem_labels;
+use crate::alerts::Series;
 use crate::app::{App, VisibleCluster};
 use crate::build_info::{self, VERSION};
 use crate::metrics::Labels;
@@ -42,7 +40,7 @@ use crate::metrics::Labels;
 /// The maximum number of locks with series of their own, and of queues, in each cluster. `[[metric]]` can add as many again.
 const MAX_PATHS: usize = 50;
 /// In each cluster.
-const MAX_INCIDENTS: usize = 100;
+const MAX_ALERTS: usize = 100;
 
 /// The metrics on `ops_listen`, where nobody signs in.
 pub(super) async fn viewer_metrics(
@@ -240,7 +238,8 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     gauges.add(Metric::Scanning, f64::from(u8::from(is_scanning)));
     gauges.add_statistics(&revision.get(&StatisticsQuery));
     gauges.add_problems(cluster, &revision);
-    gauges.add_incidents(&incidents, cluster.problems());
+    gauges.add(Metric::OpenIncidents, incidents.len() as f64);
+    gauges.add_alerts(cluster.alert_series());
 
     let (locks, locks_left_out) = select_locks(&revision, &incidents, paths);
     let (queues, queues_left_out) = select_queues(&revision, paths);
@@ -394,41 +393,17 @@ impl ClusterGauges<'_> {
         }
     }
 
-    /// `incidents` are the open ones, in the order in which they get a series.
-    fn add_incidents(&mut self, incidents: &[Arc<IncidentRecord>], problems: Problems) {
-        let list = problems.list(&ProblemFilter::first(u32::MAX));
-        let rows: BTreeMap<_, _> = list
-            .items
-            .iter()
-            .filter_map(|row| Some((row.incident?, row)))
-            .collect();
+    fn add_alerts(&mut self, alerts: Vec<Series>) {
+        let left_out = alerts.len().saturating_sub(MAX_ALERTS);
+        self.add(Metric::IncidentsLeftOut, left_out as f64);
 
-        let now = self.now;
-        let mut listed = incidents
-            .iter()
-            .filter(|incident| incident.remaining_mute(now).is_none());
-        for incident in listed.by_ref().take(MAX_INCIDENTS) {
-            // An incident that has become a symptom of another problem has no row. It has not ended, but must not page.
-            let finding = &incident.finding;
-            let is_confirmed = rows.get(&incident.id).is_some_and(|row| {
-                row.state == ProblemState::Open
-                    && row.finding.severity >= finding.severity
-                    && (!list.incomplete || finding.is_about_ensemble())
-            });
-            let state = if is_confirmed { "open" } else { "unconfirmed" };
-
-            let mut labels = problem_labels(&self.cluster, finding, finding.severity);
-            labels.insert("type", finding.code().to_string());
-            labels.insert("state", state.to_owned());
+        for Series { labels, incident } in alerts.into_iter().take(MAX_ALERTS) {
             self.gauges.add(
                 Metric::Incident,
                 labels.into_iter().collect(),
-                incident.id as f64,
+                incident as f64,
             );
         }
-
-        self.add(Metric::IncidentsLeftOut, listed.count() as f64);
-        self.add(Metric::OpenIncidents, incidents.len() as f64);
     }
 
     fn add_paths(&mut self, locks: &[Lock], queues: &[Queue]) {
@@ -454,12 +429,25 @@ fn seconds(millis: u64) -> f64 {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::fact::Client;
-    use zooscope_protocol::finding::holds::WaitingLong;
-    use zooscope_protocol::problem::{Cause, Caveats};
-    use zooscope_protocol::{FindingScope, Severity, ZnodePath};
-
     use super::*;
+
+    #[test]
+    fn series_of_alerts_are_bounded() {
+        let series = |incident| Series {
+            labels: BTreeMap::new(),
+            incident,
+        };
+        let mut all = Gauges::default();
+        let mut gauges = ClusterGauges {
+            gauges: &mut all,
+            cluster: "prod".to_owned(),
+            now: Timestamp(0),
+        };
+        gauges.add_alerts((0..=MAX_ALERTS as u64).map(series).collect());
+
+        assert_eq!(all.0[&Metric::Incident].len(), MAX_ALERTS);
+        assert_eq!(all.0[&Metric::IncidentsLeftOut][0].1, 1.0);
+    }
 
     #[test]
     fn prometheus_format_names_counters_completely() {
@@ -476,94 +464,5 @@ mod tests {
             "# HELP z_frames_total Frames sent.\n# TYPE z_frames_total counter\nz_frames_total 0\n\
              # HELP z_queues Queues\n# TYPE z_queues gauge\nz_queues{path=\"/a\\\"b\"} 2.5\n"
         );
-    }
-
-    fn long_wait(lock: &str) -> Cause {
-        let lock = ZnodePath::parse(lock).unwrap();
-        let fact = WaitingLong {
-            waiter: Client::new(&lock.child("a").unwrap(), None, None),
-            since: Timestamp(0),
-            is_private: false,
-        };
-        Cause::alone(Finding::new(
-            fact,
-            Severity::Critical,
-            FindingScope::Lock(lock),
-            Vec::new(),
-        ))
-    }
-
-    /// The values of the labels of each series.
-    fn incident_series(causes: &[Cause], records: &[IncidentRecord], is_live: bool) -> Vec<String> {
-        let now = Timestamp(20_000);
-        let records: Vec<_> = records.iter().cloned().map(Arc::new).collect();
-        let problems = Problems::present(
-            causes.to_vec(),
-            is_live,
-            Caveats::default(),
-            records.clone(),
-            now,
-        );
-
-        let mut gauges = Gauges::default();
-        let mut cluster = ClusterGauges {
-            gauges: &mut gauges,
-            cluster: "prod".to_owned(),
-            now,
-        };
-        cluster.add_incidents(&records, problems);
-
-        let values = |(labels, _): (Labels, f64)| {
-            let values: Vec<String> = labels.into_iter().map(|(_, value)| value).collect();
-            values.join(" ")
-        };
-        let samples = gauges.0.remove(&Metric::Incident).unwrap_or_default();
-        samples.into_iter().map(values).collect()
-    }
-
-    #[test]
-    fn incident_is_open_only_with_live_evidence() {
-        let causes = [long_wait("/a")];
-        let records = [IncidentRecord::new(1, &causes[0], Timestamp(0))];
-        let series = |state: &str| [format!("prod /a lock:/a critical {state} waiting_long")];
-
-        assert_eq!(incident_series(&causes, &records, true), series("open"));
-        assert_eq!(
-            incident_series(&causes, &records, false),
-            series("unconfirmed")
-        );
-        assert_eq!(incident_series(&[], &records, true), series("unconfirmed"));
-
-        let mut milder = causes;
-        milder[0].finding.severity = Severity::Warn;
-        assert_eq!(
-            incident_series(&milder, &records, true),
-            series("unconfirmed")
-        );
-    }
-
-    #[test]
-    fn symptoms_and_muted_incidents_start_no_alert() {
-        let symptom = long_wait("/b");
-        let mut causes = [long_wait("/a")];
-        let mut records = [
-            IncidentRecord::new(2, &causes[0], Timestamp(0)),
-            IncidentRecord::new(1, &symptom, Timestamp(0)),
-        ];
-        causes[0].symptoms.push(symptom.finding);
-        assert_eq!(incident_series(&causes, &records, true).len(), 2);
-
-        records[0].muted_until = Some(Timestamp(i64::MAX));
-        assert_eq!(
-            incident_series(&causes, &records, true),
-            ["prod /b lock:/b critical unconfirmed waiting_long"]
-        );
-    }
-
-    #[test]
-    fn incident_series_are_bounded() {
-        let record = |id: u64| IncidentRecord::new(id, &long_wait(&format!("/{id}")), Timestamp(0));
-        let records: Vec<_> = (0..=MAX_INCIDENTS as u64).map(record).collect();
-        assert_eq!(incident_series(&[], &records, true).len(), MAX_INCIDENTS);
     }
 }

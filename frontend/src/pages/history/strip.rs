@@ -113,7 +113,7 @@ fn track(lane: Lane, entries: &[HistoryEntry], range: TimeRange, width: f64) -> 
 
 fn lane_of(problem: &ProblemRow) -> Lane {
     match problem.finding.about {
-        _ if problem.finding.is_about_storage() => Lane::Problems,
+        _ if problem.finding.is_about_console() => Lane::Problems,
         FindingScope::Ensemble | FindingScope::Server(_) => Lane::ZooKeeper,
         _ => Lane::Problems,
     }

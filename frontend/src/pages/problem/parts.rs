@@ -132,7 +132,7 @@ pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
 
     problem_part(
         problem,
-        |problem| (!problem.finding.is_about_storage()).then(|| scope_page(&problem.finding.about)),
+        |problem| (!problem.finding.is_about_console()).then(|| scope_page(&problem.finding.about)),
         move |link| {
             let Some((page, label)) = link else {
                 return ().into_any();

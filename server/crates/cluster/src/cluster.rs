@@ -18,7 +18,7 @@ use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
 use crate::mirror::{self, Mirror};
 use crate::options::{HistoryLimits, Options};
-use crate::problems::{AuditStatus, IncidentListener, Monitor, StorageCheck};
+use crate::problems::{AlertListener, AuditStatus, Monitor, StorageCheck};
 use crate::recorder::{Recorder, Summary};
 use crate::recordings::{ActiveRecording, Recordings};
 use crate::replay_recorder::ReplayRecorder;
@@ -37,8 +37,8 @@ pub struct Services {
     pub retention: Arc<RetentionClock>,
     pub recordings: Arc<Recordings>,
     pub memory: Arc<MemoryBudget>,
-    /// With `None`, incidents stay unannounced, so a listener after the next start hears of the open ones.
-    pub incident_listener: Option<Arc<dyn IncidentListener>>,
+    /// `None` without receivers.
+    pub alert_listener: Option<Arc<dyn AlertListener>>,
     /// `None` if the data folder is temporary. Its disk is then not checked either.
     pub audit: Option<Arc<dyn AuditStatus>>,
     pub session_queries: Arc<QueryCounts>,
@@ -108,7 +108,7 @@ impl Cluster {
             &options,
             mirror.clone(),
             demand.clone(),
-            services.incident_listener.clone(),
+            services.alert_listener.clone(),
             recorder.clone(),
             summary.clone(),
             ensemble.clone(),
@@ -212,7 +212,7 @@ impl Cluster {
         options.history.keep_days = options.history.keep_days.max(1);
 
         let (_, mirror) = mirror::create(&options, services.clock.clone());
-        let listener = services.incident_listener.clone();
+        let listener = services.alert_listener.clone();
         let cluster = Self::without_tasks(&options, services, mirror, None, listener)?;
         cluster.monitor.close_incidents();
         Ok(())
@@ -317,7 +317,7 @@ impl Cluster {
         services: &Services,
         mirror: Mirror,
         files: Option<Arc<FilesReader>>,
-        listener: Option<Arc<dyn IncidentListener>>,
+        listener: Option<Arc<dyn AlertListener>>,
     ) -> rusqlite::Result<Self> {
         let recorder = Recorder::open(options, &mirror, &services.retention, files);
         let demand = Demand::default();

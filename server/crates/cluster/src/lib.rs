@@ -27,8 +27,8 @@ pub use mirror::{
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
-    AuditStatus, IncidentChange, IncidentListener, IncidentRecord, Monitor, ProblemHistory,
-    Problems,
+    Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, Monitor,
+    ProblemHistory, Problems,
 };
 pub use recorder::{
     ChangesQuery, ContentionQuery, ItemsQuery, LockRecords, PathFilter, Recorder, Summary,

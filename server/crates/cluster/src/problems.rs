@@ -1,13 +1,16 @@
 //! Problems: the causes of a revision and of the ensemble, followed over time as incidents.
 
+mod alerts;
 mod incident_record;
 mod incidents;
 mod monitor;
 mod rows;
 mod storage;
+mod store;
 
+pub use alerts::{Alert, AlertRecord, AlertState};
 pub use incident_record::IncidentRecord;
-pub use monitor::{IncidentChange, IncidentListener, Monitor};
+pub use monitor::{AlertListener, Monitor};
 pub use rows::{ProblemHistory, Problems};
 pub use storage::AuditStatus;
 pub(crate) use storage::StorageCheck;

@@ -370,7 +370,12 @@ impl ProblemKey {
             }
             FindingScope::Server(address) => format!("server:{address}"),
             FindingScope::Directory(path) => format!("{}:{path}", finding.code()),
-            FindingScope::Ensemble => finding.code().to_string(),
+            FindingScope::Ensemble => match finding.statement.fact() {
+                Some(FindingFact::ReceiverFailing(fact)) => {
+                    format!("{}:{}", finding.code(), fact.host.text())
+                }
+                _ => finding.code().to_string(),
+            },
         })
     }
 
@@ -405,12 +410,13 @@ impl Finding {
         matches!(self.profile().evidence, Evidence::Ensemble(_))
     }
 
-    /// Whether it is about the console's own data folder, so that ZooKeeper is not to blame.
-    pub fn is_about_storage(&self) -> bool {
+    /// Whether it is about the console's own data folder or receivers, so that ZooKeeper is not to blame.
+    pub fn is_about_console(&self) -> bool {
         matches!(
             self.code(),
             FindingCode::AuditLogUnwritable
                 | FindingCode::LowDiskSpace
+                | FindingCode::ReceiverFailing
                 | FindingCode::RecordingFailed
         )
     }

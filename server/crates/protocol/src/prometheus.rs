@@ -17,11 +17,11 @@ use strum::EnumMessage as _;
 )]
 #[strum(serialize_all = "snake_case")]
 pub enum Metric {
-    /// The ID of an open incident that is not muted
+    /// The ID of the newest incident of an open alert
     Incident,
     /// Open incidents, including muted ones
     OpenIncidents,
-    /// Incidents beyond the limit of series
+    /// Alerts beyond the limit of series
     IncidentsLeftOut,
     /// Groups of sessions that wait for each other
     Deadlocks,
@@ -113,7 +113,7 @@ impl Metric {
     /// The labels that all its series have.
     pub fn labels(self) -> &'static [&'static str] {
         match self {
-            Self::Incident => &["cluster", "problem", "severity", "type", "state"],
+            Self::Incident => &["cluster", "problem", "severity"],
             Self::OpenIncidents
             | Self::IncidentsLeftOut
             | Self::Deadlocks

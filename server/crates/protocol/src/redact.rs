@@ -104,5 +104,5 @@ pub(crate) use nothing_to_redact;
 /// would reveal hidden rows if these were removed afterwards.
 pub(crate) use nothing_to_redact as already_restricted;
 
-nothing_to_redact!(bool, i32, i64, u8, u32, u64, IpAddr);
+nothing_to_redact!(bool, i32, i64, u8, u16, u32, u64, IpAddr);
 nothing_to_redact!(SessionId, Timestamp, Zxid);

@@ -44,7 +44,7 @@ fn open(name: &str, server: &str) -> Fixture {
         retention: Arc::new(RetentionClock::open(folder.path(), clock.clone())),
         clock,
         memory: Arc::new(crate::MemoryBudget::new(None)),
-        incident_listener: None,
+        alert_listener: None,
         audit: None,
         session_queries: Arc::default(),
         tasks: Tasks::new(CancellationToken::new()),

@@ -27,8 +27,6 @@ pub struct IncidentRecord {
     pub is_unwatched: bool,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
-    /// The highest severity in its alerts.
-    pub announced: Option<Severity>,
     /// The worst finding of each other code and scope that has belonged to it.
     pub symptoms: Vec<Finding>,
     /// The symptom that explains the severity of `finding`.
@@ -37,14 +35,6 @@ pub struct IncidentRecord {
     pub clients: Vec<ProblemClient>,
     /// At its peak.
     pub harm: Harm,
-    /// One finding of each code and scope that its alerts have covered.
-    pub announced_findings: Vec<Finding>,
-    /// The earlier incident whose alert it continues.
-    pub announced_as: Option<u64>,
-    /// Whether it began soon after an announced incident of the same problem.
-    pub is_flapping: bool,
-    /// Whether it has ended, but its receivers were not told yet, because it flaps.
-    pub is_resolution_withheld: bool,
     /// When a user last acted on its znodes.
     pub acted_at: Option<Timestamp>,
     /// The longest hold first.
@@ -55,7 +45,7 @@ pub struct IncidentRecord {
 }
 
 impl IncidentRecord {
-    /// An open incident that was not announced.
+    /// It is open, and has not been seen in a sample yet.
     pub fn new(id: u64, cause: &Cause, since: Timestamp) -> Self {
         let mut record = Self {
             id,
@@ -66,15 +56,10 @@ impl IncidentRecord {
             is_unwatched: false,
             sessions: Vec::new(),
             muted_until: None,
-            announced: None,
             symptoms: Vec::new(),
             severity_reason: None,
             clients: Vec::new(),
             harm: cause.harm,
-            announced_findings: Vec::new(),
-            announced_as: None,
-            is_flapping: false,
-            is_resolution_withheld: false,
             acted_at: None,
             blockers: Vec::new(),
             worst_phase: None,
@@ -92,11 +77,6 @@ impl IncidentRecord {
     /// The finding, then its symptoms.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         std::iter::once(&self.finding).chain(&self.symptoms)
-    }
-
-    /// The number by which the receivers of alerts know it.
-    pub fn alert_id(&self) -> u64 {
-        self.announced_as.unwrap_or(self.id)
     }
 
     /// The name of the client, item or server that causes it. For a wait, that is its [holder](Self::holder).
@@ -130,7 +110,6 @@ impl IncidentRecord {
         record.severity_reason = record
             .severity_reason
             .and_then(|finding| finding.redacted(reader));
-        record.announced_findings.redact(reader);
         record.clients.redact(reader);
         record.blockers.redact(reader);
         record.worst_phase = record

@@ -1,19 +1,17 @@
-//! Turns lasting causes into incidents, and decides which of their changes are alerts.
+//! Turns lasting causes into incidents.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use rusqlite::{Connection, Transaction, params};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
-use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
-use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS, is_same_kind};
+use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
 use crate::recorder::EndedHold;
 use crate::recorder::summary_database::KEEP_MS;
 
@@ -23,8 +21,6 @@ const MIN_DURATION: Duration = Duration::from_secs(10);
 const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 /// How long the ensemble's findings need to appear again after a restart.
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
-/// A problem that returns within this time flaps. Its resolution is announced only after it has been gone for as long.
-const FLAP_WINDOW_MS: u64 = 10 * 60 * 1_000;
 /// How long the two reports of the servers take that some findings need.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
 /// How often an incident is saved only to note that it lasts.
@@ -35,34 +31,41 @@ const MAX_KEPT: usize = 5_000;
 #[derive(Debug, Default)]
 pub(super) struct Incidents {
     records: BTreeMap<u64, Arc<IncidentRecord>>,
-    /// The open incidents, each with the time since which its cause is gone.
-    open: BTreeMap<u64, Option<ClockReading>>,
-    /// The open incidents from before a restart, until the console has seen their fault again.
-    restored: HashMap<u64, RestoredIncident>,
-    /// When the causes that may become incidents were first seen.
-    candidates: HashMap<ProblemKey, ClockReading>,
-    /// The candidates with a blocker. They stay a little longer, because the mirror shows a release before its outcome is known.
-    young: HashMap<ProblemKey, YoungCause>,
-    /// The incidents that the last update closed.
-    closed: Vec<u64>,
-    /// The closed incidents whose resolution is withheld.
-    withheld: BTreeSet<u64>,
+    /// The causes that have not lasted long enough to be incidents.
+    pending: HashMap<ProblemKey, PendingCause>,
+    open: BTreeMap<u64, OpenIncident>,
     /// Incidents that were changed or removed since the last save.
-    unsaved: BTreeSet<u64>,
+    pub(super) unsaved: BTreeSet<u64>,
     /// Grows whenever an incident may have changed.
     version: u64,
 }
 
-/// An incident that rests on changes which a restarted console must see again.
 #[derive(Debug)]
-struct RestoredIncident {
+struct PendingCause {
+    since: ClockReading,
+    /// It stays a little after its end, because the mirror shows a release before its outcome is known.
+    gone_since: Option<Instant>,
+    /// The last time that it had a blocker, which a user may release.
+    with_blocker: Option<Cause>,
+}
+
+#[derive(Debug, Default)]
+struct OpenIncident {
+    /// `None` while its cause is there.
+    gone_since: Option<ClockReading>,
+    relearning: Option<Relearning>,
+}
+
+/// The incident rests on changes that the restarted console has not seen again yet.
+#[derive(Debug)]
+struct Relearning {
     restarted: Timestamp,
     time_to_detect: Duration,
     /// Set with the first live data.
     deadline: Option<Instant>,
 }
 
-impl RestoredIncident {
+impl Relearning {
     /// Whether the fault may go on, although the console has not found it yet.
     fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
         let mut blockers = record.blockers.iter();
@@ -73,31 +76,6 @@ impl RestoredIncident {
         };
 
         !is_fixed && self.deadline.is_none_or(|deadline| now < deadline)
-    }
-}
-
-#[derive(Debug)]
-struct YoungCause {
-    cause: Cause,
-    since: Timestamp,
-    seen_at: ClockReading,
-}
-
-/// An alert that is due, with the contents of the previous one.
-#[derive(Debug)]
-pub(super) struct DueAlert {
-    pub(super) record: Arc<IncidentRecord>,
-    pub(super) announced: Option<Severity>,
-    pub(super) announced_findings: Vec<Finding>,
-}
-
-impl DueAlert {
-    fn resolution(record: &Arc<IncidentRecord>) -> Self {
-        Self {
-            record: record.clone(),
-            announced: record.announced,
-            announced_findings: record.announced_findings.clone(),
-        }
     }
 }
 
@@ -114,21 +92,18 @@ impl Incidents {
                 record.seen_at.get_or_insert(record.since);
 
                 let is_about_ensemble = record.finding.is_about_ensemble();
-                let gone_since =
-                    is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION));
-                incidents.open.insert(record.id, gone_since);
-
-                if let Some(time_to_detect) = time_to_detect(&record, thresholds) {
-                    let restored = RestoredIncident {
-                        restarted: now.time,
-                        time_to_detect,
-                        deadline: None,
-                    };
-                    incidents.restored.insert(record.id, restored);
-                }
-            }
-            if record.is_resolution_withheld {
-                incidents.withheld.insert(record.id);
+                let open = OpenIncident {
+                    gone_since: is_about_ensemble
+                        .then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION)),
+                    relearning: time_to_detect(&record, thresholds).map(|time_to_detect| {
+                        Relearning {
+                            restarted: now.time,
+                            time_to_detect,
+                            deadline: None,
+                        }
+                    }),
+                };
+                incidents.open.insert(record.id, open);
             }
 
             incidents.records.insert(record.id, Arc::new(record));
@@ -139,14 +114,22 @@ impl Incidents {
 
     /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it.
     pub(super) fn resume(&mut self, now: ClockReading) {
-        self.candidates.clear();
-        for restored in self.restored.values_mut() {
-            restored
-                .deadline
-                .get_or_insert(now.instant + restored.time_to_detect);
-        }
+        self.pending.clear();
 
-        for (id, gone_since) in &mut self.open {
+        for (
+            id,
+            OpenIncident {
+                gone_since,
+                relearning,
+            },
+        ) in &mut self.open
+        {
+            if let Some(relearning) = relearning {
+                relearning
+                    .deadline
+                    .get_or_insert(now.instant + relearning.time_to_detect);
+            }
+
             let finding = self.records.get(id).map(|record| &record.finding);
             let Some(finding) = finding.filter(|finding| !finding.is_about_ensemble()) else {
                 continue;
@@ -170,35 +153,39 @@ impl Incidents {
 
     /// Keeps incidents open whose evidence is paused, until the servers have had time to report again. Call it before each update.
     pub(super) fn keep_open(&mut self, is_paused: impl Fn(&Finding) -> bool, now: ClockReading) {
-        for (id, gone_since) in &mut self.open {
+        for (id, open) in &mut self.open {
             if self
                 .records
                 .get(id)
                 .is_some_and(|record| is_paused(&record.finding))
             {
-                *gone_since = Some(not_before(now, WATCH_REPORTS_DURATION));
+                open.gone_since = Some(not_before(now, WATCH_REPORTS_DURATION));
             }
         }
     }
 
     /// Opens, changes and closes incidents. Unless the mirror `is_live`, there are only the ensemble's causes, and other incidents stay
-    /// as they are.
-    pub(super) fn update(&mut self, causes: &[Cause], is_live: bool, now: ClockReading) {
+    /// as they are. One that closes while its fault `is_out_of_sight` is not called resolved.
+    pub(super) fn update(
+        &mut self,
+        causes: &[Cause],
+        is_live: bool,
+        is_out_of_sight: impl Fn(&IncidentRecord) -> bool,
+        now: ClockReading,
+    ) {
         self.version += 1;
 
         let by_key = self.open_records().map(|record| (record.key(), record.id));
         let mut by_key: HashMap<ProblemKey, u64> = by_key.collect();
 
-        let earlier_candidates = std::mem::take(&mut self.candidates);
-        self.young
-            .retain(|_, young| now.instant.duration_since(young.seen_at.instant) < MIN_DURATION);
+        let mut earlier = std::mem::take(&mut self.pending);
         let mut present: HashSet<u64> = HashSet::new();
         let is_serious = |cause: &&Cause| cause.finding.severity >= Severity::Warn;
         for cause in causes.iter().filter(is_serious) {
             let key = cause.key();
             let own = by_key.remove(&key);
 
-            // A wait that turns out to be a symptom has not ended, and is not announced again.
+            // A wait that turns out to be a symptom has not ended.
             let absorbed = cause.absorbed_keys().into_iter();
             let absorbed: Vec<u64> = absorbed.filter_map(|key| by_key.remove(&key)).collect();
             present.extend(own.iter().chain(&absorbed));
@@ -208,24 +195,15 @@ impl Incidents {
             } else if let Some(id) = absorbed.first() {
                 self.reassign(*id, cause, now.time);
             } else {
-                let first_seen = earlier_candidates.get(&key).copied().unwrap_or(now);
-                let age = now.instant.duration_since(first_seen.instant);
-                if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
-                    present.insert(self.open(cause, first_seen.time, now.time));
-                } else {
-                    if !cause.blockers.is_empty() {
-                        let young = YoungCause {
-                            cause: cause.clone(),
-                            since: first_seen.time,
-                            seen_at: now,
-                        };
-                        self.young.insert(key.clone(), young);
-                    }
-                    self.candidates.insert(key, first_seen);
-                }
+                present.extend(self.open_if_lasting(cause, earlier.remove(&key), now));
             }
         }
 
+        earlier.retain(|_, pending| {
+            let gone_since = *pending.gone_since.get_or_insert(now.instant);
+            now.instant.duration_since(gone_since) < MIN_DURATION
+        });
+        self.pending.extend(earlier);
         self.mark_seen(&present, now.time);
 
         // While the whole ensemble is down, its other problems are not reported.
@@ -236,10 +214,43 @@ impl Incidents {
             present.extend(unknown.map(|record| record.id));
         }
 
-        self.close_old(&present, is_live, now);
+        self.close_old(&present, is_live, is_out_of_sight, now);
     }
 
-    /// For a cause that needs no confirmation. The next update announces it.
+    fn open_if_lasting(
+        &mut self,
+        cause: &Cause,
+        earlier: Option<PendingCause>,
+        now: ClockReading,
+    ) -> Option<u64> {
+        let unbroken = earlier
+            .as_ref()
+            .filter(|earlier| earlier.gone_since.is_none());
+        let since = unbroken.map_or(now, |earlier| earlier.since);
+
+        let age = now.instant.duration_since(since.instant);
+        if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
+            return Some(self.open(cause, since.time, now.time));
+        }
+
+        let with_blocker = (!cause.blockers.is_empty()).then(|| cause.clone());
+        let pending = PendingCause {
+            since,
+            gone_since: None,
+            with_blocker: with_blocker.or_else(|| earlier?.with_blocker),
+        };
+        self.pending.insert(cause.key(), pending);
+        None
+    }
+
+    /// Whether a problem exists, but is no incident yet.
+    pub(super) fn is_pending(&self, key: &ProblemKey) -> bool {
+        self.pending
+            .get(key)
+            .is_some_and(|pending| pending.gone_since.is_none())
+    }
+
+    /// For a cause that needs no confirmation.
     pub(super) fn open_at_once(&mut self, cause: &Cause, now: Timestamp) {
         if !self
             .open_records()
@@ -264,32 +275,19 @@ impl Incidents {
         }
     }
 
-    fn open_records(&self) -> impl Iterator<Item = &Arc<IncidentRecord>> {
+    pub(super) fn get(&self, id: u64) -> Option<&Arc<IncidentRecord>> {
+        self.records.get(&id)
+    }
+
+    pub(super) fn open_records(&self) -> impl Iterator<Item = &Arc<IncidentRecord>> {
         self.open.keys().filter_map(|id| self.records.get(id))
     }
 
-    fn newest_of(&self, cause: &Cause) -> Option<Arc<IncidentRecord>> {
+    /// A mute also covers the next incidents of the same problem.
+    fn inherited_mute(&self, cause: &Cause, now: Timestamp) -> Option<Timestamp> {
         let key = cause.key();
-        let mut records = self.records.values().rev();
-        records.find(|record| record.key() == key).cloned()
-    }
-
-    /// The incident with a withheld resolution that a cause continues: one of the same problem, or one that began with this finding.
-    fn withheld_for(&self, cause: &Cause) -> Option<Arc<IncidentRecord>> {
-        let key = cause.key();
-        let withheld = || {
-            self.withheld
-                .iter()
-                .rev()
-                .filter_map(|id| self.records.get(id))
-        };
-        let began_alike = |record: &&Arc<IncidentRecord>| {
-            let first = record.announced_findings.first();
-            first.is_some_and(|first| is_same_kind(first, &cause.finding))
-        };
-
-        let same = withheld().find(|record| record.key() == key);
-        same.or_else(|| withheld().find(began_alike)).cloned()
+        let newest = self.records.values().rfind(|record| record.key() == key)?;
+        newest.remaining_mute(now)
     }
 
     fn observe(&mut self, id: u64, cause: &Cause) {
@@ -298,8 +296,10 @@ impl Incidents {
             matches!(finding.profile().evidence, Evidence::Changes(_))
                 && finding.severity >= Severity::Warn
         };
-        if cause.findings().any(is_seen_again) {
-            self.restored.remove(&id);
+        if cause.findings().any(is_seen_again)
+            && let Some(open) = self.open.get_mut(&id)
+        {
+            open.relearning = None;
         }
 
         let record = self.records.get_mut(&id);
@@ -310,16 +310,13 @@ impl Incidents {
 
     /// Continues the incident of a symptom as that of its cause.
     fn reassign(&mut self, id: u64, cause: &Cause, now: Timestamp) {
-        let earlier = self.newest_of(cause);
+        let muted_until = self.inherited_mute(cause, now);
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
             return;
         };
 
         // Muting a wait does not mute the deadlock behind it.
-        record.muted_until = earlier
-            .as_ref()
-            .and_then(|earlier| earlier.remaining_mute(now));
-        record.is_flapping |= earlier.is_some_and(|earlier| flaps(&earlier, record.since));
+        record.muted_until = muted_until;
         record.replace_finding(&cause.finding);
         record.worst_phase = None;
         record.observe(cause);
@@ -330,47 +327,39 @@ impl Incidents {
         let newest = self.records.keys().next_back();
         let id = newest.map_or(1, |newest| newest + 1);
         let mut record = IncidentRecord::new(id, cause, since);
-
-        if let Some(earlier) = self.newest_of(cause) {
-            // A mute also covers the next incidents of the same problem.
-            record.muted_until = earlier.remaining_mute(now);
-            record.is_flapping = flaps(&earlier, since);
-        }
-
-        // The receivers still consider the problem open.
-        if let Some(earlier) = self.withheld_for(cause) {
-            self.stop_withholding(earlier.id);
-            record.is_flapping = true;
-            record.announced = earlier.announced;
-            record.announced_as = Some(earlier.alert_id());
-            record
-                .announced_findings
-                .clone_from(&earlier.announced_findings);
-        }
+        record.muted_until = self.inherited_mute(cause, now);
 
         self.records.insert(id, Arc::new(record));
-        self.open.insert(id, None);
+        self.open.insert(id, OpenIncident::default());
         self.unsaved.insert(id);
         id
     }
 
-    fn close_old(&mut self, present: &HashSet<u64>, is_live: bool, now: ClockReading) {
-        self.closed.clear();
-        self.open.retain(|id, gone_since| {
+    fn close_old(
+        &mut self,
+        present: &HashSet<u64>,
+        is_live: bool,
+        is_out_of_sight: impl Fn(&IncidentRecord) -> bool,
+        now: ClockReading,
+    ) {
+        self.open.retain(|id, open| {
             let Some(record) = self.records.get_mut(id) else {
                 return false;
             };
             if present.contains(id) {
-                *gone_since = None;
+                open.gone_since = None;
                 return true;
             }
             if !is_live && !record.finding.is_about_ensemble() {
                 return true;
             }
 
-            let since = gone_since.get_or_insert(now);
-            let restored = self.restored.get(id);
-            if restored.is_some_and(|restored| restored.may_continue(record, now.instant)) {
+            let since = open.gone_since.get_or_insert(now);
+            if open
+                .relearning
+                .as_ref()
+                .is_some_and(|relearning| relearning.may_continue(record, now.instant))
+            {
                 since.instant = since.instant.max(now.instant);
             }
             if now.instant.saturating_duration_since(since.instant) < min_duration(&record.finding)
@@ -378,9 +367,9 @@ impl Incidents {
                 return true;
             }
 
-            Arc::make_mut(record).close(since.time);
-            self.restored.remove(id);
-            self.closed.push(*id);
+            let record = Arc::make_mut(record);
+            record.close(since.time);
+            record.is_unwatched = is_out_of_sight(record);
             self.unsaved.insert(*id);
             false
         });
@@ -404,149 +393,22 @@ impl Incidents {
         });
     }
 
-    /// Returns the alerts that are due after an update, each only once.
-    pub(super) fn take_due_alerts(&mut self, now: Timestamp) -> Vec<DueAlert> {
-        let mut due = self.take_openings(now);
-
-        for id in std::mem::take(&mut self.closed) {
-            let record = self.records.get_mut(&id);
-            let Some(record) = record.filter(|record| record.announced.is_some()) else {
-                continue;
-            };
-
-            if record.is_flapping {
-                Arc::make_mut(record).is_resolution_withheld = true;
-                self.withheld.insert(id);
-                self.unsaved.insert(id);
-            } else if record.remaining_mute(now).is_none() {
-                due.push(DueAlert::resolution(record));
-            }
-        }
-
-        for record in self.quiet_records(now) {
-            self.stop_withholding(record.id);
-            if record.remaining_mute(now).is_none() {
-                due.push(DueAlert::resolution(&record));
-            }
-        }
-
-        due
-    }
-
-    /// The incidents that are new, have got worse, or have a new kind of finding, which some receiver may have asked for.
-    fn take_openings(&mut self, now: Timestamp) -> Vec<DueAlert> {
-        const MAX_ANNOUNCED: usize = 2 * Cause::MAX_SYMPTOMS;
-
-        let mut due = Vec::new();
-        for id in self.open.keys() {
+    /// Closes incidents as unwatched.
+    pub(super) fn stop_watching(&mut self, is_affected: impl Fn(&Finding) -> bool, now: Timestamp) {
+        self.open.retain(|id, _| {
             let record = self.records.get_mut(id);
-            let Some(record) = record.filter(|record| record.remaining_mute(now).is_none()) else {
-                continue;
+            let Some(record) = record.filter(|record| is_affected(&record.finding)) else {
+                return true;
             };
-            // It may have ended.
-            if record.seen_at != Some(now) {
-                continue;
-            }
 
-            let known = &record.announced_findings;
-            let is_new = |finding: &&Finding| !known.iter().any(|old| is_same_kind(old, finding));
-            let room = MAX_ANNOUNCED.saturating_sub(known.len());
-            let new: Vec<Finding> = record
-                .findings()
-                .filter(is_new)
-                .take(room)
-                .cloned()
-                .collect();
-            let announced = record.announced;
-            if new.is_empty() && announced >= Some(record.finding.severity) {
-                continue;
-            }
-
-            let announced_findings = known.clone();
-            let changed = Arc::make_mut(record);
-            changed.announced = announced.max(Some(changed.finding.severity));
-            changed.announced_findings.extend(new);
+            let record = Arc::make_mut(record);
+            record.close(record.seen_at.unwrap_or(now));
+            record.is_unwatched = true;
             self.unsaved.insert(*id);
-
-            due.push(DueAlert {
-                record: record.clone(),
-                announced,
-                announced_findings,
-            });
-        }
-
-        due
-    }
-
-    /// The incidents with a withheld resolution whose problem has not returned for long enough.
-    fn quiet_records(&self, now: Timestamp) -> Vec<Arc<IncidentRecord>> {
-        let is_back = |record: &IncidentRecord| {
-            let key = record.key();
-            self.candidates.contains_key(&key) || self.open_records().any(|open| open.key() == key)
-        };
-
-        let records = self.withheld.iter().filter_map(|id| self.records.get(id));
-        let quiet = records.filter(|record| is_long_over(record, now) && !is_back(record));
-        quiet.cloned().collect()
-    }
-
-    /// Returns whether the resolution of the incident was withheld.
-    fn stop_withholding(&mut self, id: u64) -> bool {
-        let was_withheld = self.withheld.remove(&id);
-        if was_withheld && let Some(record) = self.records.get_mut(&id) {
-            Arc::make_mut(record).is_resolution_withheld = false;
-            self.unsaved.insert(id);
-        }
-        was_withheld
-    }
-
-    /// Closes incidents as unwatched, and returns the last alerts that receivers still wait for.
-    pub(super) fn stop_watching(
-        &mut self,
-        is_affected: impl Fn(&Finding) -> bool,
-        now: Timestamp,
-    ) -> Vec<DueAlert> {
-        let mut ids: Vec<u64> = self.open.keys().chain(&self.withheld).copied().collect();
-        ids.retain(|id| {
-            self.records
-                .get(id)
-                .is_some_and(|record| is_affected(&record.finding))
+            false
         });
-
-        let mut due = Vec::new();
-        for id in ids {
-            self.open.remove(&id);
-            self.restored.remove(&id);
-            self.stop_withholding(id);
-            let Some(record) = self.records.get_mut(&id) else {
-                continue;
-            };
-
-            if record.until.is_none() {
-                let record = Arc::make_mut(record);
-                record.close(record.seen_at.unwrap_or(now));
-                record.is_unwatched = true;
-                self.unsaved.insert(id);
-            }
-            due.extend(record.announced.map(|_| DueAlert::resolution(record)));
-        }
-        due
     }
 
-    /// Marks the incidents that the last update has closed, if their fault may only be out of sight.
-    pub(super) fn mark_unwatched(&mut self, is_out_of_sight: impl Fn(&IncidentRecord) -> bool) {
-        for id in &self.closed {
-            if let Some(record) = self
-                .records
-                .get_mut(id)
-                .filter(|record| is_out_of_sight(record))
-            {
-                Arc::make_mut(record).is_unwatched = true;
-            }
-        }
-    }
-
-    /// Stops the alerts of an incident until a time; `None` allows them again.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
         if let Some(record) = self.records.get_mut(&id) {
             Arc::make_mut(record).muted_until = until;
@@ -628,15 +490,19 @@ impl Incidents {
         let is_released =
             |blocker: &Blocker| blocker.czxid == czxid && blocker.client.znode == *znode;
 
-        let young = self
-            .young
-            .extract_if(|_, young| young.cause.blockers.iter().any(is_released));
-        for (key, young) in young.collect::<Vec<_>>() {
+        let pending = self.pending.values_mut().filter_map(|pending| {
+            let cause = pending
+                .with_blocker
+                .take_if(|cause| cause.blockers.iter().any(is_released))?;
+            Some((cause, pending.since.time))
+        });
+        for (cause, since) in pending.collect::<Vec<_>>() {
+            let key = cause.key();
             let is_known = |record: &Arc<IncidentRecord>| {
                 record.key() == key || record.blockers.iter().any(is_released)
             };
             if self.open.len() < MAX_OPEN && !self.open_records().any(is_known) {
-                self.open(&young.cause, young.since, now);
+                self.open(&cause, since, now);
             }
         }
 
@@ -697,23 +563,9 @@ impl Incidents {
         locks.filter(move |path| known.insert(*path))
     }
 
-    /// The changes since the last call. `None` stands for a removed incident.
-    pub(super) fn take_unsaved(&mut self) -> Vec<(u64, Option<Arc<IncidentRecord>>)> {
-        let unsaved = std::mem::take(&mut self.unsaved);
-        unsaved
-            .into_iter()
-            .map(|id| (id, self.records.get(&id).cloned()))
-            .collect()
-    }
-
     /// Marks all incidents as unsaved after their file was replaced.
     pub(super) fn save_all_again(&mut self) {
         self.unsaved.extend(self.records.keys());
-    }
-
-    /// Marks incidents as unsaved after a failed write.
-    pub(super) fn save_again(&mut self, ids: impl IntoIterator<Item = u64>) {
-        self.unsaved.extend(ids);
     }
 }
 
@@ -760,54 +612,6 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
     record.findings().filter_map(time).max()
 }
 
-/// Whether a problem that returns at this time flaps.
-fn flaps(earlier: &IncidentRecord, at: Timestamp) -> bool {
-    earlier.announced.is_some() && !is_long_over(earlier, at)
-}
-
-/// Whether a return of the problem at this time is no flapping.
-fn is_long_over(record: &IncidentRecord, at: Timestamp) -> bool {
-    let until = record.until;
-    until.is_some_and(|until| until.millis_until(at) >= FLAP_WINDOW_MS)
-}
-
-/// Saves incidents without masked data.
-pub(super) fn save(
-    transaction: &Transaction<'_>,
-    changes: &[(u64, Option<Arc<IncidentRecord>>)],
-    masks: &Masks,
-) -> rusqlite::Result<()> {
-    for (id, record) in changes {
-        let id = id.cast_signed();
-        match record.as_ref().and_then(|record| record.redacted(masks)) {
-            None => transaction.execute("DELETE FROM incident WHERE id = ?", [id])?,
-            Some(record) => {
-                let record = serde_json::to_string(&record)
-                    .map_err(|error| rusqlite::Error::ToSqlConversionFailure(Box::new(error)))?;
-                let sql = "INSERT OR REPLACE INTO incident (id, record) VALUES (?, ?)";
-                transaction.execute(sql, params![id, record])?
-            }
-        };
-    }
-
-    Ok(())
-}
-
-pub(super) fn read(connection: &Connection) -> rusqlite::Result<Vec<IncidentRecord>> {
-    let mut statement = connection.prepare("SELECT record FROM incident ORDER BY id")?;
-    let records = statement.query_map([], |row| row.get::<_, String>(0))?;
-
-    let parse = |text: String| {
-        serde_json::from_str(&text)
-            .inspect_err(|error| tracing::warn!(%error, "an incident cannot be read"))
-            .ok()
-    };
-
-    records
-        .filter_map(|text| text.map(parse).transpose())
-        .collect()
-}
-
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::{Client, NameSources, Statement};
@@ -819,10 +623,11 @@ mod tests {
     use zooscope_protocol::{FindingCode, SessionId};
 
     use super::*;
-    use crate::recorder::summary_database::SummaryDatabase;
+    use crate::problems::alerts::Alerts;
 
     struct Simulation {
         incidents: Incidents,
+        alerts: Alerts,
         start: Instant,
         second: u64,
         is_live: bool,
@@ -832,6 +637,7 @@ mod tests {
         fn new() -> Self {
             Self {
                 incidents: Incidents::default(),
+                alerts: Alerts::default(),
                 start: Instant::now(),
                 second: 0,
                 is_live: true,
@@ -868,20 +674,25 @@ mod tests {
                         is_waiter: true,
                     }];
                 }
-                self.incidents.update(&causes, self.is_live, now);
+                let before = self.alert_states();
+                self.incidents.update(&causes, self.is_live, |_| false, now);
+                self.alerts.update(&self.incidents, now.time);
 
-                for DueAlert { record, .. } in self.incidents.take_due_alerts(now.time) {
-                    let sign = if record.until.is_some() { '-' } else { '+' };
-                    alerts.push(format!(
-                        "{}{sign}{:?}",
-                        self.second, record.finding.severity
-                    ));
+                for (_, sign, severity) in self.alert_states().difference(&before) {
+                    alerts.push(format!("{}{sign}{severity:?}", self.second));
                 }
-
                 self.second += 1;
             }
 
             alerts
+        }
+
+        fn alert_states(&self) -> BTreeSet<(u64, char, Severity)> {
+            let states = self.alerts.all().into_iter().map(|alert| {
+                let sign = if alert.ended_at().is_some() { '-' } else { '+' };
+                (alert.record.id, sign, alert.record.severity)
+            });
+            states.collect()
         }
 
         fn restart(&mut self, records: Vec<IncidentRecord>) {
@@ -1109,27 +920,6 @@ mod tests {
     }
 
     #[test]
-    fn flapping_problem_is_announced_twice_at_most() {
-        let mut run = Simulation::new();
-        let mut alerts = Vec::new();
-        for _ in 0..5 {
-            alerts.extend(run.run(60, &[lock(Severity::Warn)]));
-            alerts.extend(run.run(60, &[]));
-        }
-        assert_eq!(alerts, ["10+Warn", "70-Warn", "130+Warn"]);
-
-        // The last incident ended at 540 s. Its withheld resolution survives a restart.
-        let records = run.incidents.records().into_iter();
-        let records = records.map(Arc::unwrap_or_clone).collect();
-        run.restart(records);
-        assert_eq!(run.run(600, &[]), ["1140-Warn"]);
-        assert_eq!((run.newest().id, run.newest().alert_id()), (5, 2));
-
-        assert_eq!(run.run(20, &[lock(Severity::Warn)]), ["1210+Warn"]);
-        assert_eq!(run.run(20, &[]), ["1230-Warn"]);
-    }
-
-    #[test]
     fn wait_that_becomes_a_deadlock_keeps_its_incident() {
         let mut run = Simulation::new();
         let wait = lock(Severity::Warn);
@@ -1257,26 +1047,6 @@ mod tests {
     }
 
     #[test]
-    fn muted_incident_causes_no_alert() {
-        let mut run = Simulation::new();
-        let warning = [lock(Severity::Warn)];
-        assert_eq!(run.run(15, &warning), ["10+Warn"]);
-
-        run.incidents.mute(1, Some(Timestamp(100_000)));
-        assert_eq!(run.run(25, &[]), [""; 0], "the end of a muted incident");
-        assert_eq!(
-            run.run(60, &warning),
-            [""; 0],
-            "the next incident inherits the mute"
-        );
-        assert_eq!(run.run(10, &warning), ["100+Warn"], "the mute has expired");
-
-        run.incidents.mute(2, Some(Timestamp(1_000_000)));
-        run.incidents.mute(2, None);
-        assert_eq!(run.run(700, &[]), ["710-Warn"]);
-    }
-
-    #[test]
     fn incident_is_announced_only_while_it_is_seen() {
         let mut run = Simulation::new();
         run.run(11, &[lock(Severity::Warn)]);
@@ -1291,7 +1061,7 @@ mod tests {
     }
 
     #[test]
-    fn dropped_tree_ends_only_the_alerts_of_znodes() {
+    fn dropped_tree_ends_only_the_incidents_of_znodes() {
         let risk = finding(
             FindingCode::QuorumAtRisk,
             Severity::Warn,
@@ -1300,12 +1070,11 @@ mod tests {
         let mut run = Simulation::new();
         run.run(11, &[lock(Severity::Warn), risk]);
 
-        let due = run
-            .incidents
+        run.incidents
             .stop_watching(|finding| !finding.is_about_ensemble(), run.now().time);
-        assert_eq!((due.len(), run.incidents.open.len()), (1, 1));
-        assert!(due[0].record.is_unwatched);
-        assert_eq!(due[0].record.key().as_str(), "lock:/l");
+        assert_eq!(run.incidents.open.len(), 1);
+        assert!(run.newest().is_unwatched);
+        assert_eq!(run.newest().key().as_str(), "lock:/l");
     }
 
     #[test]
@@ -1323,43 +1092,6 @@ mod tests {
         run.run(4, &[]);
 
         assert_eq!(run.newest().finding.code(), FindingCode::ServerUnavailable);
-    }
-
-    #[test]
-    fn restart_keeps_open_incidents() {
-        let folder = tempfile::tempdir().unwrap();
-        let queue = FindingScope::Queue(ZnodePath::parse("/q").unwrap());
-        let findings = [
-            lock(Severity::Warn),
-            finding(FindingCode::NoConsumer, Severity::Warn, queue),
-        ];
-
-        let mut run = Simulation::new();
-        assert_eq!(run.run(12, &findings).len(), 2);
-        let database = SummaryDatabase::for_tests(folder.path());
-        let changes = run.incidents.take_unsaved();
-        let masks = Masks::default();
-        assert!(
-            changes.len() == 2 && database.write(|transaction| save(transaction, &changes, &masks))
-        );
-
-        let before: Vec<_> = run.incidents.records();
-        run.second += 100;
-        let records = database.read(read).unwrap();
-        run.restart(records);
-        assert_eq!(run.incidents.records(), before);
-        assert_eq!(
-            run.run(5, &findings[..1]),
-            [""; 0],
-            "the alert was sent before"
-        );
-        assert_eq!(run.run(15, &[]), ["127-Warn"]);
-        assert_eq!(
-            run.run(200, &[]),
-            [""; 0],
-            "the finding about the queue needs time to appear again"
-        );
-        assert_eq!(run.run(200, &[]).len(), 1);
     }
 
     #[test]
@@ -1456,7 +1188,7 @@ mod tests {
         run.run(11, &[lock(Severity::Warn)]);
         run.run(11, &[]);
         run.second += u64::try_from(KEEP_MS / 1_000).unwrap() + 100;
-        run.incidents.take_unsaved();
+        run.incidents.unsaved.clear();
         run.run(11, &[lock(Severity::Warn)]);
         assert_eq!(
             run.incidents.records().len(),
@@ -1466,11 +1198,6 @@ mod tests {
 
         run.incidents.remove_old(run.now().time);
         assert_eq!(run.incidents.records().len(), 1);
-        let changes = run.incidents.take_unsaved();
-        let changes: Vec<_> = changes
-            .iter()
-            .map(|(id, record)| (*id, record.is_some()))
-            .collect();
-        assert_eq!(changes, [(1, false), (2, true)]);
+        assert_eq!(run.incidents.unsaved, [1, 2].into());
     }
 }

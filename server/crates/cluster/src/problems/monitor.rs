@@ -1,12 +1,11 @@
-//! Samples the causes of a cluster once a second, and follows its incidents.
+//! Samples the causes of a cluster once a second, and follows its incidents and alerts.
 
 use std::collections::HashSet;
 use std::fmt::Debug;
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::{Mutex, MutexGuard};
-use rusqlite::Transaction;
+use parking_lot::Mutex;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_host::failpoint;
@@ -23,9 +22,11 @@ use zooscope_protocol::{
     Timestamp, ZnodePath, Zxid,
 };
 
+use super::alerts::{Alert, Alerts};
 use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
-use super::incidents::{self, DueAlert, Incidents};
+use super::incidents::Incidents;
 use super::storage::StorageCheck;
+use super::store::{self, Changes};
 use crate::demand::Demand;
 use crate::ensemble::{EnsembleWatcher, has_no_evidence};
 use crate::mirror::Mirror;
@@ -43,24 +44,13 @@ const RELEASE_FOLLOW_UP_MS: u64 = 10 * 60 * 1_000;
 /// The maximum number of locks whose watches are requested, which can explain why an incident does not end.
 const MAX_WATCHED_LOCKS: usize = 16;
 
-/// Is notified when an incident opens, gets worse, gets a new kind of symptom or closes, unless it is muted or its problem flaps.
-pub trait IncidentListener: Debug + Send + Sync {
-    /// Called once for each change, from the thread that detects incidents. It must not block.
-    fn notify(&self, change: &IncidentChange<'_>);
+/// Delivers alerts. It is called once a second from the thread that detects incidents, and must not block.
+pub trait AlertListener: Debug + Send + Sync {
+    /// Gets all open alerts of a cluster, and those that have ended in the last 15 minutes. The oldest is first.
+    fn update(&self, cluster: &str, alerts: Vec<Alert>, now: Timestamp);
 
-    /// Called once a second with all incidents of a cluster, before their changes. They are not redacted, and the newest is first.
-    fn update(&self, cluster: &str, incidents: Vec<Arc<IncidentRecord>>);
-}
-
-/// An incident that has opened, got worse or closed. It is not redacted.
-#[derive(Debug, Clone, Copy)]
-pub struct IncidentChange<'a> {
-    pub cluster: &'a str,
-    pub incident: &'a IncidentRecord,
-    /// The highest severity in the previous notifications about this incident.
-    pub announced: Option<Severity>,
-    /// One finding of each code and scope in the previous notifications.
-    pub announced_findings: &'a [Finding],
+    /// Its own problems, which each cluster reports.
+    fn findings(&self, now: Timestamp) -> Vec<Finding>;
 }
 
 /// Detects the incidents of one cluster. They are kept for 14 days.
@@ -69,13 +59,17 @@ pub struct Monitor {
     cluster: String,
     mirror: Mirror,
     demand: Demand,
-    listener: Option<Arc<dyn IncidentListener>>,
+    listener: Option<Arc<dyn AlertListener>>,
     recorder: Arc<Recorder>,
     ensemble: EnsembleWatcher,
     /// Redacts findings before they are saved.
     masks: Masks,
     summary: Arc<Summary>,
     incidents: Mutex<Incidents>,
+    /// Locked after `incidents`.
+    alerts: Mutex<Alerts>,
+    /// Locked first. It keeps the saves and the calls of the listener in order.
+    publishing: Mutex<()>,
     storage_findings: Mutex<Vec<Finding>>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
@@ -95,12 +89,12 @@ impl Monitor {
         options: &Options,
         mirror: Mirror,
         demand: Demand,
-        listener: Option<Arc<dyn IncidentListener>>,
+        listener: Option<Arc<dyn AlertListener>>,
         recorder: Arc<Recorder>,
         summary: Arc<Summary>,
         ensemble: EnsembleWatcher,
     ) -> Self {
-        let records = summary.read_or_log("incidents", incidents::read);
+        let (records, alerts) = summary.read_or_log("incidents", store::read);
         let incidents = Incidents::load(records, &options.thresholds, mirror.clock().read());
 
         Self {
@@ -112,7 +106,9 @@ impl Monitor {
             ensemble,
             masks: Masks(options.masks.clone()),
             summary,
+            alerts: Mutex::new(Alerts::load(alerts, &incidents)),
             incidents: Mutex::new(incidents),
+            publishing: Mutex::default(),
             storage_findings: Mutex::default(),
             sampling: Mutex::default(),
             requested_addresses: Mutex::default(),
@@ -126,6 +122,9 @@ impl Monitor {
             // The findings of a large cluster take a while.
             run_blocking(move || monitor.observe()).await;
         }
+
+        // A user may have muted an incident since the last sample.
+        run_blocking(move || self.save()).await;
     }
 
     /// Runs until it is dropped.
@@ -273,18 +272,17 @@ impl Monitor {
             incidents.keep_open(|finding| is_paused(finding, revision), now);
         }
         incidents.record_expiries(&expired);
-        incidents.update(&causes, revision.is_some(), now);
-        incidents.mark_unwatched(|record| {
+
+        let is_unwatched = |record: &IncidentRecord| {
             has_no_evidence(&self.ensemble.current(), &record.finding)
                 || revision.is_some_and(|revision| is_out_of_sight(record, revision))
-        });
-
-        let due = if self.listener.is_some() {
-            incidents.take_due_alerts(now.time)
-        } else {
-            Vec::new()
         };
-        self.announce_and_save(incidents, due);
+        incidents.update(&causes, revision.is_some(), is_unwatched, now);
+        self.alerts.lock().update(&incidents, now.time);
+        drop(incidents);
+
+        self.notify(now.time);
+        self.save();
     }
 
     /// For a stopped cluster that does not start again. Receivers would keep its alerts open for ever. Blocks.
@@ -293,39 +291,42 @@ impl Monitor {
     }
 
     fn stop_watching(&self, is_affected: impl Fn(&Finding) -> bool) {
+        let now = self.mirror.clock().now();
         let mut incidents = self.incidents.lock();
-        let due = incidents.stop_watching(is_affected, self.mirror.clock().now());
-        self.announce_and_save(incidents, due);
+        let mut alerts = self.alerts.lock();
+
+        incidents.stop_watching(&is_affected, now);
+        alerts.update(&incidents, now);
+        alerts.stop_watching(&is_affected, now);
+        drop((incidents, alerts));
+
+        self.notify(now);
+        self.save();
     }
 
-    fn announce_and_save(&self, mut incidents: MutexGuard<'_, Incidents>, due: Vec<DueAlert>) {
-        if self.summary.database.take_replaced() {
-            incidents.save_all_again();
+    fn notify(&self, now: Timestamp) {
+        let _publishing = self.publishing.lock();
+        if let Some(listener) = &self.listener {
+            listener.update(&self.cluster, self.alerts(), now);
+        }
+        self.alerts.lock().remove_old(now);
+    }
+
+    pub(crate) fn save(&self) {
+        let _publishing = self.publishing.lock();
+        let database = &self.summary.database;
+        if database.take_replaced() {
+            self.incidents.lock().save_all_again();
+            self.alerts.lock().save_all_again();
         }
 
-        let changes = incidents.take_unsaved();
-        let records = self.listener.as_ref().map(|_| incidents.records());
-        drop(incidents);
-
-        if let Some((listener, records)) = self.listener.as_ref().zip(records) {
-            listener.update(&self.cluster, records);
-            for alert in due {
-                listener.notify(&IncidentChange {
-                    cluster: &self.cluster,
-                    incident: &alert.record,
-                    announced: alert.announced,
-                    announced_findings: &alert.announced_findings,
-                });
-            }
-        }
-
-        let save =
-            |transaction: &Transaction<'_>| incidents::save(transaction, &changes, &self.masks);
-        let is_saved = changes.is_empty() || self.summary.database.write(save);
-        if !is_saved {
-            self.incidents
-                .lock()
-                .save_again(changes.into_iter().map(|(id, _)| id));
+        let changes = Changes::take(
+            &mut self.incidents.lock(),
+            &mut self.alerts.lock(),
+            &self.masks,
+        );
+        if !changes.is_empty() && !database.write(|transaction| changes.save(transaction)) {
+            changes.put_back(&mut self.incidents.lock(), &mut self.alerts.lock());
         }
     }
 
@@ -353,6 +354,9 @@ impl Monitor {
         }
 
         findings.extend_from_slice(&self.storage_findings.lock());
+        if let Some(listener) = &self.listener {
+            findings.extend(listener.findings(self.mirror.clock().now()));
+        }
         ensemble_causes(findings)
     }
 
@@ -361,7 +365,12 @@ impl Monitor {
         self.incidents.lock().records()
     }
 
-    /// Stops the alerts of an incident until a time; `None` allows them again.
+    /// The open alerts and those that have just ended, the oldest first.
+    pub fn alerts(&self) -> Vec<Alert> {
+        self.alerts.lock().all()
+    }
+
+    /// Delays the opening and the escalation of an incident's alert until a time. `None` ends the mute.
     pub fn mute(&self, incident: u64, until: Option<Timestamp>) {
         self.incidents.lock().mute(incident, until);
     }

@@ -31,6 +31,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         ROLES,
         KNOWN_SINCE,
         PAUSED,
+        ALERTS,
     ],
 };
 
@@ -109,6 +110,29 @@ const KNOWN_SINCE: &str = "ALTER TABLE hold ADD COLUMN known_since INTEGER;";
 /// Earlier versions paused no queries.
 const PAUSED: &str =
     "UPDATE ensemble SET state = json_set(state, '$.paused', json('{}')) WHERE json_valid(state);";
+
+/// `alert.record` is JSON. Earlier versions kept its fields in the incidents, of which the newest continued the alert. Without receivers
+/// they announced nothing, but Prometheus knew each open incident that was not muted.
+pub(crate) const ALERTS: &str = "
+CREATE TABLE alert (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
+INSERT OR REPLACE INTO alert SELECT coalesce(record ->> 'announced_as', id), json_object(
+    'id', coalesce(record ->> 'announced_as', id),
+    'incident', id,
+    'findings', json(iif(record ->> 'announced' IS NULL, json_array(record -> 'finding'), record -> 'announced_findings')),
+    'severity', coalesce(record ->> 'announced', record ->> '$.finding.severity'),
+    'state', json(CASE
+        WHEN record ->> 'until' IS NULL THEN json_quote('firing')
+        WHEN record ->> 'is_resolution_withheld' THEN json_quote('cooling')
+        ELSE json_object('ended', json_object('at', record ->> 'until'))
+    END),
+    'is_flapping', record -> 'is_flapping'
+) FROM incident WHERE CASE WHEN json_valid(record) THEN
+    record ->> 'announced' IS NOT NULL OR coalesce(record ->> 'until', record ->> 'muted_until') IS NULL
+END ORDER BY id;
+UPDATE incident SET record = json_remove(
+    record, '$.announced', '$.announced_as', '$.announced_findings', '$.is_flapping', '$.is_resolution_withheld'
+) WHERE json_valid(record);
+";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;

@@ -1,4 +1,4 @@
-//! Whether the console itself still watches a cluster, and can save its data.
+//! Whether the console itself still watches a cluster, and can save its data and deliver its alerts.
 
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
@@ -282,5 +282,70 @@ impl FindingType for LowDiskSpace {
             has_recording,
         };
         vec![example(768, true), example(64, false)]
+    }
+}
+
+fact!(
+    /// A receiver of alerts has accepted none since a delivery failed at least five minutes ago.
+    pub struct ReceiverFailing {
+        /// The rest of its address may be secret.
+        pub host: Verbatim,
+        pub since: Timestamp,
+        /// The HTTP status of its last answer. `None` if it did not answer.
+        pub status: Option<u16>,
+    }
+);
+
+impl FindingType for ReceiverFailing {
+    const PROFILE: Profile = CONSOLE_FAULT;
+    const NAMES: Names = Names {
+        singular: "failing alert receiver",
+        plural: "failing alert receivers",
+        label: "alerts not delivered",
+    };
+    const MEANING: &str = "\
+        A webhook, Slack or Alertmanager has not accepted the console's alerts for five minutes, so \
+        its users may not know of problems. It is critical if a critical alert was not delivered. \
+        Each cluster reports this problem.";
+    const FIX: &str = "\
+        Run `zooscope test-alert` to see the error, and repair the receiver or its address. The \
+        problem ends when the running console next delivers an alert there.";
+
+    fn sentence(&self) -> String {
+        let reason = match self.status {
+            Some(status) => format!("It last answered with status {status}."),
+            None => "It does not answer.".to_owned(),
+        };
+        format!(
+            "The receiver at {} has not accepted alerts since {:#}. {reason}",
+            self.host.text(),
+            self.since
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        format!("Alerts do not reach {}.", self.host.text())
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!("Alerts did not reach {}.", self.host.text()))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        Some(self.host.text().to_owned())
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        let example = |status| Self {
+            host: Verbatim::new("alerts.example.com"),
+            since: SINCE,
+            status,
+        };
+        vec![example(None), example(Some(503))]
     }
 }

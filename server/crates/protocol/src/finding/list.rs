@@ -165,6 +165,7 @@ findings! {
     queues::QueueGrows,
     ensemble::QuorumAtRisk,
     directories::QuotaNearlyFull,
+    console::ReceiverFailing,
     console::RecordingFailed,
     holders::ReleasedHolderAlive,
     load::RequestsPileUp,
