@@ -16,6 +16,7 @@ mod jobs;
 mod lock_argument;
 pub(crate) mod log;
 mod moment;
+mod mute;
 mod plans;
 mod problems;
 pub(crate) mod second_start;
@@ -45,6 +46,7 @@ use self::ensemble::EnsembleFlags;
 pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
 use self::lock_argument::LockArgument;
+use self::mute::MuteFlags;
 use self::source::Source;
 use self::terminal::{Stream, one_line};
 use self::trees::{CopyFlags, DiffFlags, ExportFlags, ImportFlags};
@@ -147,6 +149,20 @@ pub(crate) enum Command {
     ///
     /// Exits with 4 if znodes are left out. Needs a running console.
     Copy(CopyFlags),
+    /// Mute the alerts of a problem for a while.
+    ///
+    /// New alerts and escalations wait until the mute ends. An open alert still gets its ending. Needs a running console.
+    Mute {
+        /// How long, 1m to 7d.
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = mute::parse_minutes)]
+        minutes: u32,
+        #[command(flatten)]
+        flags: MuteFlags,
+    },
+    /// End the mute of a problem.
+    ///
+    /// Needs a running console.
+    Unmute(MuteFlags),
     /// Undo an action or a job.
     ///
     /// Exits with 4 if znodes are left out. Needs a running console.
@@ -378,6 +394,8 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Rm(flags) => return edits::remove(&flags).await,
         Command::Import(flags) => return trees::import(&flags).await,
         Command::Copy(flags) => return trees::copy(&flags).await,
+        Command::Mute { minutes, flags } => return mute::run(&flags, minutes).await,
+        Command::Unmute(flags) => return mute::run(&flags, 0).await,
         Command::Undo {
             audit_id,
             job,

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use harness::alert_receiver::AlertReceiver;
-use harness::console::run_with_config;
+use harness::console::{run_command, run_with_config};
 use harness::lock_fixture::release_action;
 use harness::service::unused_port;
 use harness::zookeeper::options;
@@ -496,4 +496,38 @@ async fn removal_of_a_cluster_ends_its_alerts() {
     let messages = receiver.wait_for_messages(2, ALERT_TIMEOUT).await;
     assert_eq!(messages[1]["event"], "unwatched");
     assert_eq!(messages[1]["url"], messages[0]["url"]);
+}
+
+#[tokio::test]
+async fn command_line_sets_and_lifts_a_mute() {
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
+    block_lock(&kazoo, "/locks/pay").await;
+    wait_for_open_incidents(&fixture.console, 1).await;
+
+    let url = fixture.console.url("");
+    let run = async |line: &str| {
+        let words: Vec<&str> = line.split(' ').chain(["--url", &url]).collect();
+        run_command(&words).await
+    };
+
+    for (line, code, text, is_muted) in [
+        ("mute /locks/other", 1, "lock:/locks/pay", false),
+        ("mute /locks/pay --for 0m", 2, "1m to 7d", false),
+        ("mute /locks/pay --for 2h", 0, "Muted until", true),
+        ("unmute 1", 0, "Unmuted", false),
+    ] {
+        let (status, output) = run(line).await;
+        assert!(
+            status == Some(code) && output.contains(text),
+            "{line}: {output}"
+        );
+
+        let (_, problems) = run("problems").await;
+        assert_eq!(
+            problems.contains("Muted until"),
+            is_muted,
+            "{line}: {problems}"
+        );
+    }
 }

@@ -46,6 +46,8 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "dead-letter",
             "put-back",
             "undo",
+            "mute",
+            "unmute",
         ],
     ),
     ("Give access", &["link", "invite", "hash-password"]),

@@ -112,6 +112,9 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         Some(title),
         Some(sentence),
         severity_reason(problem),
+        problem
+            .muted_until
+            .map(|until| format!("Muted until {until:#}")),
         clients(problem, false),
         clients(problem, true),
         blocked(problem),

@@ -85,6 +85,10 @@ fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
             "Severity",
             Some(format!("{}, {state}", problem.finding.severity.word())),
         ),
+        (
+            "Muted until",
+            problem.muted_until.map(|until| format!("{until:#}")),
+        ),
         ("Duration", duration.map(|duration| duration.text(now))),
         (
             "Queue",

@@ -128,6 +128,14 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("An action, by the audit entry that its command printed", "zooscope undo AUDIT_ID"),
         ("Show how an import or a copy would be undone", "zooscope undo --job DIGEST --dry-run"),
     ]),
+    ("mute", &[
+        ("A stuck lock, while you repair it", "zooscope mute /locks/billing"),
+        ("The problem of incident 17, for a day", "zooscope mute 17 --for 1d"),
+    ]),
+    ("unmute", &[
+        ("By its lock", "zooscope unmute /locks/billing"),
+        ("By the key in its alert", "zooscope unmute low_disk_space"),
+    ]),
     ("link", &[
         ("For the console of the Debian package", "zooscope link --data-dir /var/lib/zooscope"),
     ]),

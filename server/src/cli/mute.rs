@@ -1,0 +1,111 @@
+//! `zooscope mute` and `zooscope unmute`.
+
+use std::time::Duration;
+
+use clap::Args;
+use serde_json::json;
+use zooscope_protocol::history::{Incident, MuteRequest};
+use zooscope_protocol::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::request::ProblemsRequest;
+
+use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
+use super::terminal::visible_json;
+use super::{Failure, one_line, print};
+
+const MAX_LISTED: usize = 10;
+
+#[derive(Debug, Args)]
+#[command(mut_args(hide_direct_flags))]
+pub(crate) struct MuteFlags {
+    /// The path of a lock or queue, the key of a problem, or the number of its newest incident.
+    problem: String,
+    /// Print the incident as JSON.
+    #[arg(long)]
+    json: bool,
+    #[command(flatten)]
+    connection: ConnectionFlags,
+}
+
+/// Rounds up to whole minutes.
+pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
+    let duration = humantime::parse_duration(text).ok();
+    let duration = duration.filter(|duration| *duration >= Duration::from_secs(60));
+    let seconds = duration.ok_or("write a time from 1m to 7d")?.as_secs();
+    Ok(u32::try_from(seconds.div_ceil(60)).unwrap_or(u32::MAX))
+}
+
+/// 0 minutes end the mute.
+pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> {
+    let client = Client::connect(&flags.connection, true).await?;
+    let request = ProblemsRequest {
+        limit: Some(10_000),
+        ..ProblemsRequest::default()
+    };
+    let problems = client.read(&request).await?.items;
+
+    let problem = select(&problems, &flags.problem)?;
+    let title = one_line(&problem.title);
+    let id = problem.incident.ok_or_else(|| {
+        Failure::runtime(format!(
+            "{title} is not an incident yet, so it has no alert to mute (not_found)"
+        ))
+    })?;
+
+    let answer = client
+        .post(
+            &format!("incidents/{id}/mute"),
+            &json!(MuteRequest { minutes }),
+        )
+        .await?;
+    let output = match from_json::<Incident>(&answer)?.muted_until {
+        _ if flags.json => visible_json(&answer.to_string()),
+        Some(until) => format!(
+            "{title}\nMuted until {until:#}. An open alert stays open until the problem ends."
+        ),
+        None => format!("{title}\nUnmuted."),
+    };
+    print(output + "\n").map(drop)
+}
+
+fn select<'a>(problems: &'a [ProblemRow], name: &str) -> Result<&'a ProblemRow, Failure> {
+    let is_named = |problem: &&ProblemRow| {
+        let mut paths = problem
+            .finding
+            .locks()
+            .into_iter()
+            .chain(problem.finding.about.path());
+        problem.key.as_str() == name
+            || problem.incident.is_some_and(|id| name.parse() == Ok(id))
+            || paths.any(|path| path.as_str() == name)
+    };
+    let is_current = |problem: &&ProblemRow| {
+        problem.state == ProblemState::Open || problem.muted_until.is_some()
+    };
+
+    let mut named: Vec<&ProblemRow> = problems.iter().filter(is_named).collect();
+    if named.iter().any(is_current) {
+        named.retain(is_current);
+    }
+
+    let (message, candidates) = match named[..] {
+        [problem] => return Ok(problem),
+        [] => (
+            format!("no problem matches `{name}` (not_found)"),
+            problems.iter().filter(is_current).collect(),
+        ),
+        _ => (
+            format!("several problems match `{name}` (bad_request)"),
+            named,
+        ),
+    };
+    let keys: Vec<&str> = candidates
+        .iter()
+        .take(MAX_LISTED)
+        .map(|problem| problem.key.as_str())
+        .collect();
+    let hint = match keys.is_empty() {
+        true => String::new(),
+        false => format!("; use one of these keys: {}", keys.join(" ")),
+    };
+    Err(Failure::runtime(one_line(&(message + &hint))))
+}
