@@ -330,7 +330,12 @@ impl Commands {
 }
 
 fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {
-    let label = format!("{}: {}", problem.title, text::plain(&problem.sentence));
+    let muted = problem.muted_until.map_or("", |_| " (muted)");
+    let label = format!(
+        "{}{muted}: {}",
+        problem.title,
+        text::plain(&problem.sentence)
+    );
     matches(&problem.title, query)
         .then(|| Offer::new(label, Command::Open(Page::Problem(problem.key.to_string()))))
 }

@@ -36,8 +36,8 @@ use crate::browser::{find_element, set_focus};
 use crate::components::{
     CopyButton, Icon, LinkSubject, configured_links, copy_page_link, dynamic, error_state,
     evidence_links, finding_list, finding_note, footnote, guarded_button, icon, level_class,
-    level_mark, local_and_utc, local_seconds, problem_level, prose, short_time, skeleton,
-    watches_link, when,
+    level_mark, local_and_utc, local_seconds, mute_pill, problem_level, prose, short_time,
+    skeleton, watches_link, when,
 };
 use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
@@ -117,6 +117,7 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
             <h1>{dynamic(name)}</h1>
             {problem_subject(problem)}
             {state_pill(problem)}
+            {mute_pill(problem)}
             <span class="spacer"></span>
             <div class="problem-tools">{when(move || problem.read().is_some(), tools)}</div>
         </header>

@@ -7,7 +7,7 @@ use zooscope_protocol::{FindingCode, View};
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
-    keyed_rows, latest, loading_state_of, option_control, skeleton, text_of, when,
+    keyed_rows, latest, loading_state_of, mute_pill, option_control, skeleton, text_of, when,
 };
 use crate::memo::memo;
 use crate::pages::files::start::start_verdicts;
@@ -284,6 +284,7 @@ fn problem_row(key: String, problem: ProblemMemo) -> AnyView {
             <span role="cell" class="p-title">
                 <a href=move || route().href() data-testid="problem-link">{problem_name(problem)}</a>
                 {problem_subject(problem)}
+                {mute_pill(problem)}
             </span>
             <span role="cell" class="p-blocker">{problem_blocker(problem)}</span>
             <span role="cell" class="p-blocked num">{blocked_count(problem)}</span>

@@ -9,7 +9,7 @@ use zooscope_protocol::problem::{ProblemRow, ProblemState};
 use super::HistoryMemo;
 use crate::components::{
     Icon, dynamic, icon, keyed_rows, level_class, level_mark, local_and_utc, local_seconds,
-    path_text, problem_level, short_time, when,
+    mute_pill, path_text, problem_level, short_time, when,
 };
 use crate::format::{escape_invisible, format_duration};
 use crate::lists::{ACTION_VERBS, HistoryEntry, HistoryKey};
@@ -157,6 +157,7 @@ fn incident_cells(problem: ProblemMemo, page: Page) -> Cells {
     let title = view! {
         <a href=href data-testid="incident-link">{headline(problem)}</a>
         {when(lacks_path, move || problem_subject(problem))}
+        {mute_pill(problem)}
     };
 
     Cells {

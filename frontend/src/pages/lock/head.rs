@@ -6,7 +6,8 @@ use zooscope_protocol::{Finding, Lock, LockKind, Member, ZnodePath};
 
 use crate::components::{
     Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
-    level_class, level_mark, level_of, path_links, recipe_facts, release_lock, when,
+    level_class, level_mark, level_of, lock_mute_pill, path_links, recipe_facts, release_lock,
+    when,
 };
 use crate::format::{Level, location_facts, member_name};
 use crate::memo::memo;
@@ -115,6 +116,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
             <h1>{path_links(path.as_str())}</h1>
             {dynamic(recipe_pills)}
             {dynamic(move || pills.get().into_iter().map(pill).collect_view())}
+            {lock_mute_pill(path.clone())}
             <span class="spacer"></span>
             {dynamic(family_link)}
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>

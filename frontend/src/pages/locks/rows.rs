@@ -10,7 +10,7 @@ use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 use super::{OPEN_FAMILY, group_key, holder_names, known_number, waiter_text};
 use crate::components::{
     Icon, Lines, ListHandle, RELEASE, dynamic, highlighted, icon, latest, level_class, level_mark,
-    lock_level, path_text, release_lock, rows_box, text_of, time_axis, when,
+    lock_level, lock_mute_pill, path_text, release_lock, rows_box, text_of, time_axis, when,
 };
 use crate::format::{Level, format_rate, recipe_title, visible_name};
 use crate::lists::{LockGroup, OpenParts};
@@ -190,6 +190,10 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
         .read_untracked()
         .as_ref()
         .map(|lock| lock.path.to_string());
+    let muted = lock
+        .read_untracked()
+        .as_ref()
+        .map(|lock| lock_mute_pill(lock.path.clone()));
     let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
     let is_free = memo(move |_| lock.read().as_ref().is_some_and(Lock::is_free));
 
@@ -233,6 +237,7 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
         {dynamic(symbol)}
         <span class="lock-name mono">{path_text(&path.unwrap_or_default())}</span>
         {dynamic(note)}
+        {muted}
     }
     .into_any()
 }

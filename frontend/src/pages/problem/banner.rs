@@ -5,7 +5,7 @@ use zooscope_protocol::problem::{ProblemList, ProblemRow};
 
 use crate::components::{
     dynamic, finding_note, icon, keyed_rows, latest, level_class, level_icon, level_mark,
-    level_name, problem_level, when,
+    level_name, mute_pill, problem_level, when,
 };
 use crate::format::Level;
 use crate::memo::memo;
@@ -38,6 +38,7 @@ pub(crate) fn problem_banner() -> AnyView {
             {problem_part(worst, problem_level, level_label)}
             {when(move || is(|problem| !problem.summary.headline.is_empty()), move || view! { <span class="soft">{problem_name(worst)}</span> })}
             {when(move || !is(names_path), move || problem_subject(worst))}
+            {mute_pill(worst)}
         }
     };
 
@@ -104,6 +105,7 @@ fn next_link(problem: ProblemMemo) -> AnyView {
             {problem_part(problem, problem_level, |level| level_mark(level).into_any())}
             <span>{problem_name(problem)}</span>
             {problem_subject(problem)}
+            {mute_pill(problem)}
         </a>
     }
     .into_any()

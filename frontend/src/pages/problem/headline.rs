@@ -6,7 +6,9 @@ use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::summary::Phrase;
 
-use crate::components::{duration, level_mark, problem_level, prose, when, wrapping_code};
+use crate::components::{
+    duration, level_mark, mute_pill, problem_level, prose, when, wrapping_code,
+};
 use crate::format::{Level, TextPart, format_number, split_timestamps};
 use crate::memo::memo;
 use crate::pages::problem::parts::{ProblemMemo, page_of, problem_part};
@@ -65,6 +67,7 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
             <div class="session-problem" data-testid="session-problem">
                 {problem_part(problem, problem_level, |level| level_mark(level).into_any())}
                 <div class="problem-answer">{headline(problem)} {headline_detail(problem)}</div>
+                {mute_pill(problem)}
                 <a class="button small" href=href>"Open problem"</a>
             </div>
         }

@@ -7,7 +7,7 @@ use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
 use crate::components::{
     Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
-    level_class, level_mark, path_links, prose, recipe_facts, text_of, when,
+    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, text_of, when,
 };
 use crate::format::{Level, member_name};
 use crate::memo::memo;
@@ -65,6 +65,7 @@ pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
             <h1>{path_links(&path)}</h1>
             {dynamic(recipe_pills)}
             {dynamic(state_pill)}
+            {mute_pill(picture.problem)}
             <span class="spacer"></span>
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
         </header>

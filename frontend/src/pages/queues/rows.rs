@@ -10,8 +10,8 @@ use zooscope_protocol::view::QueueList;
 use zooscope_protocol::{Queue, QueueState, ZnodePath};
 
 use crate::components::{
-    Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, path_text,
-    rows_box, text_of, worst_level,
+    Lines, ListHandle, duration, dynamic, highlighted, level_class, level_mark, mute_pill,
+    path_text, rows_box, text_of, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown};
 use crate::lists::QueueGroup;
@@ -160,10 +160,18 @@ pub(super) fn queue_row(
     .into_any()
 }
 
-fn queue_name(QueueRow { path, level, .. }: QueueRow) -> AnyView {
+fn queue_name(
+    QueueRow {
+        path,
+        level,
+        problem,
+        ..
+    }: QueueRow,
+) -> AnyView {
     view! {
         <span class="queue-mark">{dynamic(move || level_mark(level.get()))}</span>
         <span class="lock-name mono">{path_text(&path.get_value())}</span>
+        {mute_pill(problem)}
     }
     .into_any()
 }
