@@ -67,9 +67,10 @@ test-heavy:
 	.ci/install test
 	$(TEST) --tests heavy::
 
-## snapshots: renew the snapshots and the generated files
+## snapshots: renew the snapshots, the results of scenarios and the generated files
 # The server contains the schemas, so they come first.
 snapshots: export INSTA_UPDATE := always
+snapshots: export REWRITE := 1
 snapshots:
 	.ci/install test
 	$(TEST) --tests schema_file_is_current

@@ -31,6 +31,8 @@ pub mod program;
 pub mod quota;
 pub mod recipes;
 pub mod reload;
+#[cfg(test)]
+mod scenarios;
 pub mod stream;
 pub mod telemetry;
 #[cfg(test)]

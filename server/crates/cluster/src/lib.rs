@@ -13,6 +13,7 @@ mod recorder;
 mod recordings;
 mod replay_recorder;
 mod servers;
+mod simulated;
 pub mod zookeeper;
 
 pub use cluster::{Cluster, Services};
@@ -35,3 +36,4 @@ pub use recorder::{
 };
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};
+pub use simulated::SimulatedCluster;

@@ -150,7 +150,6 @@ impl AdminUrl {
     }
 }
 
-#[cfg(test)]
 impl Options {
     pub(crate) fn for_tests() -> Self {
         Self {

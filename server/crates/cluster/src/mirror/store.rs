@@ -727,6 +727,19 @@ impl Writer {
         }
     }
 
+    /// Publishes a tree that no server has sent. `None` begins a gap.
+    pub(crate) fn simulate(&mut self, tree: Option<Tree>) {
+        let status = tree
+            .as_ref()
+            .map_or(ClusterStatus::Stale, |_| ClusterStatus::Live);
+        self.change_status(status, None);
+        self.tree = tree.unwrap_or_else(|| self.tree.clone());
+
+        let now = self.mirror.clock().now();
+        self.mirror
+            .publish(|newest| Some(newest.next(self.tree.clone(), self.info.clone(), now)));
+    }
+
     pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
         self.mirror.publish(|newest| {
             (*newest.session_report != *report)
@@ -735,7 +748,7 @@ impl Writer {
     }
 
     /// Publishes time-dependent values, such as rates.
-    pub(super) fn tick(&mut self) {
+    pub(crate) fn tick(&mut self) {
         // The heartbeat may have been late by too little for this task to notice a pause itself.
         if self.mirror.current().info.status != self.info.status {
             return self.publish();

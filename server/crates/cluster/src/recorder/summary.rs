@@ -108,17 +108,18 @@ impl Summary {
             run_blocking(move || summary.save_present()).await;
         }
 
-        let save = move || {
-            self.save_servers(Duration::ZERO);
+        run_blocking(move || self.save_all()).await;
+    }
 
-            let revision = self.mirror.current();
-            self.save_waits(&revision, Duration::ZERO);
+    pub(crate) fn save_all(&self) {
+        self.save_servers(Duration::ZERO);
 
-            let mut saved = self.saved.lock();
-            self.save_holds(&revision, &mut saved);
-            self.save_released_holders(&revision, &mut saved);
-        };
-        run_blocking(save).await;
+        let revision = self.mirror.current();
+        self.save_waits(&revision, Duration::ZERO);
+
+        let mut saved = self.saved.lock();
+        self.save_holds(&revision, &mut saved);
+        self.save_released_holders(&revision, &mut saved);
     }
 
     fn save_present(&self) {

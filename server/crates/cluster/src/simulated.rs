@@ -1,0 +1,88 @@
+//! The model, the monitor and their store without ZooKeeper and without tasks. The scenarios drive them with their own trees and clock.
+
+use std::path::Path;
+use std::sync::Arc;
+use std::time::Duration;
+
+use zooscope_host::clock::{Clock, ClockReading};
+use zooscope_host::retention::RetentionClock;
+use zooscope_model::Tree;
+
+use crate::demand::Demand;
+use crate::ensemble::EnsembleWatcher;
+use crate::mirror::{self, Mirror, Writer};
+use crate::options::Options;
+use crate::problems::{AlertListener, Monitor};
+use crate::recorder::{Recorder, Summary};
+
+/// A cluster named `test`, with default thresholds. It records no holds, and its servers report no sessions or watches.
+#[derive(Debug)]
+pub struct SimulatedCluster {
+    pub mirror: Mirror,
+    pub monitor: Monitor,
+    writer: Writer,
+    summary: Arc<Summary>,
+    start: ClockReading,
+}
+
+impl SimulatedCluster {
+    /// Continues from what an earlier one has saved in `data_dir`.
+    ///
+    /// # Errors
+    /// If SQLite cannot even keep incidents in memory.
+    pub fn start(
+        data_dir: &Path,
+        clock: &Clock,
+        listener: Arc<dyn AlertListener>,
+    ) -> rusqlite::Result<Self> {
+        let options = Options {
+            data_dir: data_dir.to_owned(),
+            ..Options::for_tests()
+        };
+        let retention = Arc::new(RetentionClock::simulated(data_dir, clock.clone()));
+        let ensemble = EnsembleWatcher::default();
+
+        let (writer, mirror) = mirror::create(&options, clock.clone());
+        let recorder = Recorder::open(&options, &mirror, &retention, None);
+        let summary = Summary::open(&options, &mirror, &recorder, &ensemble)?;
+        let monitor = Monitor::open(
+            &options,
+            mirror.clone(),
+            Demand::default(),
+            Some(listener),
+            recorder,
+            summary.clone(),
+            ensemble,
+        );
+
+        Ok(Self {
+            mirror,
+            monitor,
+            writer,
+            summary,
+            start: clock.read(),
+        })
+    }
+
+    /// Makes the mirror live with this tree. `None` begins a gap.
+    pub fn publish(&mut self, tree: Option<Tree>) {
+        self.writer.simulate(tree);
+    }
+
+    /// Does what the mirror and the monitor do once a second.
+    pub fn tick(&mut self) {
+        let time = self.mirror.clock().now();
+        let instant =
+            self.start.instant + Duration::from_millis(self.start.time.millis_until(time));
+
+        self.writer.tick();
+        self.monitor
+            .sample(&self.mirror.current(), ClockReading { instant, time });
+    }
+
+    /// Saves everything, as the tasks do at their end.
+    pub fn stop(self) {
+        self.monitor.save();
+        self.summary.save_all();
+    }
+}

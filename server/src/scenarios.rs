@@ -1,0 +1,90 @@
+//! Runs the files in `tests/scenarios` through the model, the incidents and the alerts, with a simulated clock. The README there has
+//! their language.
+
+mod clients;
+mod receivers;
+mod run;
+mod script;
+mod server;
+
+use self::run::Run;
+use self::script::{Command, MINUTE, SECOND, Script};
+
+#[test]
+fn forms() {
+    run_folder("forms");
+}
+
+#[test]
+fn verdicts() {
+    run_folder("verdicts");
+}
+
+#[test]
+fn alerts() {
+    run_folder("alerts");
+}
+
+#[test]
+fn weeks() {
+    run_folder("weeks");
+}
+
+/// `SCENARIO` selects the files whose path contains it.
+fn run_folder(name: &str) {
+    let folder = format!("{}/../tests/scenarios/{name}", env!("CARGO_MANIFEST_DIR"));
+    assert!(std::fs::read_dir(&folder).unwrap().next().is_some());
+    let wanted = std::env::var("SCENARIO").unwrap_or_default();
+
+    let run_file = |file: &mut datadriven::TestFile| {
+        println!("{}", file.filename);
+        file.run(|case| {
+            let seed = case.try_take_arg("seed").unwrap().unwrap_or(1);
+            let script = Script::parse(&case.input, seed);
+            let run = Run::through(&script);
+
+            let mut lines = run.lines();
+            if case.take_flag("vary").unwrap() {
+                lines.extend(variations(&script, &run));
+            }
+            lines.join("\n") + "\n"
+        });
+    };
+    datadriven::walk_exclusive(&folder, run_file, |file| !file.filename.contains(&wanted));
+}
+
+/// Disturbs the console soon after its first alert, and repeats the script so that its problem flaps.
+fn variations(script: &Script, plain: &Run) -> [String; 4] {
+    let at = plain
+        .first_alert()
+        .map_or(script.end / 2, |at| at + 5 * SECOND);
+
+    let scripts = [
+        (
+            "restart",
+            script
+                .with(at, Command::StopConsole)
+                .with(at + 5 * SECOND, Command::StartConsole),
+        ),
+        (
+            "gap",
+            script
+                .with(at, Command::Disconnect)
+                .with(at + 20 * SECOND, Command::Reconnect),
+        ),
+        ("mute", script.with(at, Command::Mute(60 * MINUTE))),
+        ("flap", script.repeated(3)),
+    ];
+
+    // A panic names its thread, and so the variation.
+    std::thread::scope(|scope| {
+        let runs = scripts.map(|(name, script)| {
+            let run = move || format!("with a {name}: {}", Run::through(&script).alert_summary());
+            std::thread::Builder::new()
+                .name(name.to_owned())
+                .spawn_scoped(scope, run)
+                .unwrap()
+        });
+        runs.map(|run| run.join().unwrap())
+    })
+}

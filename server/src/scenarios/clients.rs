@@ -1,0 +1,375 @@
+//! Threads that take turns at locks and queues. They write the znodes of kazoo 2.11, Curator 5.7 and aiozk 0.32.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{ZnodePath, Zxid};
+
+use super::script::{Form, Group, SECOND, Script, Verb};
+use super::server::Server;
+
+const NEVER: i64 = i64::MAX;
+const RESTART_TIME: i64 = 3 * SECOND;
+
+#[derive(Debug)]
+pub(super) struct Clients {
+    threads: Vec<Thread>,
+    pub(super) shared: Shared,
+}
+
+#[derive(Debug)]
+pub(super) struct Shared {
+    pub(super) server: Server,
+    random: fastrand::Rng,
+    /// By process.
+    sessions: BTreeMap<String, i64>,
+    /// The groups or processes whose next hold does not end.
+    next_hangs: Vec<String>,
+    turn_count: u64,
+}
+
+#[derive(Debug)]
+struct Thread {
+    group: Group,
+    process: String,
+    state: State,
+    /// When its pause, its patience or its work ends.
+    until: i64,
+    turn_started: i64,
+    /// The locks of this turn, of which it waits for the last or holds it.
+    directories: Vec<ZnodePath>,
+    /// Its ephemeral znodes, the newest last.
+    znodes: Vec<ZnodePath>,
+    item: Option<ZnodePath>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+enum State {
+    Idle,
+    Waiting,
+    Working,
+}
+
+impl Clients {
+    pub(super) fn new(script: &Script) -> Self {
+        let threads = script.groups.iter().flat_map(|group| {
+            (0..group.count * group.threads).map(|index| Thread {
+                group: group.clone(),
+                process: match group.count {
+                    1 => group.name.clone(),
+                    _ => format!("{}-{}", group.name, index / group.threads + 1),
+                },
+                state: State::Idle,
+                until: group.from + index * group.stagger,
+                turn_started: 0,
+                directories: Vec::new(),
+                znodes: Vec::new(),
+                item: None,
+            })
+        });
+
+        Self {
+            threads: threads.collect(),
+            shared: Shared {
+                server: Server::default(),
+                random: fastrand::Rng::with_seed(script.seed),
+                sessions: BTreeMap::new(),
+                next_hangs: Vec::new(),
+                turn_count: 0,
+            },
+        }
+    }
+
+    pub(super) fn next_event(&self) -> i64 {
+        self.threads
+            .iter()
+            .map(|thread| thread.until)
+            .min()
+            .unwrap_or(NEVER)
+    }
+
+    pub(super) fn are_idle(&self) -> bool {
+        self.threads
+            .iter()
+            .all(|thread| thread.state == State::Idle)
+    }
+
+    /// Does everything that is due, and what follows from it.
+    pub(super) fn advance(&mut self, now: i64) {
+        self.shared.server.now = now;
+        while self
+            .threads
+            .iter_mut()
+            .any(|thread| thread.step(&mut self.shared))
+        {}
+    }
+
+    /// Returns the znodes that an operator has deleted.
+    pub(super) fn obey(
+        &mut self,
+        verb: Verb,
+        name: &str,
+        options: &[String],
+    ) -> Vec<(ZnodePath, Zxid)> {
+        let shared = &mut self.shared;
+        let now = shared.server.now;
+
+        let mut threads: Vec<_> = self
+            .threads
+            .iter_mut()
+            .filter(|thread| thread.is_called(name))
+            .collect();
+        assert!(!threads.is_empty(), "no client is called {name}");
+        let hung: Vec<String> = threads
+            .iter()
+            .filter(|thread| thread.is_hung())
+            .map(|thread| thread.process.clone())
+            .collect();
+        match verb {
+            Verb::Hang => shared.next_hangs.push(name.to_owned()),
+            Verb::Restart if !hung.is_empty() => {
+                threads.retain(|thread| hung.contains(&thread.process));
+            }
+            Verb::Resume | Verb::Release => threads.retain(|thread| thread.is_hung()),
+            _ => {}
+        }
+        assert!(!threads.is_empty(), "no client called {name} hangs");
+
+        let mut released = Vec::new();
+        for (index, thread) in (0..).zip(threads) {
+            let own_time = now + index * thread.group.stagger;
+            match verb {
+                Verb::Hang => {}
+                Verb::Resume | Verb::Start | Verb::Redeploy => thread.until = own_time,
+                Verb::Restart => thread.exit(shared, own_time + RESTART_TIME),
+                Verb::Stop => thread.exit(shared, NEVER),
+                Verb::Set => options.iter().for_each(|option| thread.group.set(option)),
+                Verb::Release => {
+                    let czxid = |znode| shared.server.tree.get(znode).unwrap().stat().czxid;
+                    released.extend(
+                        thread
+                            .znodes
+                            .iter()
+                            .map(|znode| (znode.clone(), czxid(znode))),
+                    );
+                    thread.item = None;
+                    thread.end_turn(shared);
+                }
+            }
+        }
+        released
+    }
+
+    /// Ends all clients, and deletes their locks and queues.
+    pub(super) fn clear(&mut self) {
+        self.threads.clear();
+
+        let server = &mut self.shared.server;
+        let root = ZnodePath::root();
+        let tops: Vec<_> = server
+            .children(&root)
+            .into_iter()
+            .map(|name| child(&root, name))
+            .collect();
+        tops.iter().for_each(|top| server.delete(top));
+    }
+}
+
+impl Thread {
+    fn is_called(&self, name: &str) -> bool {
+        self.group.name == name || self.process == name
+    }
+
+    fn is_hung(&self) -> bool {
+        self.state == State::Working && self.until == NEVER
+    }
+
+    /// Returns whether it has done anything.
+    fn step(&mut self, shared: &mut Shared) -> bool {
+        if self.state == State::Waiting && self.acquire(shared) {
+            self.work(shared);
+            return true;
+        }
+        if self.until > shared.server.now {
+            return false;
+        }
+
+        match self.state {
+            State::Idle => {
+                self.turn_started = shared.server.now;
+                self.join(shared);
+            }
+            State::Working if self.directories.len() < self.group.paths.len() => self.join(shared),
+            State::Working | State::Waiting => self.end_turn(shared),
+        }
+        true
+    }
+
+    fn session(&self, shared: &mut Shared) -> i64 {
+        let session = shared.sessions.entry(self.process.clone());
+        *session.or_insert_with(|| shared.server.open_session())
+    }
+
+    fn join(&mut self, shared: &mut Shared) {
+        shared.turn_count += 1;
+        let path =
+            self.group.paths[self.directories.len()].replace("{}", &shared.turn_count.to_string());
+        let mut directory = ZnodePath::parse(&path).unwrap();
+
+        self.directories.push(directory.clone());
+        self.state = State::Waiting;
+        self.until = self
+            .group
+            .timeout
+            .map_or(NEVER, |timeout| shared.server.now + timeout);
+
+        let id = format!("{:032x}", shared.random.u128(..));
+        let prefix = match self.group.form {
+            Form::KazooLock => format!("{id}__lock__"),
+            Form::AiozkLock => format!("lock-{id}-"),
+            Form::CuratorLock => format!("_c_{}-0cf9-4763-bb37-{}-lock-", &id[..8], &id[20..]),
+            Form::NumberedLock | Form::ResourceLock | Form::Member => {
+                self.group.label.replace("{}", &self.process)
+            }
+            Form::KazooSemaphore => {
+                shared
+                    .server
+                    .create(&directory, 0, &self.group.leases.to_string());
+                directory = ZnodePath::parse(&format!("{directory}-__lock__")).unwrap();
+                format!("{id}__lock__")
+            }
+            Form::ZnodeLock
+            | Form::Producer
+            | Form::Consumer
+            | Form::LockingProducer
+            | Form::LockingConsumer => return,
+        };
+
+        let session = self.session(shared);
+        let znode = shared
+            .server
+            .create_numbered(&directory, &prefix, session, &self.process);
+        self.znodes.push(znode);
+    }
+
+    fn is_first(&self, server: &Server, label: &str) -> bool {
+        let own = self.znodes.last().unwrap();
+        let mut line = server.children(&own.parent().unwrap()).into_iter();
+        line.find(|name| name.starts_with(label)) == Some(own.name())
+    }
+
+    /// Returns whether it has got its lock or item.
+    fn acquire(&mut self, shared: &mut Shared) -> bool {
+        let session = self.session(shared);
+        let server = &mut shared.server;
+        let directory = self.directories.last().unwrap();
+        let job = || format!("job {}", shared.turn_count);
+
+        let znode = match self.group.form {
+            Form::KazooLock | Form::CuratorLock | Form::AiozkLock | Form::NumberedLock => {
+                return self.is_first(server, "");
+            }
+            Form::ResourceLock => return self.is_first(server, &self.group.label),
+            Form::Member => return true,
+            Form::Producer => {
+                server.create_numbered(directory, "entry-100-", 0, &job());
+                return true;
+            }
+            Form::LockingProducer => {
+                server.create(&child(directory, "taken"), 0, "");
+                server.create_numbered(&child(directory, "entries"), "entry-100-", 0, &job());
+                return true;
+            }
+            Form::Consumer => {
+                let item = server
+                    .children(directory)
+                    .first()
+                    .map(|name| child(directory, name));
+                return item.inspect(|item| server.delete(item)).is_some();
+            }
+            Form::LockingConsumer => {
+                let [entries, taken] = ["entries", "taken"].map(|name| child(directory, name));
+                let claimed = server.children(&taken);
+                let free = server
+                    .children(&entries)
+                    .into_iter()
+                    .find(|name| !claimed.contains(name));
+
+                self.item = free.map(|name| child(&entries, name));
+                free.map(|name| child(&taken, name))
+            }
+            Form::ZnodeLock => server
+                .tree
+                .get(directory)
+                .is_none()
+                .then(|| directory.clone()),
+            Form::KazooSemaphore => {
+                let has_turn = self.is_first(server, "")
+                    && server.children(directory).len() < self.group.leases;
+                has_turn.then(|| child(directory, &self.znodes.last().unwrap().name()[..32]))
+            }
+        };
+        let Some(znode) = znode else { return false };
+
+        server.create(&znode, session, &self.process);
+        if self.group.form == Form::KazooSemaphore {
+            server.delete(&self.znodes.pop().unwrap());
+        }
+        self.znodes.push(znode);
+        true
+    }
+
+    fn work(&mut self, shared: &mut Shared) {
+        self.state = State::Working;
+        self.until = shared.server.now + shared.random.i64(self.group.hold.clone());
+
+        if let Some(index) = shared
+            .next_hangs
+            .iter()
+            .position(|name| self.is_called(name))
+        {
+            shared.next_hangs.remove(index);
+            self.until = NEVER;
+        }
+    }
+
+    fn end_turn(&mut self, shared: &mut Shared) {
+        let now = shared.server.now;
+        let next = match self.group.every {
+            Some(every) => now + every - (now - self.turn_started) % every,
+            None => now + shared.random.i64(self.group.pause.clone()).max(1),
+        };
+
+        self.znodes.extend(self.item.take());
+        self.group.turns -= 1;
+        match self.group.turns {
+            0 => self.exit(shared, NEVER),
+            _ if self.group.keeps_session => self.leave(shared, next),
+            _ => self.exit(shared, next),
+        }
+    }
+
+    fn exit(&mut self, shared: &mut Shared, next: i64) {
+        shared.sessions.remove(&self.process);
+        self.leave(shared, next);
+    }
+
+    fn leave(&mut self, shared: &mut Shared, next: i64) {
+        let directories = self.directories.drain(..).zip(&self.group.paths);
+        let short_lived = directories.filter(|(_, path)| path.contains("{}"));
+        for znode in self
+            .znodes
+            .drain(..)
+            .chain(short_lived.map(|(directory, _)| directory))
+        {
+            shared.server.delete(&znode);
+        }
+
+        self.item = None;
+        self.state = State::Idle;
+        self.until = next;
+    }
+}
+
+fn child(directory: &ZnodePath, name: &str) -> ZnodePath {
+    directory.child(name).unwrap()
+}

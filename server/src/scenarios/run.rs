@@ -1,0 +1,385 @@
+//! The clock of a scenario. It moves from one event to the next, and notes what the problems and the webhook say.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicI64, Ordering};
+
+use tempfile::TempDir;
+use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
+use zooscope_host::clock::Clock;
+use zooscope_model::views::{self, Query as _};
+use zooscope_protocol::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::{FindingCode, Severity, Timestamp};
+
+use super::clients::Clients;
+use super::receivers::{Delivery, Receivers};
+use super::script::{Command, Form, MINUTE, SECOND, Script, format_time};
+use super::server::timestamp;
+use crate::alerts::{Alerts, Series, series};
+
+/// The mirror reads a change so much later. Of a shorter hold, it sees only the counters of the directory.
+const MIRROR_DELAY: i64 = 20;
+/// The longest time between two samples that the monitor does not take for a gap.
+const SLOW_TICK: i64 = 5 * SECOND;
+const FLAP_WINDOW: i64 = 10 * MINUTE;
+
+pub(super) struct Run {
+    script: Script,
+    now: i64,
+    clock: Arc<AtomicI64>,
+    clients: Clients,
+    receivers: Receivers,
+    /// `None` while it is stopped.
+    console: Option<Console>,
+    folder: TempDir,
+    is_connected: bool,
+    next_read: Option<i64>,
+    next_tick: i64,
+    /// Of each open incident, as last noted.
+    verdicts: BTreeMap<u64, Verdict>,
+    lines: Vec<(i64, String)>,
+    deliveries: Vec<(i64, Delivery)>,
+}
+
+struct Console {
+    cluster: SimulatedCluster,
+    alerts: Arc<Alerts>,
+}
+
+#[derive(PartialEq)]
+struct Verdict {
+    severity: Severity,
+    code: FindingCode,
+}
+
+impl Run {
+    /// After the end of the script it removes all clients and znodes, and waits for the last ending.
+    pub(super) fn through(script: &Script) -> Self {
+        let mut run = Self {
+            script: script.clone(),
+            now: 0,
+            clock: Arc::default(),
+            clients: Clients::new(script),
+            receivers: Receivers::new(),
+            console: None,
+            folder: tempfile::tempdir().unwrap(),
+            is_connected: true,
+            next_read: None,
+            next_tick: 0,
+            verdicts: BTreeMap::new(),
+            lines: Vec::new(),
+            deliveries: Vec::new(),
+        };
+        run.obey(&Command::StartConsole);
+
+        let mut steps: VecDeque<_> = script.steps.iter().collect();
+        while run.now < script.end {
+            run.advance(steps.front().map_or(script.end, |(at, _)| *at));
+            while steps.front().is_some_and(|(at, _)| *at == run.now) {
+                run.obey(&steps.pop_front().unwrap().1);
+            }
+        }
+
+        if !run.receivers.are_quiet() {
+            run.lines.push((run.now, "end of the script".to_owned()));
+        }
+        run.clients.clear();
+        while !run.receivers.are_quiet() {
+            assert!(
+                run.now < script.end + 30 * MINUTE,
+                "an alert does not end: {:#?}",
+                run.lines()
+            );
+            run.advance(run.now + SLOW_TICK);
+        }
+        run
+    }
+
+    pub(super) fn lines(&self) -> Vec<String> {
+        let lines = self
+            .lines
+            .iter()
+            .map(|(at, line)| format!("{} {line}", format_time(*at)));
+        let quiet = self.deliveries.is_empty().then(|| "no alert".to_owned());
+        lines.chain(quiet).collect()
+    }
+
+    pub(super) fn first_alert(&self) -> Option<i64> {
+        Some(self.deliveries.first()?.0)
+    }
+
+    pub(super) fn alert_summary(&self) -> String {
+        let events: Vec<String> = self
+            .deliveries
+            .iter()
+            .map(|(_, delivery)| delivery.summary())
+            .collect();
+        if events.is_empty() {
+            "no alert".to_owned()
+        } else {
+            events.join(", ")
+        }
+    }
+
+    /// Moves to the next event, but not beyond `limit`.
+    fn advance(&mut self, limit: i64) {
+        self.move_clients();
+        let next_read = self.next_read.unwrap_or(limit);
+        self.now = limit
+            .min(self.clients.next_event())
+            .min(self.next_tick)
+            .min(next_read);
+        self.clock.store(self.now, Ordering::Relaxed);
+        self.move_clients();
+
+        if self.next_read.take_if(|at| *at == self.now).is_some() {
+            self.publish();
+        }
+        if self.next_tick == self.now {
+            self.next_tick = self
+                .tick()
+                .map_or(i64::MAX, |interval| round_up(self.now, interval));
+        }
+    }
+
+    fn move_clients(&mut self) {
+        self.clients.advance(self.now);
+
+        let tree = &self.clients.shared.server.tree;
+        let is_behind = |console: &Console| !console.cluster.mirror.current().tree.is_same(tree);
+        if self.is_connected && self.console.as_ref().is_some_and(is_behind) {
+            self.next_read.get_or_insert(self.now + MIRROR_DELAY);
+        }
+    }
+
+    fn publish(&mut self) {
+        let tree = self
+            .is_connected
+            .then(|| self.clients.shared.server.tree.clone());
+        if let Some(console) = &mut self.console {
+            console.cluster.publish(tree);
+        }
+
+        // Queues are measured at ticks.
+        let interval = if self.has_queue() || !self.verdicts.is_empty() {
+            SECOND
+        } else {
+            SLOW_TICK
+        };
+        self.next_tick = self.next_tick.min(round_up(self.now, interval));
+    }
+
+    fn has_queue(&self) -> bool {
+        let mut groups = self.script.groups.iter();
+        groups.any(|group| matches!(group.form, Form::Producer | Form::LockingProducer))
+    }
+
+    /// Returns the interval of the next tick, or `None` if nothing can happen until a client moves.
+    fn tick(&mut self) -> Option<i64> {
+        let Console { cluster, alerts } = self.console.as_mut()?;
+        cluster.tick();
+        self.receivers.deliver(alerts, self.now);
+
+        let metric = series("test", &cluster.monitor.alerts(), &Unrestricted);
+        let incidents = cluster.monitor.incidents();
+        let has_cause =
+            !self.clients.are_idle() || !views::causes(&cluster.mirror.current()).is_empty();
+        let names: Vec<&str> = self
+            .script
+            .groups
+            .iter()
+            .map(|group| group.name.as_str())
+            .collect();
+        let deliveries = self.receivers.check(&metric, &names, self.now);
+
+        self.check_life_cycle(&incidents, &metric, &deliveries);
+        self.note_verdicts(&incidents);
+        for delivery in deliveries {
+            self.lines
+                .push((self.now, format!("alert {}", delivery.summary())));
+            self.deliveries.push((self.now, delivery));
+        }
+
+        let is_quiet = !has_cause
+            && !self.has_queue()
+            && self.verdicts.is_empty()
+            && self.receivers.are_quiet();
+        (!is_quiet).then_some(SLOW_TICK)
+    }
+
+    fn check_life_cycle(
+        &self,
+        incidents: &[Arc<IncidentRecord>],
+        metric: &[Series],
+        deliveries: &[Delivery],
+    ) {
+        let now = timestamp(self.now);
+        let is_recent = |time: Timestamp, at: Timestamp| at.0 - time.0 < FLAP_WINDOW;
+
+        for incident in incidents {
+            let series = metric.iter().find(|series| series.incident == incident.id);
+            let is_muted = incident.remaining_mute(now).is_some();
+
+            match (incident.until, series) {
+                (None, _) if is_muted => {
+                    let pages = |delivery: &Delivery| {
+                        delivery.is_page() && delivery.problem == incident.key().0
+                    };
+                    assert!(
+                        !deliveries.iter().any(pages),
+                        "a muted incident has paged: {incident:?}"
+                    );
+                }
+                (None, _) if incident.seen_at == Some(now) => {
+                    let severity = series.map(|series| series.labels["severity"].as_str());
+                    assert!(
+                        severity == Some("critical")
+                            || severity == Some(incident.finding.severity.word()),
+                        "{incident:?}"
+                    );
+                }
+                (Some(until), Some(_)) => {
+                    let mut earlier = incidents.iter().filter(|earlier| earlier.id < incident.id);
+                    let has_returned = earlier.any(|earlier| {
+                        earlier
+                            .until
+                            .is_some_and(|until| is_recent(until, incident.since))
+                    });
+                    // A returning problem needs ten seconds to become an incident.
+                    let is_cooling =
+                        has_returned && is_recent(until, timestamp(self.now - 15 * SECOND));
+                    assert!(is_cooling, "its alert has not ended: {incident:?}");
+                }
+                _ => {}
+            }
+        }
+    }
+
+    fn note_verdicts(&mut self, incidents: &[Arc<IncidentRecord>]) {
+        for incident in incidents.iter().rev() {
+            if incident.until.is_some() {
+                let ended = self.verdicts.remove(&incident.id);
+                self.lines
+                    .extend(ended.map(|_| (self.now, format!("ended {}", incident.key()))));
+                continue;
+            }
+
+            let verdict = Verdict {
+                severity: incident.finding.severity,
+                code: incident.finding.code(),
+            };
+            if self.verdicts.get(&incident.id) != Some(&verdict) {
+                self.verdicts.insert(incident.id, verdict);
+                let row = self
+                    .problems()
+                    .into_iter()
+                    .find(|row| row.incident == Some(incident.id));
+                self.lines.extend(row.map(|row| (self.now, describe(&row))));
+            }
+        }
+    }
+
+    fn cluster(&self) -> &SimulatedCluster {
+        &self
+            .console
+            .as_ref()
+            .expect("the console is stopped")
+            .cluster
+    }
+
+    /// The open rows of the page Problems.
+    fn problems(&self) -> Vec<ProblemRow> {
+        let SimulatedCluster {
+            mirror, monitor, ..
+        } = self.cluster();
+        let mut causes = monitor.ensemble_causes();
+        causes.extend(CausesQuery.answer(&mirror.current(), &Unrestricted));
+
+        let problems = Problems::present(
+            causes,
+            true,
+            Caveats::default(),
+            monitor.incidents(),
+            timestamp(self.now),
+        );
+        let mut rows = problems.list(&ProblemFilter::first(u32::MAX)).items;
+        rows.retain(|row| row.state == ProblemState::Open);
+        rows
+    }
+
+    fn obey(&mut self, command: &Command) {
+        match command {
+            Command::Clients {
+                verb,
+                name,
+                options,
+            } => {
+                for (znode, czxid) in self.clients.obey(*verb, name, options) {
+                    self.cluster().monitor.record_release(&znode, czxid, None);
+                    self.cluster().monitor.record_action(&znode);
+                }
+            }
+            Command::StartConsole => {
+                let time = self.clock.clone();
+                let clock = Clock::new(move || timestamp(time.load(Ordering::Relaxed)));
+                let alerts = Arc::new(self.receivers.connect(self.folder.path()));
+                let cluster =
+                    SimulatedCluster::start(self.folder.path(), &clock, alerts.clone()).unwrap();
+
+                self.console = Some(Console { cluster, alerts });
+                self.tick();
+                self.publish();
+            }
+            Command::StopConsole => {
+                let Console { cluster, alerts } =
+                    self.console.take().expect("the console is stopped");
+                cluster.stop();
+                alerts.channels.iter().for_each(|channel| channel.save());
+            }
+            Command::Disconnect | Command::Reconnect => {
+                self.is_connected = matches!(command, Command::Reconnect);
+                self.publish();
+            }
+            Command::Mute(length) => {
+                let until = (*length > 0).then(|| timestamp(self.now + length));
+                for id in self.verdicts.keys() {
+                    self.cluster().monitor.mute(*id, until);
+                }
+            }
+            Command::Answer { receiver, status } => self.receivers.answer_with(receiver, *status),
+            Command::Look => {
+                let rows: Vec<String> = self.problems().iter().map(describe).collect();
+                let shown = if rows.is_empty() {
+                    "no problem".to_owned()
+                } else {
+                    rows.join("; ")
+                };
+                self.lines.push((self.now, format!("shows {shown}")));
+            }
+        }
+    }
+}
+
+fn describe(row: &ProblemRow) -> String {
+    let parts = [
+        Some(format!(
+            "{} {} {}",
+            row.finding.severity.word(),
+            row.finding.code(),
+            row.key
+        )),
+        row.blocker
+            .as_ref()
+            .map(|blocker| format!("blames {blocker}")),
+        row.fix.as_ref().map(|fix| format!("offers {:?}", fix.kind)),
+        row.muted_until.map(|_| "muted".to_owned()),
+    ];
+    parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+/// The next multiple of the interval.
+fn round_up(time: i64, interval: i64) -> i64 {
+    (time / interval + 1) * interval
+}

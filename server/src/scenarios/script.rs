@@ -1,0 +1,239 @@
+//! Reads the first part of a scenario. Times are in milliseconds since its start.
+
+use std::ops::RangeInclusive;
+
+pub(super) const SECOND: i64 = 1_000;
+pub(super) const MINUTE: i64 = 60 * SECOND;
+
+#[derive(Debug, Clone)]
+pub(super) struct Script {
+    pub(super) seed: u64,
+    pub(super) groups: Vec<Group>,
+    /// Sorted by time.
+    pub(super) steps: Vec<(i64, Command)>,
+    pub(super) end: i64,
+}
+
+/// Clients that do the same.
+#[derive(Debug, Clone)]
+pub(super) struct Group {
+    pub(super) name: String,
+    pub(super) form: Form,
+    /// Taken one inside the other. `{}` stands for a new number in each turn.
+    pub(super) paths: Vec<String>,
+    pub(super) count: i64,
+    pub(super) threads: i64,
+    pub(super) from: i64,
+    /// Between the starts of two threads.
+    pub(super) stagger: i64,
+    pub(super) hold: RangeInclusive<i64>,
+    pub(super) pause: RangeInclusive<i64>,
+    pub(super) every: Option<i64>,
+    pub(super) timeout: Option<i64>,
+    pub(super) turns: u32,
+    pub(super) leases: usize,
+    pub(super) label: String,
+    pub(super) keeps_session: bool,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "kebab-case")]
+pub(super) enum Form {
+    KazooLock,
+    CuratorLock,
+    AiozkLock,
+    KazooSemaphore,
+    ZnodeLock,
+    NumberedLock,
+    /// Like `NumberedLock`, but it waits only for znodes with its own label.
+    ResourceLock,
+    Member,
+    Producer,
+    Consumer,
+    LockingProducer,
+    LockingConsumer,
+}
+
+#[derive(Debug, Clone)]
+pub(super) enum Command {
+    Clients {
+        verb: Verb,
+        name: String,
+        options: Vec<String>,
+    },
+    StopConsole,
+    StartConsole,
+    Disconnect,
+    Reconnect,
+    /// For so long. 0 ends the mute.
+    Mute(i64),
+    /// The receiver answers with this status from now on.
+    Answer {
+        receiver: String,
+        status: u16,
+    },
+    Look,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString)]
+#[strum(serialize_all = "lowercase")]
+pub(super) enum Verb {
+    Hang,
+    Resume,
+    Restart,
+    Release,
+    Stop,
+    Start,
+    Redeploy,
+    Set,
+}
+
+impl Script {
+    pub(super) fn parse(text: &str, seed: u64) -> Self {
+        let mut script = Self {
+            seed,
+            groups: Vec::new(),
+            steps: Vec::new(),
+            end: 0,
+        };
+
+        for line in text.lines() {
+            let words = line
+                .split_whitespace()
+                .take_while(|word| !word.starts_with('#'));
+            match words.collect::<Vec<_>>()[..] {
+                [] => {}
+                ["at", at, "end"] => script.end = parse_time(at),
+                ["at", at, ref words @ ..] => script.add_step(parse_time(at), words),
+                [name, form, paths, ref options @ ..] => {
+                    let mut group = Group::new(name, form.parse().expect(line), paths);
+                    options.iter().for_each(|option| group.set(option));
+                    script.groups.push(group);
+                }
+                _ => panic!("cannot read the line: {line}"),
+            }
+        }
+
+        script.steps.sort_by_key(|(at, _)| *at);
+        let last_step = script.steps.last().map_or(0, |(at, _)| *at);
+        assert!(
+            script.end > last_step,
+            "`at TIME end` must follow all steps"
+        );
+        script
+    }
+
+    fn add_step(&mut self, at: i64, words: &[&str]) {
+        let command = match *words {
+            ["stop", "console"] => Command::StopConsole,
+            ["start", "console"] => Command::StartConsole,
+            ["restart", "console"] => {
+                self.steps.push((at + 5 * SECOND, Command::StartConsole));
+                Command::StopConsole
+            }
+            ["gap", length] => {
+                self.steps
+                    .push((at + parse_time(length), Command::Reconnect));
+                Command::Disconnect
+            }
+            ["mute", length] => Command::Mute(parse_time(length)),
+            ["unmute"] => Command::Mute(0),
+            ["look"] => Command::Look,
+            [receiver, "answers", status] => Command::Answer {
+                receiver: receiver.to_owned(),
+                status: status.parse().expect(status),
+            },
+            [verb, name, ref options @ ..] => Command::Clients {
+                verb: verb.parse().expect(verb),
+                name: name.to_owned(),
+                options: options.iter().map(|option| (*option).to_owned()).collect(),
+            },
+            _ => panic!("cannot read the step: {words:?}"),
+        };
+        self.steps.push((at, command));
+    }
+
+    pub(super) fn with(&self, at: i64, command: Command) -> Self {
+        let mut script = self.clone();
+        script.steps.push((at, command));
+        script.steps.sort_by_key(|(at, _)| *at);
+        script
+    }
+
+    /// Everything from the first step on happens several times.
+    pub(super) fn repeated(&self, times: i64) -> Self {
+        let period = self.end - self.steps.first().expect("`vary` needs a step").0;
+        let round = |round| {
+            self.steps
+                .iter()
+                .map(move |(at, command)| (at + round * period, command.clone()))
+        };
+
+        Self {
+            steps: (0..times).flat_map(round).collect(),
+            end: self.end + (times - 1) * period,
+            ..self.clone()
+        }
+    }
+}
+
+impl Group {
+    fn new(name: &str, form: Form, paths: &str) -> Self {
+        Self {
+            name: name.to_owned(),
+            form,
+            paths: paths.split(',').map(str::to_owned).collect(),
+            count: 1,
+            threads: 1,
+            from: SECOND,
+            stagger: 300,
+            hold: SECOND..=SECOND,
+            pause: 0..=0,
+            every: None,
+            timeout: None,
+            turns: u32::MAX,
+            leases: 1,
+            label: "lock-".to_owned(),
+            keeps_session: true,
+        }
+    }
+
+    pub(super) fn set(&mut self, option: &str) {
+        match option.split_once('=').expect(option) {
+            ("count", value) => self.count = value.parse().expect(option),
+            ("threads", value) => self.threads = value.parse().expect(option),
+            ("turns", value) => self.turns = value.parse().expect(option),
+            ("leases", value) => self.leases = value.parse().expect(option),
+            ("from", value) => self.from = parse_time(value),
+            ("stagger", value) => self.stagger = parse_time(value),
+            ("every", value) => self.every = Some(parse_time(value)),
+            ("timeout", value) => self.timeout = Some(parse_time(value)),
+            ("hold", value) => self.hold = parse_range(value),
+            ("pause", value) => self.pause = parse_range(value),
+            ("label", value) => value.clone_into(&mut self.label),
+            ("session", "new") => self.keeps_session = false,
+            _ => panic!("unknown option: {option}"),
+        }
+    }
+}
+
+fn parse_range(text: &str) -> RangeInclusive<i64> {
+    let (shortest, longest) = text.split_once("..").unwrap_or((text, text));
+    parse_time(shortest)..=parse_time(longest)
+}
+
+fn parse_time(text: &str) -> i64 {
+    humantime::parse_duration(text).expect(text).as_millis() as i64
+}
+
+/// `2m40s`, or `3d12h00m40s`.
+pub(super) fn format_time(at: i64) -> String {
+    let seconds = at / SECOND % 60;
+    let minutes = at / MINUTE;
+
+    match (minutes / 60 / 24, minutes / 60 % 24, minutes % 60) {
+        (0, 0, minutes) => format!("{minutes}m{seconds:02}s"),
+        (0, hours, minutes) => format!("{hours}h{minutes:02}m{seconds:02}s"),
+        (days, hours, minutes) => format!("{days}d{hours:02}h{minutes:02}m{seconds:02}s"),
+    }
+}

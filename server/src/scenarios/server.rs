@@ -1,0 +1,96 @@
+//! A tree in memory, with the stats and sequence numbers that ZooKeeper would assign.
+
+use zooscope_model::{Record, Tree};
+use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
+
+/// A midnight in UTC.
+const START_MS: i64 = 20_000 * 86_400_000;
+
+#[derive(Debug, Default)]
+pub(super) struct Server {
+    pub(super) tree: Tree,
+    pub(super) now: i64,
+    zxid: i64,
+}
+
+pub(super) fn timestamp(at: i64) -> Timestamp {
+    Timestamp(START_MS + at)
+}
+
+impl Server {
+    pub(super) fn open_session(&mut self) -> i64 {
+        // Its end is a transaction, too.
+        self.zxid += 2;
+        self.zxid
+    }
+
+    /// Also creates missing parents, and leaves an existing znode alone. The owner 0 makes it persistent.
+    pub(super) fn create(&mut self, path: &ZnodePath, owner: i64, data: &str) {
+        let Some(parent) = path.parent().filter(|_| self.tree.get(path).is_none()) else {
+            return;
+        };
+        self.create(&parent, 0, "");
+        self.count_child(&parent, 1);
+
+        let stat = Stat {
+            czxid: Zxid(self.zxid),
+            mzxid: Zxid(self.zxid),
+            pzxid: Zxid(self.zxid),
+            ctime: timestamp(self.now),
+            mtime: timestamp(self.now),
+            ephemeral_owner: owner,
+            data_length: data.len() as i32,
+            ..Stat::default()
+        };
+        let record = Record {
+            stat,
+            data: data.as_bytes().into(),
+            readable: true,
+            ..Record::default()
+        };
+        self.tree.put(path, record);
+    }
+
+    pub(super) fn create_numbered(
+        &mut self,
+        directory: &ZnodePath,
+        prefix: &str,
+        owner: i64,
+        data: &str,
+    ) -> ZnodePath {
+        self.create(directory, 0, "");
+        let number = self.tree.get(directory).unwrap().stat().children_created();
+
+        let path = directory.child(&format!("{prefix}{number:010}")).unwrap();
+        self.create(&path, owner, data);
+        path
+    }
+
+    pub(super) fn delete(&mut self, path: &ZnodePath) {
+        if self.tree.remove(path) {
+            self.count_child(&path.parent().unwrap(), -1);
+        }
+    }
+
+    /// The oldest first.
+    pub(super) fn children(&self, directory: &ZnodePath) -> Vec<&str> {
+        let mut children: Vec<_> = self
+            .tree
+            .get(directory)
+            .into_iter()
+            .flat_map(|znode| znode.children())
+            .collect();
+        children.sort_by_key(|(_, child)| child.stat().czxid);
+        children.into_iter().map(|(name, _)| name).collect()
+    }
+
+    fn count_child(&mut self, directory: &ZnodePath, change: i32) {
+        self.zxid += 1;
+
+        let mut record = self.tree.get(directory).unwrap().record().clone();
+        record.stat.cversion += 1;
+        record.stat.num_children += change;
+        record.stat.pzxid = Zxid(self.zxid);
+        self.tree.put(directory, record);
+    }
+}
