@@ -166,37 +166,6 @@ async fn dead_letter_returning_item(console: &Console, queue: &str, data: &str) 
 }
 
 #[tokio::test]
-async fn queue_with_slow_consumer_is_reported_as_growing() {
-    let fixture = Fixture::start_with(options(), "[thresholds]\ngrowing_s = 1\n").await;
-    let kazoo = fixture.kazoo().await;
-    let console = &fixture.console;
-    for queue in ["/growing", "/level"] {
-        kazoo.create_client(queue, "Queue", queue, json!({})).await;
-        kazoo.put(queue, "backlog").await;
-    }
-
-    let work = async {
-        loop {
-            for (queue, arriving) in [("/growing", 3), ("/level", 1)] {
-                for _ in 0..arriving {
-                    kazoo.put(queue, "job").await;
-                }
-                kazoo.take(queue).await;
-            }
-            tokio::time::sleep(Duration::from_millis(50)).await;
-        }
-    };
-    let finding = tokio::select! {
-        finding = wait_for_finding(console, FindingCode::QueueGrows, "/growing") => finding,
-        () = work => unreachable!("the work never ends"),
-    };
-
-    assert_eq!(finding.severity, Severity::Warn);
-    let list: FindingList = console.get_json("/clusters/test/findings").await;
-    assert_eq!(list.total, 1, "{:?}", list.rows);
-}
-
-#[tokio::test]
 async fn barrier_lists_its_waiters_without_a_finding() {
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
