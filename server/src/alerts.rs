@@ -14,8 +14,11 @@ use zooscope_cluster::{Alert, AlertListener};
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
 use zooscope_host::tasks::Tasks;
+use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::{Finding, FindingCode, PathPattern, Role, Severity, Timestamp};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, PathPattern, Role, Severity, Timestamp,
+};
 
 use crate::access::Authorizer;
 use crate::http_client;
@@ -133,6 +136,13 @@ impl Receiver {
         let is_wanted =
             findings.any(|finding| self.matches(finding) && finding.is_visible_to(reader));
         (is_wanted && severity >= self.min_severity).then_some(severity)
+    }
+
+    /// Whether an alert says that a receiver at its host fails.
+    fn is_subject_of(&self, alert: &Alert) -> bool {
+        let fact = alert.incident.finding.statement.fact();
+        let host = Verbatim::new(self.host.as_str());
+        matches!(fact, Some(FindingFact::ReceiverFailing(fact)) if fact.host == host)
     }
 
     fn matches(&self, finding: &Finding) -> bool {

@@ -14,7 +14,7 @@ use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::console::ReceiverFailing;
-use zooscope_protocol::{Finding, FindingCode, FindingScope, Severity, Timestamp};
+use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp};
 
 use super::alertmanager::{self, BATCH_SIZE, Labels, PostableAlert, Wording};
 use super::outbox::{self, Failure, Outbox, SCHEMA};
@@ -26,8 +26,8 @@ use crate::metrics::Metrics;
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
 /// Also the longest delay of a retry.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// A request that is cut off by the console's stop is repeated after its start.
-const STOP_TIMEOUT: Duration = Duration::from_secs(5);
+/// A request that is cut off by the console's stop is repeated after its start. Requests and the stop both time out after 10 s.
+const STOP_TIMEOUT: Duration = Duration::from_millis(9_500);
 /// The texts of [`ReceiverFailing`] name it.
 const MAX_FAILURE_MS: u64 = 5 * 60_000;
 
@@ -92,7 +92,10 @@ impl Channel {
         let mut outbox = self.outbox.lock();
 
         // It would hear of its own failure only when that is over.
-        for alert in alerts.iter_mut().filter(|alert| is_about_receiver(alert)) {
+        for alert in alerts
+            .iter_mut()
+            .filter(|alert| self.receiver.is_subject_of(alert))
+        {
             alert.may_page &= outbox.failure.is_none();
         }
         if outbox.update(cluster, &alerts, &self.receiver, &reader, now) {
@@ -178,10 +181,10 @@ impl Channel {
         if !error.as_ref().is_some_and(SendError::is_unconnected) {
             outbox.mark_oldest_as_sent();
         }
-        if let Some(failure) = outbox
-            .failure
-            .filter(|_| error.as_ref().is_some_and(SendError::is_temporary))
-        {
+
+        // A refused notification must not block the next one. Until there is one, its retries show when the receiver is repaired.
+        let is_kept = error.is_some_and(|error| error.is_temporary() || !outbox.has_several());
+        if let Some(failure) = outbox.failure.filter(|_| is_kept) {
             let failing = Duration::from_millis(failure.since.millis_until(now));
             return failing.clamp(MIN_RETRY_DELAY, REPEAT_INTERVAL);
         }
@@ -245,7 +248,7 @@ impl Channel {
 
         let mut postable = Vec::new();
         for (cluster, mut alerts) in clusters {
-            alerts.retain(|alert| !is_failing || !is_about_receiver(alert));
+            alerts.retain(|alert| !is_failing || !self.receiver.is_subject_of(alert));
             let wording = Wording {
                 receiver: &self.receiver,
                 reader: &policy.visibility(self.receiver.role, &cluster),
@@ -285,7 +288,7 @@ impl Channel {
         self.metrics.alerts_failed.inc();
 
         let host = &self.receiver.host;
-        if !error.is_temporary() && self.receiver.format != Format::Alertmanager {
+        if !error.is_temporary() && outbox.has_several() {
             tracing::error!(
                 host,
                 error = error_chain(error),
@@ -308,8 +311,4 @@ impl Channel {
             tracing::warn!(error, "cannot save the undelivered alerts");
         }
     }
-}
-
-fn is_about_receiver(alert: &Alert) -> bool {
-    alert.incident.finding.code() == FindingCode::ReceiverFailing
 }

@@ -30,7 +30,7 @@ const QUEUE_LENGTH: usize = 1_000;
 pub(super) struct Outbox {
     pending: VecDeque<Notification>,
     /// The alerts that are open for the receiver once it has got all notifications, by cluster and number. Each has the severity that
-    /// it was sent with, which version 4 did not save.
+    /// it was sent with, which version 4 did not save. An info stands for an opening that is still due.
     open: BTreeMap<String, BTreeMap<u64, Option<Severity>>>,
     /// Whether a failed attempt may have delivered the oldest notification.
     #[serde(default)]
@@ -81,9 +81,16 @@ impl Outbox {
 
             let severity = receiver.severity_of(alert, reader);
             if severity > known && alert.may_page && self.pending.len() < QUEUE_LENGTH {
-                let event = known.map_or(Event::Opened, |_| Event::Escalated);
+                let event = if known > Some(Severity::Info) {
+                    Event::Escalated
+                } else {
+                    Event::Opened
+                };
                 self.pending.push_back(notification().with_event(event));
                 known = severity;
+            } else if !alert.may_page && !receiver.is_subject_of(alert) {
+                // A receiver whose settings have changed may know the alert from before. So it gets at least the ending.
+                known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {
                 open.insert(alert.record.id, known);
@@ -130,6 +137,10 @@ impl Outbox {
         if let Some(open) = self.open.get_mut(&opening.cluster) {
             open.remove(&opening.incident);
         }
+    }
+
+    pub(super) fn has_several(&self) -> bool {
+        self.pending.len() > 1
     }
 
     pub(super) fn mark_oldest_as_sent(&mut self) {
@@ -272,5 +283,22 @@ mod tests {
         let mut outbox = Outbox::default();
         assert_eq!(events(&mut outbox, &alerts).len(), QUEUE_LENGTH);
         assert_eq!(events(&mut outbox, &alerts), [Event::Opened]);
+    }
+
+    #[test]
+    fn changed_receiver_gets_the_ending_of_an_earlier_alert() {
+        for (is_open, expected) in [(true, Event::Opened), (false, Event::Resolved)] {
+            let restored = Alert {
+                may_page: false,
+                ..alert(&incident(Severity::Warn, true))
+            };
+            let mut outbox = Outbox::default();
+
+            assert_eq!(events(&mut outbox, &[restored]), []);
+            assert_eq!(
+                events(&mut outbox, &[alert(&incident(Severity::Warn, is_open))]),
+                [expected]
+            );
+        }
     }
 }

@@ -17,7 +17,7 @@ const MAX_LISTED: usize = 10;
 #[derive(Debug, Args)]
 #[command(mut_args(hide_direct_flags))]
 pub(crate) struct MuteFlags {
-    /// The path of a lock or queue, the key of a problem, or the number of its newest incident.
+    /// The path of a lock or queue, the key of a problem, or the number of an incident.
     problem: String,
     /// Print the incident as JSON.
     #[arg(long)]
@@ -37,19 +37,10 @@ pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
 /// 0 minutes end the mute.
 pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> {
     let client = Client::connect(&flags.connection, true).await?;
-    let request = ProblemsRequest {
-        limit: Some(10_000),
-        ..ProblemsRequest::default()
+    let id = match flags.problem.parse() {
+        Ok(id) => id,
+        Err(_) => find_incident(&client, &flags.problem).await?,
     };
-    let problems = client.read(&request).await?.items;
-
-    let problem = select(&problems, &flags.problem)?;
-    let title = one_line(&problem.title);
-    let id = problem.incident.ok_or_else(|| {
-        Failure::runtime(format!(
-            "{title} is not an incident yet, so it has no alert to mute (not_found)"
-        ))
-    })?;
 
     let answer = client
         .post(
@@ -57,7 +48,10 @@ pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> 
             &json!(MuteRequest { minutes }),
         )
         .await?;
-    let output = match from_json::<Incident>(&answer)?.muted_until {
+    let incident: Incident = from_json(&answer)?;
+    let title = one_line(&incident.finding.title());
+
+    let output = match incident.muted_until {
         _ if flags.json => visible_json(&answer.to_string()),
         Some(until) => format!(
             "{title}\nMuted until {until:#}. An open alert stays open until the problem ends."
@@ -67,6 +61,21 @@ pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> 
     print(output + "\n").map(drop)
 }
 
+async fn find_incident(client: &Client, name: &str) -> Result<u64, Failure> {
+    let request = ProblemsRequest {
+        limit: Some(10_000),
+        ..ProblemsRequest::default()
+    };
+    let problems = client.read(&request).await?.items;
+
+    let incident = select(&problems, name)?.incident;
+    incident.ok_or_else(|| {
+        Failure::runtime(
+            "this problem is not an incident yet, so it has no alert to mute (not_found)",
+        )
+    })
+}
+
 fn select<'a>(problems: &'a [ProblemRow], name: &str) -> Result<&'a ProblemRow, Failure> {
     let is_named = |problem: &&ProblemRow| {
         let mut paths = problem
@@ -74,9 +83,7 @@ fn select<'a>(problems: &'a [ProblemRow], name: &str) -> Result<&'a ProblemRow, 
             .locks()
             .into_iter()
             .chain(problem.finding.about.path());
-        problem.key.as_str() == name
-            || problem.incident.is_some_and(|id| name.parse() == Ok(id))
-            || paths.any(|path| path.as_str() == name)
+        problem.key.as_str() == name || paths.any(|path| path.as_str() == name)
     };
     let is_current = |problem: &&ProblemRow| {
         problem.state == ProblemState::Open || problem.muted_until.is_some()

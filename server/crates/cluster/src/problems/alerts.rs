@@ -189,7 +189,7 @@ impl Alerts {
             .filter(|incident| incident.seen_at == Some(now))
         {
             let own = by_incident.get(&incident.id).copied();
-            let id = own.or_else(|| self.continue_cooling(incident));
+            let id = own.or_else(|| self.continue_alert(incident));
             if incident.remaining_mute(now).is_none() {
                 self.page(id.unwrap_or(incident.id), incident);
             }
@@ -198,17 +198,17 @@ impl Alerts {
         self.set_states(|alert| alert.next_state(incidents, now));
     }
 
-    /// Gives a new incident the alert of its problem that receivers still consider open.
-    fn continue_cooling(&mut self, incident: &Arc<IncidentRecord>) -> Option<u64> {
+    /// Gives a new incident the alert of its problem that receivers still consider open: one that is cooling, or that of a
+    /// deadlock which has just become a stuck lock again.
+    fn continue_alert(&mut self, incident: &Arc<IncidentRecord>) -> Option<u64> {
         let key = incident.key();
         let alert = self.by_id.values_mut().rfind(|alert| {
-            alert.record.state == AlertState::Cooling
-                && alert.incident.until.is_some()
-                && alert.is_about(&key)
+            alert.ended_at().is_none() && alert.incident.until.is_some() && alert.is_about(&key)
         })?;
 
         Arc::make_mut(&mut alert.record).incident = incident.id;
         alert.incident = incident.clone();
+        self.unsaved.insert(alert.record.id);
         Some(alert.record.id)
     }
 

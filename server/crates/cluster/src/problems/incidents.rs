@@ -283,10 +283,18 @@ impl Incidents {
         self.open.keys().filter_map(|id| self.records.get(id))
     }
 
-    /// A mute also covers the next incidents of the same problem.
+    /// A mute also covers the next incidents of the same problem, and a lock that stays stuck after its deadlock.
     fn inherited_mute(&self, cause: &Cause, now: Timestamp) -> Option<Timestamp> {
         let key = cause.key();
-        let newest = self.records.values().rfind(|record| record.key() == key)?;
+        let is_left_over = |record: &IncidentRecord| {
+            let mut locks = record.finding.deadlocked_locks().into_iter();
+            record.until.is_none() && locks.any(|lock| ProblemKey::of_lock(lock) == key)
+        };
+
+        let newest = self
+            .records
+            .values()
+            .rfind(|record| record.key() == key || is_left_over(record))?;
         newest.remaining_mute(now)
     }
 
@@ -315,8 +323,7 @@ impl Incidents {
             return;
         };
 
-        // Muting a wait does not mute the deadlock behind it.
-        record.muted_until = muted_until;
+        record.muted_until = record.muted_until.max(muted_until);
         record.replace_finding(&cause.finding);
         record.worst_phase = None;
         record.observe(cause);
@@ -409,10 +416,17 @@ impl Incidents {
         });
     }
 
+    /// Also mutes the later incidents of its problem, because the alert of one that flaps has the number of its first.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
-        if let Some(record) = self.records.get_mut(&id) {
+        let key = self.records.get(&id).map(|record| record.key());
+        let same = self
+            .records
+            .range_mut(id..)
+            .filter(|(_, record)| Some(record.key()) == key);
+
+        for (id, record) in same {
             Arc::make_mut(record).muted_until = until;
-            self.unsaved.insert(id);
+            self.unsaved.insert(*id);
             self.version += 1;
         }
     }
@@ -924,7 +938,6 @@ mod tests {
         let mut run = Simulation::new();
         let wait = lock(Severity::Warn);
         run.run(11, std::slice::from_ref(&wait));
-        run.incidents.mute(1, Some(Timestamp(1_000_000)));
 
         let sessions = FindingScope::Sessions(vec![SessionId(1), SessionId(2)]);
         let mut deadlock = finding(FindingCode::Deadlock, Severity::Critical, sessions);
