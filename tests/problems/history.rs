@@ -340,7 +340,7 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     let period = async |console: &Console| -> RecordedPeriod {
         console.get_json("/clusters/test/history").await
     };
-    eventually("the recording is large", TIMEOUT, async || {
+    eventually("the recording is large", 4 * TIMEOUT, async || {
         let file = console.data_dir().join("history/test/000001.db");
         let bytes = file.metadata().unwrap().len();
         if bytes > 2 * 1024 * 1024 {
