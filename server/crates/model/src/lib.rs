@@ -1,50 +1,17 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
-mod applications;
-mod catalog;
-mod client_names;
-mod compare;
-mod consumers;
-mod directory_findings;
-mod estimated_holds;
-mod families;
-mod family_patterns;
-mod findings;
-mod footprint;
-mod holders;
-mod limits;
-mod locations;
-mod lock_candidates;
-mod members;
-mod observations;
-mod out_of_turn;
-mod outline;
+mod judge;
+mod learn;
 mod plan;
-mod private_znodes;
-mod queue_items;
-mod rate_meter;
-mod recipes;
-mod released_holders;
+mod recognize;
 mod revision;
-mod search;
-mod session_report;
 mod state;
-mod thresholds;
 mod tree;
-mod usual_holds;
 pub mod views;
-mod wait_graph;
-mod watch_analysis;
 
-pub use catalog::Catalog;
-pub use compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
-pub use family_patterns::family_pattern;
-pub use findings::left_over_locks;
-pub use footprint::Footprint;
-pub use limits::{HardQuota, RequestLimit};
-pub use locations::ClientAddress;
-pub use members::{DeclarationError, Declarations, DeclaredRecipe};
-pub use outline::{Outline, OutlineBuilder, PendingDirectory};
+pub use judge::findings::left_over_locks;
+pub use learn::released_holders::ReleasedHolder;
+pub use learn::usual_holds::{RecentHolds, UsualHolds};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_reserved, checked_data_warning, deletable_tree, enclosing_lock,
@@ -52,25 +19,32 @@ pub use plan::{
     new_children, plan, plan_following, plan_unreadable_deletion, recipe_directory, size_warning,
     target, unchecked_locks,
 };
-pub use private_znodes::has_unique_name;
-pub use recipes::{
+pub use recognize::catalog::Catalog;
+pub use recognize::family_patterns::family_pattern;
+pub use recognize::footprint::Footprint;
+pub use recognize::members::{DeclarationError, Declarations, DeclaredRecipe};
+pub use recognize::outline::{Outline, OutlineBuilder, PendingDirectory};
+pub use recognize::private_znodes::has_unique_name;
+pub use recognize::recipes::{
     Capability, Evidence, RecipeAction, Software, Subject, built_in_recipes, known_software,
     may_mark_secrets, secrets_marked_by,
 };
-pub use released_holders::ReleasedHolder;
+pub use recognize::roles::Role;
 pub use revision::{
     Departure, Departures, LockRecipe, MissedContenders, MissedCount, PastClaim, RecordedChanges,
     RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
 };
-pub use search::{SearchQuery, SearchQueryError, search};
-pub use session_report::{LockWatches, SessionReport, ZnodeWatches};
+pub use state::locations::ClientAddress;
 pub use state::{ClusterState, RecordedName};
-pub use thresholds::{SeverityLevels, Thresholds};
+pub use tree::compare::{EqualZnodes, ListedZnode, Subtree, compare_trees};
+pub use tree::limits::{HardQuota, RequestLimit};
+pub use tree::session_report::{LockWatches, SessionReport, ZnodeWatches};
+pub use tree::thresholds::{SeverityLevels, Thresholds};
 pub use tree::{
     Coverage, Difference, DifferenceKind, LeaveOut, LeaveOutError, OpenDirectory, Place, PutResult,
     Record, Tree, TreeBuilder, TreeRules, TreeSlot, Znode, diff,
 };
-pub use usual_holds::{RecentHolds, Role, UsualHolds};
+pub use views::search::{SearchQuery, SearchQueryError, search};
 
 fn saturating_u32(number: usize) -> u32 {
     u32::try_from(number).unwrap_or(u32::MAX)

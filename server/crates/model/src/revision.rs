@@ -12,22 +12,22 @@ use zooscope_protocol::{
     ClusterInfo, ClusterStatus, LockKind, Member, RevisionId, SessionId, Timestamp, ZnodePath,
 };
 
-use crate::catalog::Catalog;
-use crate::client_names::ClientNames;
-use crate::findings::Findings;
-use crate::holders::HolderRule;
-use crate::lock_candidates::new_evidence;
-use crate::members::{Declarations, WatchEvidence};
-use crate::observations::Change;
-use crate::out_of_turn::evidence_of_holders;
-use crate::recipes::DetectedLock;
-use crate::released_holders::ReleasedHolder;
-use crate::session_report::SessionReport;
+use crate::judge::findings::Findings;
+use crate::judge::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
+use crate::learn::Change;
+use crate::learn::released_holders::ReleasedHolder;
+use crate::learn::usual_holds::UsualHolds;
+use crate::recognize::catalog::Catalog;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::lock_candidates::new_evidence;
+use crate::recognize::members::{Declarations, WatchEvidence};
+use crate::recognize::recipes::DetectedLock;
 use crate::state::ClusterState;
-use crate::thresholds::Thresholds;
+use crate::state::client_names::ClientNames;
+use crate::state::out_of_turn::evidence_of_holders;
+use crate::tree::session_report::SessionReport;
+use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, LeaveOut, Tree, TreeRules, Znode, diff};
-use crate::usual_holds::UsualHolds;
-use crate::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 use crate::{saturating_u32, set_entry};
 
 mod causes;

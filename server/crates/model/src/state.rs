@@ -15,21 +15,27 @@ use zooscope_protocol::{
     SessionId, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::catalog::Catalog;
-use crate::estimated_holds::{estimated_hold_ms, may_have_estimate};
-use crate::holders::HolderRule;
-use crate::lock_candidates::lock_candidates;
-use crate::members::{Declarations, Directory};
-use crate::observations::{Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
-use crate::queue_items::QueueItems;
-use crate::rate_meter::RateMeter;
-use crate::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
-use crate::released_holders::ReleasedHolder;
-use crate::session_report::SessionReport;
-use crate::thresholds::Thresholds;
+use crate::learn::estimated_holds::{estimated_hold_ms, may_have_estimate};
+use crate::learn::rate_meter::RateMeter;
+use crate::learn::released_holders::ReleasedHolder;
+use crate::learn::usual_holds::{QueueLimit, QueueTime, UsualHold, UsualHolds};
+use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
+use crate::learn::{Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::lock_candidates::lock_candidates;
+use crate::recognize::members::{Declarations, Directory};
+use crate::recognize::queue_items::QueueItems;
+use crate::recognize::recipes::{ApplicationRoots, DetectedLock, DetectedQueue, outer_directory};
+use crate::tree::session_report::SessionReport;
+use crate::tree::thresholds::Thresholds;
 use crate::tree::{LeaveOut, Tree};
-use crate::usual_holds::{QueueLimit, QueueTime, UsualHold, UsualHolds};
-use crate::watch_analysis::{WatchAnalysis, WatchedLock};
+
+pub(crate) mod applications;
+pub(crate) mod client_names;
+pub(crate) mod consumers;
+pub(crate) mod locations;
+pub(crate) mod out_of_turn;
 
 /// The input of plans and views: the tree at one revision, and the locks and queues that were recognised in it.
 #[derive(Debug, Clone, Default)]

@@ -11,10 +11,14 @@ use imbl::ordmap::DiffItem;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
+pub(crate) mod compare;
 mod dates;
 mod left_out;
+pub(crate) mod limits;
 mod restricted;
+pub(crate) mod session_report;
 mod sharing;
+pub(crate) mod thresholds;
 
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
 pub(crate) use left_out::ALWAYS_MIRRORED;

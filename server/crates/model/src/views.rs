@@ -8,7 +8,7 @@ use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
 use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 
-use crate::recipes::DetectedRecipe;
+use crate::recognize::recipes::DetectedRecipe;
 use crate::revision::Revision;
 
 mod applications;
@@ -25,6 +25,7 @@ mod queue_state;
 mod queues;
 mod recipe_trial;
 mod remedies;
+pub(crate) mod search;
 mod sessions;
 mod statistics;
 mod stuck;
@@ -116,14 +117,14 @@ pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
 
 /// Excludes elections.
 pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
-    crate::findings::contended_locks(revision).map(|(path, _)| path)
+    crate::judge::findings::contended_locks(revision).map(|(path, _)| path)
 }
 
 /// The waiters of all [contended locks](contended_locks), each with its lock. At most 50,000 for one lock.
 pub fn blocked_waiters(revision: &Revision) -> impl Iterator<Item = (&ZnodePath, Member)> {
     const MAX_WAITERS: usize = 50_000;
 
-    crate::findings::contended_locks(revision).flat_map(|(path, lock)| {
+    crate::judge::findings::contended_locks(revision).flat_map(|(path, lock)| {
         let directory = revision.directory(path);
         let waiters = directory.map(|directory| lock.rule.waiters(&directory, MAX_WAITERS));
         waiters
@@ -137,7 +138,7 @@ pub fn blocked_waiters(revision: &Revision) -> impl Iterator<Item = (&ZnodePath,
 pub fn blocked_waiter(revision: &Revision, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
     let (lock_path, lock, member) = revision.contender(path)?;
     let waits = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-    (waits && crate::findings::changes_hands(revision, &lock_path, lock))
+    (waits && crate::judge::findings::changes_hands(revision, &lock_path, lock))
         .then_some((lock_path, member))
 }
 

@@ -8,7 +8,7 @@ use zooscope_protocol::fact::{FactPath, NameSources};
 use zooscope_protocol::{Refusal, SessionId, Stat, Target, ZnodePath};
 
 use super::left_out::check_mirrored;
-use crate::recipes::DetectedRecipe;
+use crate::recognize::recipes::DetectedRecipe;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;

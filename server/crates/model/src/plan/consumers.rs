@@ -5,8 +5,8 @@ use zooscope_protocol::{QueueKind, Step, ZnodePath};
 
 use super::items::queue_with_items;
 use super::protection::recipe_directory;
-use crate::members::MemberKind;
-use crate::recipes::DetectedQueue;
+use crate::recognize::members::MemberKind;
+use crate::recognize::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 

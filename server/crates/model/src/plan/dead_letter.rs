@@ -11,7 +11,7 @@ use super::draft::Draft;
 use super::items::{QueuedItem, TakenPolicy, check_allowed, check_size, not_item};
 use super::left_out::check_mirrored;
 use super::protection::{check_new_child, check_reserved};
-use crate::members::{DEAD_LETTER_PREFIX, is_uuid};
+use crate::recognize::members::{DEAD_LETTER_PREFIX, is_uuid};
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};

@@ -4,9 +4,9 @@ use zooscope_protocol::action::{Effect, NamedLock};
 use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{LockKind, LockMode, Member};
 
-use crate::holders::blocks;
 use crate::plan::holder::LockMember;
-use crate::recipes::DetectedLock;
+use crate::recognize::holders::blocks;
+use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 

@@ -17,12 +17,12 @@ use super::checks::{
     check_actions_on, check_readable, check_unprotected, expected_znode, identity_guards,
 };
 use super::draft::Draft;
-use crate::directory_findings::{BlockingChild, blocking_child};
-use crate::members::INNER_LOCK_SUFFIX;
-use crate::recipes::{DetectedLock, IdentityPin, outer_directory};
+use crate::learn::watch_analysis::HolderCheck;
+use crate::recognize::directory_findings::{BlockingChild, blocking_child};
+use crate::recognize::members::INNER_LOCK_SUFFIX;
+use crate::recognize::recipes::{DetectedLock, IdentityPin, outer_directory};
 use crate::state::ClusterState;
 use crate::tree::Znode;
-use crate::watch_analysis::HolderCheck;
 
 /// A contender with its lock.
 pub(super) struct LockMember<'a> {

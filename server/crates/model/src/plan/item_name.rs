@@ -5,8 +5,8 @@ use zooscope_protocol::action::{Due, Put, Warning};
 use zooscope_protocol::{QueueKind, Refusal, Timestamp, ZnodePath};
 
 use super::items::{QueuedItem, not_item};
-use crate::members::{DELAY_QUEUE_TIMES, MemberKind};
-use crate::recipes::DetectedQueue;
+use crate::recognize::members::{DELAY_QUEUE_TIMES, MemberKind};
+use crate::recognize::recipes::DetectedQueue;
 
 pub(super) enum NewName {
     /// A prefix, to which ZooKeeper appends a number.

@@ -9,8 +9,8 @@ use super::checks::{
 };
 use super::draft::Draft;
 use super::left_out::check_mirrored;
-use crate::queue_items::QueueItems;
-use crate::recipes::DetectedQueue;
+use crate::recognize::queue_items::QueueItems;
+use crate::recognize::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 

@@ -5,8 +5,8 @@ use std::iter::successors;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::{Refusal, Step, ZnodePath};
 
-use crate::members::{INNER_LOCK_SUFFIX, sequence};
-use crate::recipes::{PARTS, counterparts};
+use crate::recognize::members::{INNER_LOCK_SUFFIX, sequence};
+use crate::recognize::recipes::{PARTS, counterparts};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 

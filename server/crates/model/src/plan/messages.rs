@@ -6,7 +6,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::{ItemMessages, Warning};
 
 use super::items::queue_with_items;
-use crate::queue_items::message_count;
+use crate::recognize::queue_items::message_count;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 

@@ -12,8 +12,8 @@ use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 use super::checks::check_actions_on;
 use super::holder::is_in_inner_lock;
 use super::left_out::{check_mirrored, check_parts};
-use crate::members::LOCK_PATH_SUFFIXES;
-use crate::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
+use crate::recognize::members::LOCK_PATH_SUFFIXES;
+use crate::recognize::recipes::{DetectedLock, DetectedQueue, DetectedRecipe, outer_directory};
 use crate::state::ClusterState;
 
 #[derive(Clone, Copy)]

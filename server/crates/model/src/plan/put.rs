@@ -8,7 +8,7 @@ use zooscope_protocol::{Bytes, Item, QueueKind, Refusal, Step};
 use super::draft::Draft;
 use super::item_name;
 use super::items::check_allowed;
-use crate::members::MemberKind;
+use crate::recognize::members::MemberKind;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 

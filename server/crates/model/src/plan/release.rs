@@ -10,12 +10,12 @@ use super::checks::current_znode;
 use super::draft::Draft;
 use super::fix::fix_first;
 use super::holder::LockMember;
-use crate::holders::HolderRule;
+use crate::learn::watch_analysis::HolderCheck;
 use crate::plan::handover::lock_effects;
-use crate::recipes::OldHolder;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::recipes::OldHolder;
 use crate::saturating_u32;
 use crate::state::ClusterState;
-use crate::watch_analysis::HolderCheck;
 
 pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;

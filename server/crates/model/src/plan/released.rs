@@ -2,7 +2,7 @@
 
 use zooscope_protocol::{Action, LockKind, MemberState, Plan, Timestamp};
 
-use crate::released_holders::ReleasedHolder;
+use crate::learn::released_holders::ReleasedHolder;
 use crate::state::ClusterState;
 
 impl ReleasedHolder {

@@ -12,7 +12,7 @@ use super::checks::{
 };
 use super::draft::Draft;
 use super::protection::{check_change, check_new_child, check_reserved};
-use crate::holders::HolderRule;
+use crate::recognize::holders::HolderRule;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};

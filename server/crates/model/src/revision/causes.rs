@@ -16,9 +16,9 @@ use zooscope_protocol::{
 };
 
 use super::Revision;
-use crate::family_patterns::family_pattern;
-use crate::findings::changes_hands;
-use crate::observations::ObservedSymptom;
+use crate::judge::findings::changes_hands;
+use crate::learn::ObservedSymptom;
+use crate::recognize::family_patterns::family_pattern;
 
 #[derive(Debug, Default)]
 pub(crate) struct Causes {

@@ -5,10 +5,10 @@ use std::collections::{BTreeMap, VecDeque};
 use zooscope_protocol::{Item, Member, Timestamp, ZnodePath, Zxid};
 
 use super::Revision;
-use crate::consumers::item_name;
-use crate::observations::{ReturningItem, ZnodeId};
-use crate::recipes::{DetectedQueue, outer_directory};
+use crate::learn::{ReturningItem, ZnodeId};
+use crate::recognize::recipes::{DetectedQueue, outer_directory};
 use crate::saturating_u32;
+use crate::state::consumers::item_name;
 use crate::tree::{Znode, diff, names_by_parent};
 
 const MAX_CLAIMS_PER_ITEM: usize = 10;

@@ -3,7 +3,7 @@
 use zooscope_protocol::{LockKind, MemberState, SessionId, Timestamp, ZnodePath};
 
 use super::Revision;
-use crate::consumers::LONG_HOLD_MS;
+use crate::state::consumers::LONG_HOLD_MS;
 
 impl Revision {
     /// The session of the first holder of each followed lock, and of each long claim. Linear in the number of held locks and claims.

@@ -8,8 +8,8 @@ use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
 use super::{Revision, ZnodeChange};
-use crate::holders::HolderRule;
-use crate::recipes::outer_directory;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::recipes::outer_directory;
 use crate::saturating_u32;
 use crate::tree::Znode;
 

@@ -15,15 +15,15 @@ use zooscope_protocol::{
 };
 
 use super::Revision;
-use crate::catalog::Catalog;
-use crate::holders::HolderRule;
-use crate::members::Declarations;
-use crate::observations::{FailedAttempts, Observations, StalledWaiter, Tenure};
-use crate::recipes::{DetectedLock, outer_directory};
-use crate::session_report::SessionReport;
+use crate::learn::usual_holds::UsualHolds;
+use crate::learn::{FailedAttempts, Observations, StalledWaiter, Tenure};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::Declarations;
+use crate::recognize::recipes::{DetectedLock, outer_directory};
 use crate::state::{ClusterState, RecordedName};
+use crate::tree::session_report::SessionReport;
 use crate::tree::{Record, Tree, Znode, diff};
-use crate::usual_holds::UsualHolds;
 
 /// The directory of a lock, a child of it, a claim, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
 use super::Revision;
-use crate::observations::Vacancy;
+use crate::learn::Vacancy;
 use crate::tree::Znode;
 
 /// Limits the memory if an application holds an election for each piece of work.

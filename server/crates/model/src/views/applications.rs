@@ -16,11 +16,11 @@ use zooscope_protocol::{Finding, LockKind, SessionId, Timestamp, ZnodePath};
 use super::Query;
 use super::locks::lock;
 use super::queues::{all_queues, queue};
-use crate::applications::{Applications, DetectedApplication};
-use crate::members::{MemberKind, address_in, decode_identity};
-use crate::recipes::Mode;
+use crate::recognize::members::{MemberKind, address_in, decode_identity};
+use crate::recognize::recipes::Mode;
 use crate::revision::Revision;
 use crate::saturating_u32;
+use crate::state::applications::{Applications, DetectedApplication};
 
 /// What a revision has in one application.
 #[derive(Default)]

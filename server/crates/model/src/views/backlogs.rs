@@ -5,7 +5,7 @@ use zooscope_protocol::{
 };
 
 use super::queue_state::fault_state;
-use crate::recipes::Symptom;
+use crate::recognize::recipes::Symptom;
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::Znode;

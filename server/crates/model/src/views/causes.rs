@@ -12,9 +12,9 @@ use zooscope_protocol::{
 };
 
 use super::{Query, deadlocks, protection};
+use crate::learn::released_holders::ReleasedHolder;
 use crate::plan::{assess, fixes, is_item_away, plan_following, target};
-use crate::queue_items::item_data;
-use crate::released_holders::ReleasedHolder;
+use crate::recognize::queue_items::item_data;
 use crate::revision::{Group, Revision};
 
 const MAX_HOLDERS: usize = 8;

@@ -9,8 +9,8 @@ use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
 use super::Query;
 use super::locks::{lock, matching_locks, summary};
-use crate::families::Family;
-use crate::family_patterns::family_pattern;
+use crate::learn::families::Family;
+use crate::recognize::family_patterns::family_pattern;
 use crate::revision::Revision;
 use crate::saturating_u32;
 

@@ -8,7 +8,7 @@ use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{FindingList, FindingsQuery, SeveritiesQuery};
 
 use super::{Query, all_findings};
-use crate::findings::finding_counts;
+use crate::judge::findings::finding_counts;
 use crate::revision::Revision;
 use crate::saturating_u32;
 

@@ -7,9 +7,9 @@ use zooscope_protocol::ensemble::ClientHosts;
 use zooscope_protocol::redact::Reader;
 
 use super::Query;
-use crate::applications::Applications;
-use crate::members::address_in;
+use crate::recognize::members::address_in;
 use crate::revision::Revision;
+use crate::state::applications::Applications;
 
 const MAX_NAMES: usize = 3;
 const MAX_SESSIONS_PER_HOST: usize = 20;

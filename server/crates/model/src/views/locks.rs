@@ -15,11 +15,11 @@ use zooscope_protocol::{
 
 use super::list::{ListPosition, page};
 use super::{Query, protection, remedies};
-use crate::directory_findings::lock_finding;
-use crate::findings::changes_hands;
-use crate::holders::HolderRule;
-use crate::members::Directory;
-use crate::recipes::DetectedLock;
+use crate::judge::findings::changes_hands;
+use crate::recognize::directory_findings::lock_finding;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::Directory;
+use crate::recognize::recipes::DetectedLock;
 use crate::revision::Revision;
 
 impl Query for LocksQuery<'_> {

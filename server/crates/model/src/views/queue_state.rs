@@ -4,11 +4,11 @@ use zooscope_protocol::{
     Finding, FindingCode, FindingFact, QueueKind, QueueState, Severity, ZnodePath,
 };
 
-use crate::members::MemberKind;
-use crate::observations::{BacklogTrend, QueueFlow};
-use crate::recipes::DetectedQueue;
+use crate::learn::usual_holds::QueueTime;
+use crate::learn::{BacklogTrend, QueueFlow};
+use crate::recognize::members::MemberKind;
+use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
-use crate::usual_holds::QueueTime;
 
 /// The findings that decide a state, each from a severity on. The first that applies wins.
 const FAULTS: [(FindingCode, Severity, QueueState); 7] = [

@@ -13,11 +13,11 @@ use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
 use super::list::{ListPosition, page};
 use super::queue_state::verdict;
 use super::remedies::claim_remedies;
-use crate::consumers::item_name;
-use crate::queue_items::QueueItems;
-use crate::recipes::DetectedQueue;
+use crate::recognize::queue_items::QueueItems;
+use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
 use crate::saturating_u32;
+use crate::state::consumers::item_name;
 use crate::tree::{Name, Tree, Znode};
 
 impl Query for QueuesQuery<'_> {

@@ -9,10 +9,10 @@ use zooscope_protocol::redact::{Reader, Redact};
 
 use super::Query;
 use super::znodes::recipe;
-use crate::members::{
+use crate::recognize::members::{
     DeclarationError, Declarations, DeclaredRecipe, Directory, MemberIndex, MemberIndexes,
 };
-use crate::recipes::{Detection, detect};
+use crate::recognize::recipes::{Detection, detect};
 use crate::revision::Revision;
 use crate::{saturating_u32, set_entry};
 

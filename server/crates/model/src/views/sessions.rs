@@ -14,7 +14,7 @@ use zooscope_protocol::{
 };
 
 use super::{Query, stuck};
-use crate::released_holders::ReleasedHolder;
+use crate::learn::released_holders::ReleasedHolder;
 use crate::revision::Revision;
 use crate::saturating_u32;
 

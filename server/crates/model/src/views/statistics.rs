@@ -7,7 +7,7 @@ use zooscope_protocol::{LockKind, Timestamp};
 
 use super::Query;
 use super::queues::{all_queues, item_count};
-use crate::findings::contended_locks;
+use crate::judge::findings::contended_locks;
 use crate::revision::Revision;
 use crate::saturating_u32;
 

@@ -6,8 +6,8 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Query;
 use crate::revision::Revision;
-use crate::search::{SearchQuery, search};
 use crate::tree::{Record, Tree};
+use crate::views::search::{SearchQuery, search};
 
 /// All znodes, shared with the revision.
 #[derive(Debug, Clone, Copy)]

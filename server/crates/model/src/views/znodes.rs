@@ -11,7 +11,7 @@ use zooscope_protocol::{Bytes, Child, ChildRange, LeftOut, Node, RecipeNames, Zn
 use super::Query;
 use super::locks::has_lease_ended;
 use super::queues::visible_depth;
-use crate::recipes::{DetectedRecipe, outer_directory};
+use crate::recognize::recipes::{DetectedRecipe, outer_directory};
 use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::tree::Znode;

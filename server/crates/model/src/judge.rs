@@ -1,0 +1,4 @@
+//! The last step to a verdict: compares the state of each lock and queue with its limits, and gives the findings.
+
+pub(crate) mod findings;
+pub(crate) mod wait_graph;

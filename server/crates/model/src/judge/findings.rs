@@ -1,0 +1,260 @@
+//! Problems, each as a fact with its evidence.
+//!
+//! Findings that depend only on one directory are stored in the catalogue. The checks here need the time or the servers' reports. They
+//! examine contended locks and queues, never every member of a healthy lock. The facts contain start times, not durations, so that they
+//! do not change every second.
+
+use std::cmp::Reverse;
+use std::collections::BTreeMap;
+
+use zooscope_protocol::finding::deadlocks::{LeakedContender, SelfWait};
+use zooscope_protocol::finding::directories::{LeftOverDirectories, SequenceEnd};
+use zooscope_protocol::finding::ensemble::ZxidWentBack;
+use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
+
+use zooscope_protocol::{Finding, FindingScope, LockKind, Rollback, Severity, ZnodePath};
+
+use crate::judge::wait_graph::WaitAnalysis;
+use crate::recognize::catalog::is_left_over;
+use crate::recognize::family_patterns::family_pattern;
+use crate::state::ClusterState;
+use crate::tree::Znode;
+
+mod applications;
+mod leaders;
+mod libraries;
+mod locks;
+mod queues;
+mod semaphores;
+mod sizes;
+mod two_holders;
+mod watches;
+
+pub(crate) use locks::{changes_hands, contended_locks};
+
+/// Adds the findings that it detects. Their order does not matter, because they are sorted afterwards.
+type Check = fn(&ClusterState, &mut Vec<Finding>);
+
+const CHECKS: &[&[Check]] = &[
+    applications::CHECKS,
+    leaders::CHECKS,
+    libraries::CHECKS,
+    locks::CHECKS,
+    queues::CHECKS,
+    semaphores::CHECKS,
+    sizes::CHECKS,
+    two_holders::CHECKS,
+    watches::CHECKS,
+    &[left_over_directories, rollback],
+];
+
+/// The findings of one directory are made without the names and addresses of sessions, which are known only here.
+fn name_client(state: &ClusterState, finding: &mut Finding) {
+    let client = || {
+        let (.., member) = state.contender(finding.members.first()?)?;
+        Some(state.client(&member))
+    };
+
+    let fact = match finding.statement.fact() {
+        Some(FindingFact::SelfWait(fact)) => FindingFact::from(SelfWait {
+            client: client(),
+            ..fact.clone()
+        }),
+        Some(FindingFact::LeakedContender(fact)) => FindingFact::from(LeakedContender {
+            client: client(),
+            ..fact.clone()
+        }),
+        _ => return,
+    };
+    finding.statement = fact.into();
+}
+
+/// All findings, the worst first.
+#[derive(Debug, Default)]
+pub(crate) struct Findings {
+    pub(crate) all: Vec<Finding>,
+    by_path: BTreeMap<ZnodePath, Vec<usize>>,
+}
+
+impl Findings {
+    pub(crate) fn of(state: &ClusterState, waits: &WaitAnalysis) -> Self {
+        let locks = state.catalog.locks.values().flat_map(|lock| &lock.findings);
+        let queues = state
+            .catalog
+            .queues
+            .values()
+            .flat_map(|queue| &queue.findings);
+
+        let samples = state
+            .queue_samples
+            .values()
+            .flat_map(|queue| &queue.findings);
+        let mut all: Vec<Finding> = locks.chain(queues).chain(samples).cloned().collect();
+        let directories = state.catalog.directories.findings();
+        all.extend(directories.map(|(path, finding)| directory_finding(state, path, finding)));
+        all.extend(waits.deadlock_findings(state));
+
+        for check in CHECKS.iter().copied().flatten() {
+            check(state, &mut all);
+        }
+
+        for finding in &mut all {
+            name_client(state, finding);
+            let notes = state.declarations().notes(finding.paths());
+            finding.note = notes.into_iter().next().map(Box::new);
+        }
+
+        all.sort_by(|a, b| {
+            let worst_first = b.severity.cmp(&a.severity);
+            worst_first.then_with(|| {
+                (a.code(), &a.about, &a.members).cmp(&(b.code(), &b.about, &b.members))
+            })
+        });
+
+        let mut by_path: BTreeMap<ZnodePath, Vec<usize>> = BTreeMap::new();
+        for (index, finding) in all.iter().enumerate() {
+            if let Some(path) = finding.about.path() {
+                by_path.entry(path.clone()).or_default().push(index);
+            }
+        }
+        Self { all, by_path }
+    }
+
+    pub(crate) fn at(&self, path: &ZnodePath) -> Vec<Finding> {
+        let indexes = self.by_path.get(path).into_iter().flatten();
+        indexes.map(|index| self.all[*index].clone()).collect()
+    }
+}
+
+/// The number of findings of each code, the worst code first.
+pub(crate) fn finding_counts<'a>(
+    findings: impl IntoIterator<Item = &'a Finding>,
+) -> Vec<FindingCount> {
+    let mut counts: BTreeMap<FindingCode, FindingCount> = BTreeMap::new();
+    for finding in findings {
+        let count = counts.entry(finding.code()).or_insert(FindingCount {
+            code: finding.code(),
+            severity: finding.severity,
+            count: 0,
+        });
+        count.severity = count.severity.max(finding.severity);
+        count.count += 1;
+    }
+
+    let mut counts: Vec<FindingCount> = counts.into_values().collect();
+    counts.sort_by_key(|count| (Reverse(count.severity), Reverse(count.count)));
+    counts
+}
+
+/// A finding about the directory of a lock or queue belongs to that lock or queue.
+fn directory_scope(state: &ClusterState, path: &ZnodePath) -> FindingScope {
+    if state.lock(path).is_some() {
+        FindingScope::Lock(path.clone())
+    } else if state.queue(path).is_some() {
+        FindingScope::Queue(path.clone())
+    } else {
+        FindingScope::Directory(path.clone())
+    }
+}
+
+/// Assigns the finding of a directory to its lock or queue.
+fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) -> Finding {
+    let mut finding = finding.clone();
+    finding.about = directory_scope(state, path);
+
+    if let Some(&FindingFact::SequenceEnd(SequenceEnd { next, last, .. })) =
+        finding.statement.fact()
+        && let Some(lock) = state.lock(path)
+        && matches!(lock.kind, LockKind::Mutex | LockKind::Election)
+        && next == last
+        && lock.counts.held_by > 1
+    {
+        let holder_count = lock.counts.held_by;
+        finding.statement = FindingFact::from(SequenceEnd {
+            next,
+            last,
+            holder_count,
+        })
+        .into();
+    }
+
+    finding
+}
+
+/// A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone
+/// (observed with 3.9.5).
+fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
+    let Some(Rollback { at, from, to }) = state.info.rollback else {
+        return;
+    };
+
+    let fact = ZxidWentBack { at, from, to };
+    let scope = FindingScope::Directory(ZnodePath::root());
+    found.push(Finding::new(fact, Severity::Critical, scope, Vec::new()));
+}
+
+/// Directories of unused locks. There is one finding for each parent.
+fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
+    const MIN_DIRECTORIES: u32 = 50;
+    const MAX_SCANNED: usize = 256;
+
+    let parents = state.catalog.directories.left_over.iter();
+    for (path, count) in parents.filter(|(_, count)| **count >= MIN_DIRECTORIES) {
+        let Some((example, first)) = unused_locks(state, path, MAX_SCANNED).next() else {
+            continue;
+        };
+
+        let fact = LeftOverDirectories {
+            count: *count,
+            example: (&example).into(),
+            created: first.stat().ctime,
+        };
+        let scope = FindingScope::Directory(path.clone());
+        found.push(Finding::new(fact, Severity::Info, scope, vec![example]));
+    }
+}
+
+/// The children of `parent` that are empty directories of locks, and are known to be unchanged for the threshold.
+pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
+    let unused = unused_locks(state, parent, usize::MAX);
+    unused.map(|(path, _)| path).collect()
+}
+
+fn unused_locks<'a>(
+    state: &'a ClusterState,
+    parent: &'a ZnodePath,
+    max_scanned: usize,
+) -> impl Iterator<Item = (ZnodePath, &'a Znode)> {
+    let last_old = state.observations.zxid_ages.last_old(state.at);
+    let is_unused = move |znode: &Znode| {
+        let last_change = znode
+            .last_child_change()
+            .map(|pzxid| pzxid.max(znode.stat().mzxid));
+        let is_old = last_change
+            .zip(last_old)
+            .is_some_and(|(last, old)| last <= old);
+
+        // kazoo's semaphore keeps its number of leases in the data.
+        is_old && is_left_over(znode) && znode.stat().data_length == 0
+    };
+
+    let children = state.tree.get(parent).into_iter().flat_map(Znode::children);
+    children
+        .take(max_scanned)
+        .filter(move |(_, child)| is_unused(child))
+        .filter_map(|(name, child)| Some((parent.child(name).ok()?, child)))
+        .filter(|(path, _)| is_in_family_of_locks(state, path))
+}
+
+/// Whether the console has seen a lock at this path or in its family. An empty queue or group looks the same as an unused lock.
+fn is_in_family_of_locks(state: &ClusterState, path: &ZnodePath) -> bool {
+    let families = &state.observations.families.by_pattern;
+    let of_family = || Some(families.get(&family_pattern(path))?.example.as_ref());
+    let kind = state.lock(path).or_else(of_family).map(|lock| lock.kind);
+
+    state.queue(path).is_none()
+        && matches!(
+            kind,
+            Some(LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore)
+        )
+}

@@ -1,0 +1,80 @@
+//! Leaders that change all the time or have no successor, and released leaders and holders that may still be at work.
+
+use zooscope_protocol::fact::Client;
+use zooscope_protocol::finding::holders::{LeaderExpired, LeaderFlapping, ReleasedHolderAlive};
+use zooscope_protocol::{Finding, FindingScope, Severity};
+
+use super::Check;
+use crate::recognize::directory_findings::lock_finding;
+use crate::state::ClusterState;
+
+pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_expired, leader_flapping];
+
+fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, vacancy) in &state.observations.vacancies {
+        let is_due = state.seconds_since(vacancy.since) >= state.thresholds.waiting.warn;
+        if !vacancy.has_expired || !is_due {
+            continue;
+        }
+
+        let fact = LeaderExpired {
+            leader: vacancy.leader.clone(),
+            since: vacancy.since,
+        };
+        let members = vec![vacancy.znode.clone()];
+        found.push(lock_finding(path, fact, Severity::Warn, members));
+    }
+}
+
+fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
+    let threshold = state.thresholds.leader_changes.max(1);
+
+    for (path, terms) in &state.observations.short_terms {
+        // Between two terms the election may have no znode.
+        let is_election = state
+            .lock(path)
+            .is_none_or(|lock| state.is_election(path, lock));
+        if terms.count < threshold || !is_election {
+            continue;
+        }
+
+        let mut symptoms = state.observations.symptoms_at(path);
+        if symptoms.any(|observed| observed.explains(terms, &state.tree)) {
+            continue;
+        }
+
+        let fact = LeaderFlapping {
+            min_terms: terms.count - terms.count % threshold,
+            since: terms.since,
+        };
+        found.push(lock_finding(path, fact, Severity::Warn, Vec::new()));
+    }
+}
+
+/// Its scope is the directory, so that it is a problem of its own: the release has ended the problem of the lock.
+fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
+    for holder in state.released_holders.iter() {
+        let fact = ReleasedHolderAlive {
+            lock: (&holder.lock).into(),
+            kind: holder.kind,
+            holder: Client::new(&holder.znode, holder.name.as_deref(), Some(holder.session))
+                .with_name_sources(holder.name_sources.clone())
+                .with_address(holder.address.as_deref()),
+            released: holder.released,
+            is_confirmed: holder.is_listed || state.owns_znodes(holder.session),
+            has_reacquired: holder.has_reacquired,
+        };
+        let severity = match holder.has_reacquired {
+            true => Severity::Info,
+            false => Severity::Warn,
+        };
+
+        let scope = FindingScope::Directory(holder.lock.clone());
+        found.push(Finding::new(
+            fact,
+            severity,
+            scope,
+            vec![holder.znode.clone()],
+        ));
+    }
+}

@@ -1,0 +1,456 @@
+//! Stalled and growing queues, items that are taken for too long, and poison items.
+
+use zooscope_protocol::finding::Period;
+use zooscope_protocol::finding::items::{
+    ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
+    TakenLong,
+};
+use zooscope_protocol::finding::queues::{NoConsumer, QueueGrows, StuckHead};
+use zooscope_protocol::{
+    ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
+    Timestamp, ZnodePath,
+};
+
+use super::Check;
+use crate::learn::usual_holds::QueueTime;
+use crate::learn::{QueueFlow, ReturningItem};
+use crate::recognize::catalog::list_bytes;
+use crate::recognize::members::MemberKind;
+use crate::recognize::recipes::{DetectedQueue, TakenItems, counterparts};
+use crate::saturating_u32;
+use crate::state::ClusterState;
+use crate::tree::Znode;
+
+pub(super) const CHECKS: &[Check] = &[
+    orphaned_claim,
+    no_consumer,
+    stuck_head,
+    queue_grows,
+    taken_long,
+    poison_loop,
+];
+
+/// The maximum number of items that are reported for one queue.
+const MAX_REPORTED: usize = 16;
+
+fn queue_finding(
+    queue: &ZnodePath,
+    fact: impl Into<FindingFact>,
+    severity: Severity,
+    members: Vec<ZnodePath>,
+) -> Finding {
+    Finding::new(fact, severity, FindingScope::Queue(queue.clone()), members)
+}
+
+/// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
+fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
+    const GRACE_PERIOD_MS: u64 = 5_000;
+
+    for (path, orphans) in &state.observations.orphans {
+        let old = orphans
+            .iter()
+            .filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
+        let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
+        let Some(first) = old.first() else { continue };
+
+        let fact = OrphanedClaim {
+            count: saturating_u32(old.len()),
+            example: first.into(),
+        };
+        found.push(queue_finding(path, fact, Severity::Warn, old));
+    }
+}
+
+/// The queues with items that consumers should take.
+fn queues_with_work(
+    state: &ClusterState,
+) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue, &QueueFlow)> {
+    let queues = state.catalog.queues.iter().filter(|(_, queue)| {
+        // Dead letters are meant to stay. ClickHouse's log of DDL is read by every host and cleared later.
+        queue.depth > 0
+            && queue.kind != QueueKind::DeadLetter
+            && queue.item_kind != MemberKind::ClickhouseQuery
+    });
+
+    queues.filter_map(|(path, queue)| {
+        Some((
+            path,
+            queue.as_ref(),
+            state.observations.flows.get(path)?.as_ref(),
+        ))
+    })
+}
+
+/// The first item, if it has been available for longer than the threshold.
+fn first_due(state: &ClusterState, queue: &DetectedQueue) -> Option<Item> {
+    let first = state.items(queue)?.first()?;
+    let is_due = first
+        .not_before
+        .is_none_or(|time| is_past_threshold(state, time));
+    is_due.then_some(first)
+}
+
+fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
+    state.seconds_since(since) >= state.thresholds.queue
+}
+
+/// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
+fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
+    // The entries of a purged log also leave in order, but without a rhythm.
+    let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
+        && state.queue_limit(path, QueueTime::Pause).is_learned;
+
+    match queue.recipe.protection() {
+        // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
+        Some(_)
+            if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
+        {
+            Severity::Warn
+        }
+        Some(_) => Severity::Info,
+        None if has_shown_consumers => Severity::Warn,
+        None if matches!(
+            queue.item_kind,
+            MemberKind::NumberedItem | MemberKind::Sequential
+        ) =>
+        {
+            Severity::Info
+        }
+        None => Severity::Warn,
+    }
+}
+
+/// A consumer may then be working on the first item, unseen.
+fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
+    let mut candidates = queue
+        .claims
+        .clone()
+        .into_iter()
+        .chain(counterparts(&queue.items));
+    candidates.any(|path| {
+        state.tree.get(&path).is_some_and(Znode::is_partial)
+            || state.leave_out.top_above(&path).is_some()
+    })
+}
+
+/// Whether its application is stopped, or has only just started. A Solr node can leave its last message behind (observed with 9.10.1).
+fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
+    let is_new =
+        |member: &&Znode| state.seconds_since(member.stat().ctime) < state.thresholds.waiting.warn;
+
+    let applications = &state.catalog.applications;
+    let members = applications.possible_consumers(&state.tree, queue);
+    members.is_some_and(|members| members.iter().all(is_new))
+}
+
+/// When the present pause began, if it is overdue and there is no sign of a consumer.
+fn stopped_since(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+) -> Option<Timestamp> {
+    let flow = state.observations.flows.get(path)?;
+    let since = flow.rhythm.pause?.since;
+    let is_overdue = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
+    if !is_overdue || flow.has_just_moved(queue, &state.tree) {
+        return None;
+    }
+
+    let is_consumed =
+        queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
+    let is_retried = state
+        .observations
+        .returning_items
+        .get(path)
+        .is_some_and(|items| {
+            items
+                .returning(state.thresholds.returns, state.at)
+                .any(|item| item.is_still_claimed(state.at))
+        });
+    let may_have_consumer = is_consumed
+        || is_retried
+        || has_left_out_claims(state, queue)
+        || waits_for_start(state, path);
+    (!may_have_consumer).then_some(since)
+}
+
+/// Without a known rhythm, a long claim or pause may be normal for the queue.
+fn can_be_critical(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    time: QueueTime,
+) -> bool {
+    stall_severity(state, path, queue) == Severity::Warn && state.queue_limit(path, time).is_learned
+}
+
+fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue, flow) in queues_with_work(state) {
+        let Some(since) = stopped_since(state, path, queue) else {
+            continue;
+        };
+        let Some(item) = state.items(queue).and_then(|items| items.first()) else {
+            continue;
+        };
+
+        let fact = NoConsumer {
+            since,
+            first_item: (&item.path).into(),
+            created: item.created,
+            protection: queue.recipe.protection(),
+        };
+
+        // After a long claim, the next consumer needs a moment to take the returned item.
+        let was_just_claimed = flow
+            .rhythm
+            .last_claim
+            .is_some_and(|at| at.millis_until(state.at) < state.thresholds.min_overdue_ms());
+        let has_lasted =
+            flow.rhythm.pause_ms() / 1_000 >= state.thresholds.queue && !was_just_claimed;
+        let severity = if has_lasted && can_be_critical(state, path, queue, QueueTime::Pause) {
+            Severity::Critical
+        } else {
+            stall_severity(state, path, queue)
+        };
+        found.push(queue_finding(path, fact, severity, vec![item.path]));
+    }
+}
+
+fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue, flow) in queues_with_work(state) {
+        // The next batch may take it.
+        let limit_ms = state.queue_limit(path, QueueTime::Pause).ms;
+        let since = flow
+            .head_passed_over()
+            .filter(|since| since.millis_until(state.at) >= limit_ms)
+            .filter(|since| is_past_threshold(state, *since))
+            .filter(|_| !has_left_out_claims(state, queue));
+        let Some(since) = since else { continue };
+        // An item that a consumer has taken leaves when it is done.
+        let Some(item) = first_due(state, queue).filter(|item| item.taken_by.is_none()) else {
+            continue;
+        };
+
+        let fact = StuckHead {
+            item: (&item.path).into(),
+            since,
+            protection: queue.recipe.protection(),
+        };
+        let severity = stall_severity(state, path, queue);
+        found.push(queue_finding(path, fact, severity, vec![item.path]));
+    }
+}
+
+fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue, flow) in queues_with_work(state) {
+        let Some((first, last)) = flow.growth.steady() else {
+            continue;
+        };
+
+        if flow.is_working_off(last, &state.thresholds) {
+            continue;
+        }
+
+        // A stalled queue has findings of its own, and items that are not due yet are no backlog.
+        let is_stalled = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
+        if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
+            continue;
+        }
+
+        let fact = QueueGrows {
+            since: first.at,
+            until: last.at,
+            added: last.created.wrapping_sub(first.created),
+            removed: last.deleted.wrapping_sub(first.deleted),
+            protection: queue.recipe.protection(),
+        };
+        found.push(queue_finding(
+            path,
+            fact,
+            stall_severity(state, path, queue),
+            Vec::new(),
+        ));
+    }
+}
+
+/// Items that are taken for too long, or by a session without a connection.
+fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue) in state
+        .catalog
+        .queues
+        .iter()
+        .filter(|(_, queue)| queue.taken_items.in_flight > Some(0))
+        // Builds take hours, and the lock of an item has findings of its own.
+        .filter(|(_, queue)| queue.item_kind.item_locks().is_none())
+    {
+        let Some(items) = state.items(queue) else {
+            continue;
+        };
+
+        let limit_ms = state.queue_limit(path, QueueTime::Claim).ms;
+        let is_long = |since: Timestamp| since.millis_until(state.at) >= limit_ms;
+
+        // All items are examined only if one of them is taken for too long.
+        let has_long = queue.taken_items.since.is_some_and(is_long);
+        let mut taken: Vec<_> = items
+            .taken_items(if has_long {
+                TakenItems::MAX_SCANNED
+            } else {
+                MAX_REPORTED
+            })
+            .collect();
+        taken.sort_by_key(|(_, _, stat)| stat.ctime);
+
+        for (item, claim_path, stat) in taken.into_iter().take(MAX_REPORTED) {
+            let session = stat.owner();
+            let activity = consumer_activity(state.current_client(session, stat.ctime));
+            if !is_long(stat.ctime) && activity != ConsumerActivity::Disconnected {
+                continue;
+            }
+
+            let consumer = state.consumer(&claim_path);
+            let claim = ItemClaim {
+                item: (&item).into(),
+                since: stat.ctime,
+                session,
+                consumer: consumer.map(|consumer| state.client(&consumer)),
+                activity,
+            };
+            let (fact, severity) = if is_long(stat.ctime) {
+                let usual_ms = state.usual_holds().usual_claim_ms(path);
+                let severity = claim_severity(state, path, queue, stat.ctime);
+                (FindingFact::from(TakenLong { claim, usual_ms }), severity)
+            } else {
+                (
+                    FindingFact::from(ConsumerDisconnected { claim }),
+                    Severity::Info,
+                )
+            };
+
+            found.push(queue_finding(path, fact, severity, vec![item, claim_path]));
+        }
+    }
+}
+
+fn claim_severity(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+    since: Timestamp,
+) -> Severity {
+    let flow = state.observations.flows.get(path);
+    let is_critical = state.seconds_since(since) >= state.thresholds.waiting.critical
+        && can_be_critical(state, path, queue, QueueTime::Claim)
+        && flow.is_some_and(|flow| flow.has_grown_since_claim(&state.thresholds));
+    if is_critical {
+        Severity::Critical
+    } else {
+        Severity::Warn
+    }
+}
+
+fn consumer_activity(client: Option<&ClientInfo>) -> ConsumerActivity {
+    match client {
+        Some(client) if client.connected == Some(false) => ConsumerActivity::Disconnected,
+        Some(client) if client.last_operation.as_deref() == Some("PING") => ConsumerActivity::Idle,
+        _ => ConsumerActivity::Unknown,
+    }
+}
+
+/// Items that consumers take and return again and again.
+fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, items) in &state.observations.returning_items {
+        let Some(queue) = state.queue(path) else {
+            continue;
+        };
+
+        // Nothing is retried once the consumers are gone.
+        if stopped_since(state, path, queue).is_some() {
+            continue;
+        }
+
+        let mut items: Vec<_> = items
+            .returning(state.thresholds.returns, state.at)
+            .collect();
+        items.sort_by_key(|item| (item.since, item.znode.clone()));
+
+        for item in items.into_iter().take(MAX_REPORTED) {
+            let Ok(znode) = queue.items.child(&item.znode.name) else {
+                continue;
+            };
+
+            let (evidence, severity) = retry_evidence(item);
+            let fact = PoisonLoop {
+                item: (&znode).into(),
+                min_retries: round_down(item.times),
+                since: item.since,
+                evidence,
+            };
+            found.push(queue_finding(path, fact, severity, vec![znode]));
+        }
+    }
+}
+
+fn retry_evidence(item: &ReturningItem) -> (RetryEvidence, Severity) {
+    match item.data {
+        None if item.has_claims_beside => (RetryEvidence::ClaimsBesideItem, Severity::Warn),
+        None => (RetryEvidence::Claims, Severity::Warn),
+        Some(_) if item.is_quick() => (RetryEvidence::SameDataAtOnce, Severity::Warn),
+        Some(_) => (RetryEvidence::SameDataLater, Severity::Info),
+    }
+}
+
+/// Rounds down to 1, 2, 5, 10, 20, 50 and so on, so that the fact rarely changes.
+fn round_down(times: u32) -> u32 {
+    let power = 10_u32.pow(times.max(1).ilog10());
+    match times / power {
+        5.. => 5 * power,
+        2..5 => 2 * power,
+        _ => power,
+    }
+}
+
+/// How soon the list of a queue's items will be too long for clients.
+pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<Period> {
+    let queue_path = if state.queue(path).is_some() {
+        path.clone()
+    } else {
+        path.parent()?
+    };
+    let queue = state
+        .queue(&queue_path)
+        .filter(|queue| queue.items == *path)?;
+
+    let flow = state.observations.flows.get(&queue_path)?;
+    let directory = state.tree.get(&queue.items)?;
+    let bytes = list_bytes(directory);
+    let item_bytes = bytes
+        .checked_div(directory.child_count())
+        .filter(|bytes| *bytes > 0)?;
+    let items_left = state.thresholds.max_packet_bytes().checked_sub(bytes)? / item_bytes;
+    let growth = flow.in_rate? - flow.out_rate?;
+    if growth <= 0.0 {
+        return None;
+    }
+
+    match items_left as f64 / growth / 3_600.0 {
+        ..1.0 => Some(Period::Hour),
+        1.0..24.0 => Some(Period::Day),
+        24.0..168.0 => Some(Period::Week),
+        _ => None,
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn counts_are_rounded_down() {
+        let counts = [1, 2, 4, 5, 9, 10, 19, 20, 49, 50, 99, 100, 4_294_967_295];
+        assert_eq!(
+            counts.map(round_down),
+            [1, 2, 2, 5, 5, 10, 10, 20, 20, 50, 50, 100, 2_000_000_000]
+        );
+    }
+}

@@ -1,0 +1,210 @@
+//! The contended locks with their holders and waiters, by index.
+
+use std::collections::{BTreeMap, BTreeSet};
+
+use zooscope_protocol::{
+    LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
+
+use crate::recognize::holders::{HolderRule, blocks};
+use crate::state::ClusterState;
+
+/// The contended locks and the sessions that hold them or wait for them.
+#[derive(Debug, Default)]
+pub(super) struct WaitInput {
+    /// Sorted by path.
+    pub(super) locks: Vec<ContendedLock>,
+    pub(super) sessions: Vec<LockSession>,
+    session_indexes: BTreeMap<SessionId, usize>,
+}
+
+#[derive(Debug)]
+pub(super) struct ContendedLock {
+    pub(super) path: ZnodePath,
+    /// Whether a waiter acquires as soon as any holder releases, as in a semaphore.
+    pub(super) any_holder: bool,
+    /// Whether a waiter is about to acquire a free lease.
+    pub(super) has_free_lease: bool,
+    pub(super) holders: Vec<Contender>,
+    pub(super) waiters: Vec<Contender>,
+}
+
+#[derive(Debug)]
+pub(super) struct Contender {
+    pub(super) path: ZnodePath,
+    /// The index of its session. `None` for a persistent znode.
+    pub(super) session: Option<usize>,
+    pub(super) czxid: Zxid,
+    pub(super) since: Timestamp,
+    /// The index of the waiter for which it waits. `None` if it waits for the holders.
+    pub(super) waits_for: Option<usize>,
+}
+
+#[derive(Debug)]
+pub(super) struct LockSession {
+    pub(super) id: SessionId,
+    /// The indexes of the locks that it holds.
+    pub(super) holds: Vec<usize>,
+    /// The locks for which it waits, in their order, each with its index among the waiters.
+    pub(super) waits: Vec<(usize, usize)>,
+}
+
+/// The part of a cluster that a reader may see.
+pub(crate) trait Shown {
+    fn shows(&self, path: &ZnodePath) -> bool;
+
+    fn session_name(&self, session: SessionId) -> Option<String>;
+
+    fn client_address(&self, session: SessionId) -> Option<&str>;
+}
+
+impl LockSession {
+    /// The highest number of its waiters at one lock. A client that waits for two locks counts once.
+    pub(super) fn waiting_threads(&self) -> usize {
+        let by_lock = self.waits.chunk_by(|(lock, _), (other, _)| lock == other);
+        by_lock.map(<[_]>::len).max().unwrap_or(0)
+    }
+}
+
+/// One session of a deadlock, with the czxids of its holder and waiter znodes.
+pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
+
+impl WaitInput {
+    /// Leaves out the locks and contenders that are not visible, and elections, whose standbys are not blocked.
+    pub(super) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
+        /// Limits the time for a directory with a million contenders.
+        const MAX_CONTENDERS: usize = 50_000;
+
+        let mut input = Self::default();
+        let locks = state.catalog.locks.iter();
+        for (path, lock) in locks.filter(|(_, lock)| lock.counts.waiter_count > 0) {
+            if state.is_election(path, lock) || !is_visible(path) {
+                continue;
+            }
+            let Some(directory) = state.directory(path) else {
+                continue;
+            };
+
+            let mut members = lock.rule.waiters(&directory, MAX_CONTENDERS);
+            members.retain(|member| is_visible(&member.path));
+            if members.is_empty() {
+                continue;
+            }
+
+            let lock_index = input.locks.len();
+            let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
+            // A reader that holds out of turn blocks only the writers behind it.
+            let last_writer = members
+                .iter()
+                .rfind(|waiter| waiter.mode == LockMode::Write);
+            let is_blocker = |holder: &Member| {
+                let is_reader = matches!(lock.rule, HolderRule::ReadWrite { .. })
+                    && holder.mode == LockMode::Read;
+                !is_reader || last_writer.is_some_and(|writer| blocks(holder, writer))
+            };
+            let holders: Vec<Contender> = holders
+                .filter(|member| is_visible(&member.path) && is_blocker(member))
+                .map(|member| input.contender(member, None))
+                .collect();
+            let mut waiters: Vec<Contender> = Vec::new();
+            let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
+
+            for member in members {
+                // Most waiters wait for their predecessor.
+                let last = waiters.last().map(|last| &last.path);
+                let waits_for = match &member.waits_for {
+                    Some(watched) if last == Some(watched) => Some(waiters.len() - 1),
+                    Some(watched) => indexes.get(watched).copied(),
+                    None => None,
+                };
+                indexes.insert(member.path.clone(), waiters.len());
+
+                // The owner of a pending lease has queued before it created the lease.
+                let queued = match member.state {
+                    MemberState::Pending => lock.counts.waiting_since,
+                    _ => None,
+                };
+                let waiter = input.contender(member, waits_for);
+
+                waiters.push(Contender {
+                    since: queued.unwrap_or(waiter.since),
+                    ..waiter
+                });
+            }
+
+            for session in holders.iter().filter_map(|holder| holder.session) {
+                input.sessions[session].holds.push(lock_index);
+            }
+
+            for (index, waiter) in waiters.iter().enumerate() {
+                if let Some(session) = waiter.session {
+                    input.sessions[session].waits.push((lock_index, index));
+                }
+            }
+
+            let any_holder = lock.kind == LockKind::Semaphore;
+            let has_free_lease = any_holder
+                && lock
+                    .capacity
+                    .is_some_and(|capacity| lock.counts.held_by < capacity);
+            let path = path.clone();
+
+            input.locks.push(ContendedLock {
+                path,
+                any_holder,
+                has_free_lease,
+                holders,
+                waiters,
+            });
+        }
+
+        input
+    }
+
+    pub(super) fn lock_index(&self, path: &ZnodePath) -> Option<usize> {
+        self.locks.binary_search_by(|lock| lock.path.cmp(path)).ok()
+    }
+
+    /// The number of contenders that wait for the locks of a session.
+    pub(super) fn direct_waiters(&self, session: usize) -> usize {
+        let locks: BTreeSet<&usize> = self.sessions[session].holds.iter().collect();
+        locks
+            .into_iter()
+            .map(|lock| self.locks[*lock].waiters.len())
+            .sum()
+    }
+
+    pub(super) fn session_index(&self, session: SessionId) -> Option<usize> {
+        self.session_indexes.get(&session).copied()
+    }
+
+    fn contender(&mut self, member: Member, waits_for: Option<usize>) -> Contender {
+        let Member {
+            path,
+            czxid,
+            created,
+            session,
+            ..
+        } = member;
+        let session = session.map(|id| self.add_session(id));
+
+        Contender {
+            path,
+            session,
+            czxid,
+            since: created,
+            waits_for,
+        }
+    }
+
+    fn add_session(&mut self, id: SessionId) -> usize {
+        *self.session_indexes.entry(id).or_insert_with(|| {
+            self.sessions.push(LockSession {
+                id,
+                holds: Vec::new(),
+                waits: Vec::new(),
+            });
+            self.sessions.len() - 1
+        })
+    }
+}

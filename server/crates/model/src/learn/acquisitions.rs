@@ -1,0 +1,232 @@
+//! Counts how often locks are acquired. Many holds are too short for any revision, but the stat of a directory counts its deleted children.
+
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use zooscope_protocol::{LockKind, LockMode, Member, Timestamp, ZnodePath};
+
+use super::{Change, Observations};
+use crate::learn::rate_meter::RateMeter;
+use crate::recognize::catalog::{Catalog, is_left_over};
+use crate::recognize::holders::HolderRule;
+use crate::recognize::recipes::DetectedLock;
+use crate::tree::{Tree, Znode};
+use crate::{saturating_u32, set_entry};
+
+/// How long after a child the mirror may read its directory.
+const MAX_READ_DELAY_MS: u64 = 500;
+/// The holders of a shared lock beyond these are counted by the directory alone.
+const MAX_COMPARED_HOLDERS: usize = 16;
+
+/// A clone costs a pointer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Acquisitions {
+    /// Summed over all locks. `None` until the mirror is live, or if the policy may hide locks from the caller.
+    pub(crate) total: Option<RateMeter>,
+    /// Only the locks whose acquisitions can be counted.
+    pub(crate) by_lock: OrdMap<ZnodePath, Arc<LockMeter>>,
+    /// `None` while the mirror is not live.
+    live_since: Option<Timestamp>,
+    /// When a meter of a lock was last started or raised.
+    last_change: Option<Timestamp>,
+}
+
+/// The mirror reads a directory and its children at different times. So the holds are counted from both, and the higher count applies.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct LockMeter {
+    pub(crate) meter: RateMeter,
+    /// The holders that were seen to leave.
+    seen: u64,
+    /// The children that were deleted while the lock was available.
+    deleted: u64,
+    holders_changed_at: Option<Timestamp>,
+}
+
+impl Acquisitions {
+    pub(super) fn observe_status(&mut self, is_live: bool, at: Timestamp) {
+        if !is_live {
+            self.live_since = None;
+        } else if self.live_since.is_none() {
+            self.live_since = Some(at);
+            self.total.get_or_insert(RateMeter::new(at));
+            self.last_change = self.last_change.map(|_| at);
+        }
+    }
+
+    /// Acquisitions per second. `None` if they have not been measured.
+    pub(crate) fn rate(&self, meter: Option<&RateMeter>, now: Timestamp) -> Option<f64> {
+        meter?.rate(self.live_since?, now)
+    }
+
+    /// Whether a rate changes between two times although the tree does not.
+    pub(crate) fn are_outdated(&self, before: Timestamp, after: Timestamp) -> bool {
+        self.last_change
+            .is_some_and(|last| RateMeter::may_differ(last, before, after))
+    }
+}
+
+impl Observations {
+    /// Takes a used, empty directory for a free lock if many of its siblings are locks. Its only holder came and went unseen.
+    pub(super) fn observe_unseen_member(&mut self, path: &ZnodePath, change: &Change<'_>) -> bool {
+        if !change.tree.get(path).is_some_and(is_left_over) {
+            return false;
+        }
+        let Some((_, family)) = self.families.folded_at(path, change.at) else {
+            return false;
+        };
+
+        let lock = &family.example;
+        let is_plain = matches!(
+            lock.rule,
+            HolderRule::First { .. } | HolderRule::ReadWrite { .. }
+        );
+        if !is_plain || lock.recipe.declared.is_some() {
+            return false;
+        }
+
+        self.idle_locks.insert(path.clone(), Arc::new(lock.idle()));
+        true
+    }
+
+    /// Updates the family and the meters of a lock. The idle locks must be up to date.
+    pub(super) fn observe_acquisitions(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let at = change.at;
+        let lock = change.catalog.locks.get(path);
+        let lock = lock.or_else(|| self.idle_locks.get(path)).cloned();
+        self.families.update(path, lock.as_ref(), at);
+
+        let directory = lock.as_ref().and_then(|lock| counted_directory(path, lock));
+        let known = self.acquisitions.by_lock.get(path).map(|known| **known);
+        if directory.is_none() && known.is_none() {
+            return;
+        }
+
+        let mut meter = known.unwrap_or(LockMeter {
+            meter: RateMeter::new(at),
+            seen: 0,
+            deleted: 0,
+            holders_changed_at: None,
+        });
+        let count = if change.is_complete {
+            meter.observe(path, directory.as_ref(), change)
+        } else {
+            0
+        };
+
+        self.families.count(path, count, at);
+        if let Some(total) = &mut self.acquisitions.total {
+            total.add(count, at);
+        }
+        if count > 0 || known.is_none() {
+            self.acquisitions.last_change = Some(at);
+        }
+
+        let meter = directory.map(|_| meter);
+        if meter != known {
+            set_entry(&mut self.acquisitions.by_lock, path, meter.map(Arc::new));
+        }
+    }
+}
+
+impl LockMeter {
+    /// Returns the number of holds that have ended with this change. `directory` is `None` if the lock is gone.
+    fn observe(
+        &mut self,
+        path: &ZnodePath,
+        directory: Option<&ZnodePath>,
+        change: &Change<'_>,
+    ) -> u32 {
+        let before = holders(change.old_catalog, change.old_tree, path);
+        let after = holders(change.catalog, change.tree, path);
+
+        let has_left = |holder: &&Member| {
+            let znode = change.tree.get(&holder.path);
+            znode.is_none_or(|znode| znode.stat().czxid != holder.czxid)
+        };
+        let left = before.iter().filter(has_left).count();
+        self.seen += left as u64;
+        if left > 0 || before.len() != after.len() {
+            self.holders_changed_at = Some(change.at);
+        }
+
+        // Clients that leave a full lock while its holders stay have given up.
+        let is_steady = self
+            .holders_changed_at
+            .is_none_or(|changed| changed.millis_until(change.at) > MAX_READ_DELAY_MS);
+        let lock = change.catalog.locks.get(path);
+        let is_blocked = is_steady && lock.is_some_and(|lock| is_full(lock, &after));
+        if !is_blocked && let Some(directory) = directory {
+            self.deleted += u64::from(deleted_children(directory, change));
+        }
+
+        let ended = self.seen.max(self.deleted).saturating_sub(self.meter.total);
+        let ended = u32::try_from(ended).unwrap_or(u32::MAX);
+        if ended > 0 {
+            self.meter.add(ended, change.at);
+        }
+        ended
+    }
+}
+
+/// The directory that has one child for each hold. `None` for an election, or if the recipe has no such directory.
+fn counted_directory(path: &ZnodePath, lock: &DetectedLock) -> Option<ZnodePath> {
+    if lock.kind == LockKind::Election {
+        return None;
+    }
+
+    match lock.rule {
+        HolderRule::First { .. }
+        | HolderRule::SeveralLibraries
+        | HolderRule::ReadWrite { .. }
+        | HolderRule::FirstFew { .. }
+        | HolderRule::All(_)
+        | HolderRule::KazooSemaphore => Some(path.clone()),
+        HolderRule::CuratorSemaphore => path.child("leases").ok(),
+        HolderRule::Group(_)
+        | HolderRule::Registrations
+        | HolderRule::Barrier(_)
+        | HolderRule::Listed
+        | HolderRule::Znode { .. }
+        | HolderRule::Child { .. } => None,
+    }
+}
+
+fn holders(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Vec<Member> {
+    let Some((lock, directory)) = catalog.locks.get(path).zip(catalog.directory(tree, path)) else {
+        return Vec::new();
+    };
+
+    lock.rule.holders(&directory, MAX_COMPARED_HOLDERS)
+}
+
+/// Whether a new contender would have to wait.
+fn is_full(lock: &DetectedLock, holders: &[Member]) -> bool {
+    let is_exclusive = holders
+        .first()
+        .is_some_and(|holder| matches!(holder.mode, LockMode::Exclusive | LockMode::Write));
+    let is_at_capacity = lock
+        .capacity
+        .is_some_and(|capacity| lock.counts.held_by >= capacity);
+
+    is_exclusive || is_at_capacity || lock.counts.waiter_count > 0
+}
+
+fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> u32 {
+    let Some(new) = change.tree.get(directory).map(Znode::stat) else {
+        return 0;
+    };
+    let old = change.old_tree.get(directory).map(Znode::stat);
+    if !new.is_known() || old.is_some_and(|old| !old.is_known()) {
+        return 0;
+    }
+
+    let (deleted_before, last_change) = match old.filter(|old| old.czxid == new.czxid) {
+        Some(old) => (old.children_deleted(), old.pzxid),
+        None => (0, new.czxid),
+    };
+
+    // A copy or an undo raises the counters of its new directory by many numbers in one transaction.
+    let transactions = usize::try_from(new.pzxid.0.saturating_sub(last_change.0)).unwrap_or(0);
+    let deleted = new.children_deleted().saturating_sub(deleted_before);
+    deleted.min(saturating_u32(transactions))
+}

@@ -1,0 +1,162 @@
+//! Estimates the usual hold of a lock from its directory, for the time before the console.
+//!
+//! The holder's sequence number counts the attempts before it, and the two creation times say how long they took. But an attempt is
+//! not a hold: restarts of candidates and clients that give up count, too.
+
+use zooscope_protocol::Timestamp;
+
+use crate::learn::Tenure;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::Directory;
+use crate::recognize::recipes::DetectedLock;
+use crate::tree::thresholds::Thresholds;
+
+/// Fewer attempts may be a few deployments of the same daemons.
+const MIN_ROUNDS: u64 = 10;
+/// A lock has stopped when this many times the usual time has passed.
+const SLOWDOWN: u64 = 4;
+/// More contenders than most elections have.
+const CROWD: u64 = 10;
+
+/// What the stats of a lock's directory and of its first two contenders say about its past.
+#[derive(Debug)]
+struct Past {
+    /// Those before the holder's.
+    attempts: u64,
+    /// From the creation of the directory to that of the holder.
+    duration_ms: u64,
+    /// Those of the whole ensemble, until the directory last changed.
+    transactions: u64,
+    /// The holder and its waiters.
+    contenders: u64,
+    /// The contenders that came after the holder and have left.
+    abandoned: u64,
+    holder_created: Timestamp,
+    waiter_created: Timestamp,
+}
+
+/// Rules out most locks without a look at the tree, because the chains of waits ask for the kind of each lock many times.
+pub(crate) fn may_have_estimate(lock: &DetectedLock) -> bool {
+    let waiters = u64::from(lock.counts.waiter_count);
+    waiters > 0 && u64::from(lock.children_created) > MIN_ROUNDS * waiters
+}
+
+/// An upper bound for the mean hold of a lock that was busy and has stopped. `None` unless the tree tells that from an election.
+///
+/// With `was_lock`, it has told so earlier in this tenure. Waiters that have come or gone since then say nothing about the past.
+pub(crate) fn estimated_hold_ms(
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    tenure: &Tenure,
+    was_lock: bool,
+    thresholds: &Thresholds,
+    now: Timestamp,
+) -> Option<u32> {
+    let past = Past::of(directory, lock)?;
+
+    // A holder that the console saw waiting for long may have been a standby.
+    let short_ms = thresholds.short_hold_ms();
+    let has_waited_long = past.holder_created.millis_until(tenure.since) >= short_ms;
+
+    let is_lock =
+        was_lock || !has_waited_long && past.was_busy(short_ms) && past.rules_out_restarts();
+    (is_lock && past.has_stopped(thresholds, now)).then(|| round_up(past.interval_ms()))
+}
+
+impl Past {
+    fn of(directory: &Directory<'_>, lock: &DetectedLock) -> Option<Self> {
+        if !matches!(lock.rule, HolderRule::First { .. }) {
+            return None;
+        }
+
+        let stat = directory.znode.stat();
+        let waiter_created = lock.counts.waiting_since?;
+        let holder = lock.rule.holders(directory, 1).pop()?;
+        if !stat.is_known() || !holder.has_stat() {
+            return None;
+        }
+
+        // A client that chooses its own numbers may be ahead of the counter.
+        let attempts = u64::try_from(holder.sequence?).ok()?;
+        let later_attempts = u64::from(stat.children_created()).checked_sub(attempts)?;
+        let contenders = u64::from(lock.counts.waiter_count) + 1;
+
+        // The recorder does not keep the pzxid.
+        let last_change = stat.pzxid.max(holder.czxid);
+        Some(Self {
+            attempts,
+            duration_ms: u64::try_from(holder.created.0.checked_sub(stat.ctime.0)?).ok()?,
+            transactions: u64::try_from(last_change.0.checked_sub(stat.czxid.0)?).ok()?,
+            contenders,
+            abandoned: later_attempts.saturating_sub(contenders),
+            holder_created: holder.created,
+            waiter_created,
+        })
+    }
+
+    /// The mean time from one attempt to the next. It includes idle times.
+    fn interval_ms(&self) -> u64 {
+        self.duration_ms.div_ceil(self.attempts.max(1))
+    }
+
+    /// How long it took for as many attempts as there are contenders now.
+    fn round_ms(&self) -> u64 {
+        self.interval_ms().saturating_mul(self.contenders)
+    }
+
+    fn was_busy(&self, short_ms: u64) -> bool {
+        // A copy or an undo raises the counter of its new directory by many numbers in one transaction.
+        let is_raised = self.transactions < self.attempts;
+
+        !is_raised && self.attempts >= MIN_ROUNDS * self.contenders && self.interval_ms() < short_ms
+    }
+
+    /// False while standbys poll, time out or crash at the earlier pace.
+    fn has_stopped(&self, thresholds: &Thresholds, now: Timestamp) -> bool {
+        let overdue_ms = |attempts: u64| self.interval_ms().saturating_mul(SLOWDOWN * attempts);
+
+        // Clients may keep arriving at a stuck lock, so a long line must not raise the limit.
+        let min_wait_ms = overdue_ms(self.contenders.min(CROWD))
+            .max(thresholds.waiting.info.saturating_mul(1_000));
+
+        self.waiter_created.millis_until(now) >= min_wait_ms
+            && self.holder_created.millis_until(now) >= overdue_ms(self.abandoned)
+    }
+
+    /// Whether the attempts cannot be those of daemons in a crash loop that has ended.
+    fn rules_out_restarts(&self) -> bool {
+        /// A supervisor needs at least about this long to start a process again.
+        const RESTART_MS: u64 = 1_000;
+        /// More than a day of crashes at that pace.
+        const MAX_RESTARTS: u64 = 100_000;
+        /// A large fleet is not restarted this often for the whole life of its directory.
+        const FLEET_RESTART_MS: u64 = 600_000;
+        /// A process that reconnects without a restart is faster, so a few contenders need more attempts.
+        const MAX_RECONNECTS: u64 = 1_000;
+        const FEW: u64 = 4;
+        /// A standby that times out keeps its session, too.
+        const MAX_TIMEOUTS: u64 = 100;
+        /// A later first waiter may be the previous leader, which has been restarted.
+        const MAX_GAP_MS: u64 = 60_000;
+
+        let is_crowd = self.contenders >= CROWD && self.round_ms() < FLEET_RESTART_MS;
+        let is_sustained = self.attempts >= MAX_RESTARTS && self.interval_ms() < RESTART_MS;
+
+        // A restart takes three transactions: a session, a znode and the end of the session. A hold takes two.
+        let has_kept_sessions =
+            self.attempts >= MAX_TIMEOUTS && self.transactions < self.attempts * 5 / 2;
+        let is_too_fast = self.round_ms() < RESTART_MS
+            && (self.contenders > FEW || self.attempts >= MAX_RECONNECTS);
+
+        let is_first_line = self.abandoned <= self.contenders
+            && self.holder_created.millis_until(self.waiter_created) < MAX_GAP_MS;
+
+        is_crowd || is_sustained || is_first_line && (has_kept_sessions || is_too_fast)
+    }
+}
+
+/// To the next value that `format_duration` shows.
+fn round_up(ms: u64) -> u32 {
+    let step = if ms < 10_000 { 100 } else { 1_000 };
+    u32::try_from((ms / step + 1).saturating_mul(step)).unwrap_or(u32::MAX)
+}

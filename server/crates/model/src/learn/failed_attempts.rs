@@ -1,0 +1,304 @@
+//! Clients that try to acquire a lock and give up. Their znodes may be too short-lived to be seen, but the directory counts each deletion.
+
+use imbl::OrdSet;
+use imbl::ordmap::DiffItem;
+use zooscope_protocol::{
+    LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
+
+use super::{Change, Tenure};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::{MemberKind, inner_lock_path};
+use crate::recognize::recipes::DetectedLock;
+use crate::saturating_u32;
+use crate::tree::Tree;
+
+const MIN_ATTEMPTS: u32 = 3;
+/// Closer deletions count as one: a process may end with many waiters, and the mirror may read those of earlier holders late.
+const MIN_INTERVAL_MS: u64 = 1_000;
+/// A waiter that leaves after this long may be a standby that restarts. If it was blocked, its wait had a finding of its own.
+const MIN_STANDBY_MS: u64 = 120_000;
+/// A Curator client that gets its lease at once also looks like a waiter, for a few milliseconds.
+const MIN_LEASE_WAIT_MS: u64 = 500;
+/// The holders of a semaphore are compared in each change.
+const MAX_HOLDERS: usize = 100;
+
+/// A client that stays for a second has waited. Its timeout starts before its znode exists, and the mirror reads that a little later.
+pub(crate) const MIN_WAIT_MS: u64 = 800;
+
+/// The longest pause after which a client is expected to try again.
+const MAX_PAUSE_MS: u64 = 3_600_000;
+
+/// What proves that an attempt has failed.
+enum Evidence {
+    /// Any deletion in this directory, because no other contender can acquire the lock.
+    Deletions(ZnodePath),
+    /// A waiter that was seen and has left. The counters also include short successes: of another reader, or at a free lease.
+    SeenWaiters { min_wait_ms: u64 },
+}
+
+/// The contenders that have left during one tenure without holding.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct FailedAttempts {
+    pub(crate) holder: ZnodePath,
+    czxid: Zxid,
+    count: u32,
+    first: Timestamp,
+    last: Timestamp,
+    pub(crate) timeouts: Option<Timeouts>,
+}
+
+/// Those of the contenders that waited before they gave up.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Timeouts {
+    /// When the first of them began to wait.
+    pub(crate) since: Timestamp,
+    /// At least 1.
+    pub(crate) client_count: u32,
+    sessions: OrdSet<Option<SessionId>>,
+}
+
+impl Timeouts {
+    const MAX_SESSIONS: usize = 1_000;
+
+    fn new(since: Timestamp, client_count: u32) -> Self {
+        Self {
+            since,
+            client_count,
+            sessions: OrdSet::new(),
+        }
+    }
+
+    fn add(&mut self, waiter: &Member) {
+        self.since = self.since.min(waiter.created);
+        if self.sessions.len() < Self::MAX_SESSIONS {
+            self.sessions.insert(waiter.session);
+            self.client_count = saturating_u32(self.sessions.len());
+        }
+    }
+}
+
+impl FailedAttempts {
+    pub(crate) fn recorded(tenure: &Tenure, since: Timestamp, timed_out: u32) -> Self {
+        Self {
+            holder: tenure.holder.clone(),
+            czxid: tenure.czxid,
+            count: MIN_ATTEMPTS,
+            first: since,
+            last: since,
+            timeouts: (timed_out > 0).then(|| Timeouts::new(since, timed_out)),
+        }
+    }
+
+    /// The attempts at the lock at `path` after a change that has kept its first holder.
+    ///
+    /// `contended_ms` is how long the lock has had waiters by the console's clock, which may differ from ZooKeeper's.
+    pub(super) fn after(
+        known: Option<&Self>,
+        path: &ZnodePath,
+        tenure: &Tenure,
+        contended_ms: u64,
+        change: &Change<'_>,
+    ) -> Option<Self> {
+        let known =
+            known.filter(|known| known.holder == tenure.holder && known.czxid == tenure.czxid);
+        let lock = change.catalog.locks.get(path)?;
+        let evidence = evidence(path, lock, change)?;
+
+        let gone = ended_waiters(path, change);
+        let waited_ms = |waiter: &Member| waiter.created.millis_until(change.at).min(contended_ms);
+        let longest_wait_ms = gone.iter().map(waited_ms).max();
+
+        let mut attempts = known.cloned().unwrap_or_else(|| Self {
+            holder: tenure.holder.clone(),
+            czxid: tenure.czxid,
+            count: 0,
+            first: change.at,
+            last: change.at,
+            timeouts: None,
+        });
+        for waiter in gone
+            .iter()
+            .filter(|waiter| waited_ms(waiter) >= MIN_WAIT_MS)
+        {
+            attempts
+                .timeouts
+                .get_or_insert_with(|| Timeouts::new(waiter.created, 1))
+                .add(waiter);
+        }
+
+        let has_failed = match evidence {
+            Evidence::Deletions(directory) => deletions(&directory, change) > 0,
+            Evidence::SeenWaiters { min_wait_ms } => longest_wait_ms >= Some(min_wait_ms),
+        };
+        if longest_wait_ms >= Some(MIN_STANDBY_MS) {
+            attempts.count = 0;
+            attempts.last = change.at;
+        } else if has_failed {
+            attempts.add(change.at);
+        }
+
+        (attempts.count > 0 || attempts.timeouts.is_some()).then_some(attempts)
+    }
+
+    fn add(&mut self, at: Timestamp) {
+        if self.count == 0 {
+            self.first = at;
+        } else if self.last.millis_until(at) < MIN_INTERVAL_MS {
+            return;
+        }
+
+        self.count = self.count.saturating_add(1);
+        self.last = at;
+    }
+
+    /// What is left when the attempts [have stopped](Self::have_stopped). Clients with a timeout may back off for much longer.
+    pub(super) fn after_pause(&self, now: Timestamp) -> Option<Self> {
+        let may_return = self.timeouts.is_some() && self.last.millis_until(now) <= MAX_PAUSE_MS;
+        may_return.then(|| Self {
+            count: 0,
+            ..self.clone()
+        })
+    }
+
+    /// When the first attempt failed. `None` while there are too few to mean anything.
+    pub(crate) fn repeated_since(&self) -> Option<Timestamp> {
+        (self.count >= MIN_ATTEMPTS).then_some(self.first)
+    }
+
+    /// Whether three attempts are overdue at their usual interval.
+    pub(super) fn have_stopped(&self, now: Timestamp) -> bool {
+        const MIN_PAUSE_MS: u64 = 120_000;
+
+        let pause_ms = match self.repeated_since() {
+            Some(first) => first.millis_until(self.last) / u64::from(self.count - 1) * 3,
+            None => MAX_PAUSE_MS,
+        };
+        self.last.millis_until(now) > pause_ms.clamp(MIN_PAUSE_MS, MAX_PAUSE_MS)
+    }
+}
+
+/// `None` if failed attempts leave no trace or are no fault, and if a semaphore has room or has changed hands.
+fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Option<Evidence> {
+    let is_lock = matches!(
+        lock.kind,
+        LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
+    );
+    if !is_lock || lock.recipe.is_probed {
+        return None;
+    }
+
+    let directory = change.catalog.directory(change.tree, path)?;
+    let holder = || lock.rule.holders(&directory, 1).pop();
+    let is_full = || {
+        lock.capacity
+            .is_some_and(|capacity| lock.counts.held_by >= capacity)
+    };
+    let own_deletions = || Evidence::Deletions(path.clone());
+
+    match lock.rule {
+        HolderRule::First { .. } => Some(own_deletions()),
+        HolderRule::SeveralLibraries if lock.counts.held_by != 1 => None,
+        HolderRule::SeveralLibraries | HolderRule::ReadWrite { .. } => match holder()?.mode {
+            LockMode::Read => Some(Evidence::SeenWaiters { min_wait_ms: 0 }),
+            _ => Some(own_deletions()),
+        },
+        // `SEMI_SHARED` admits readers.
+        HolderRule::All(MemberKind::HiveLock) => {
+            let is_exclusive = holder()?.name.starts_with("LOCK-EXCLUSIVE-");
+            is_exclusive.then(own_deletions)
+        }
+        HolderRule::FirstFew { .. } => {
+            (is_full() && has_same_holders(path, change)).then(own_deletions)
+        }
+        HolderRule::KazooSemaphore => {
+            let before = change.old_tree.get(path)?.stat();
+            let is_unchanged = before.cversion == directory.znode.stat().cversion;
+
+            // A client that has just created its lease leaves the inner lock, too.
+            let inner = inner_lock_path(path)?;
+            let is_acquiring = change
+                .old_tree
+                .get(&inner)
+                .is_some_and(|inner| inner.child_count() > 0 && inner.stat().pzxid < before.pzxid);
+
+            (is_full() && is_unchanged && !is_acquiring).then_some(Evidence::Deletions(inner))
+        }
+        // Its capacity is not stored, and each attempt creates a lease.
+        HolderRule::CuratorSemaphore => {
+            has_same_holders(path, change).then_some(Evidence::SeenWaiters {
+                min_wait_ms: MIN_LEASE_WAIT_MS,
+            })
+        }
+        // A failed `create` leaves no trace, or the number of holders is unknown.
+        HolderRule::Znode { .. }
+        | HolderRule::Child { .. }
+        | HolderRule::Listed
+        | HolderRule::All(_)
+        | HolderRule::Group(_)
+        | HolderRule::Registrations
+        | HolderRule::Barrier(_) => None,
+    }
+}
+
+fn has_same_holders(path: &ZnodePath, change: &Change<'_>) -> bool {
+    let holders = |catalog: &Catalog, tree: &Tree| {
+        let lock = catalog.locks.get(path)?;
+        let directory = catalog.directory(tree, path)?;
+        let is_small = lock.counts.held_by as usize <= MAX_HOLDERS;
+        is_small.then(|| lock.rule.holders(&directory, MAX_HOLDERS))
+    };
+
+    holders(change.old_catalog, change.old_tree)
+        .is_some_and(|before| Some(before) == holders(change.catalog, change.tree))
+}
+
+/// The waiters whose znodes were deleted in this change.
+fn ended_waiters(path: &ZnodePath, change: &Change<'_>) -> Vec<Member> {
+    let lock = change.old_catalog.locks.get(path);
+    let Some(lock) = lock.filter(|lock| lock.counts.waiter_count > 0) else {
+        return Vec::new();
+    };
+    let Some(directory) = change.old_catalog.directory(change.old_tree, path) else {
+        return Vec::new();
+    };
+
+    let parts = lock.rule.directories(path);
+    let deleted = parts.iter().flat_map(|part| deleted_children(part, change));
+    let members = deleted.filter_map(|znode| lock.rule.member(&directory, &znode));
+    let waiters = members.filter(|member| member.state != MemberState::Holding);
+    waiters.collect()
+}
+
+fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath> {
+    let Some(before) = change.old_tree.get(directory) else {
+        return Vec::new();
+    };
+    // The server may have deleted a container together with its last child.
+    let Some(after) = change.tree.get(directory) else {
+        let names = before.children().map(|(name, _)| name);
+        return names
+            .filter_map(|name| directory.child(name).ok())
+            .collect();
+    };
+
+    let differences = before.child_map().diff(after.child_map());
+    let deleted = differences.filter_map(|difference| match difference {
+        DiffItem::Remove(name, _) => directory.child(name).ok(),
+        DiffItem::Add(..) | DiffItem::Update { .. } => None,
+    });
+    deleted.collect()
+}
+
+/// How many children were deleted in a change, as far as the directory's counter shows it.
+fn deletions(directory: &ZnodePath, change: &Change<'_>) -> u32 {
+    let stat = |tree: &Tree| tree.get(directory).map(|znode| *znode.stat());
+    let Some(after) = stat(change.tree) else {
+        return 0;
+    };
+
+    let before = stat(change.old_tree).filter(|before| before.czxid == after.czxid);
+    let earlier = before.map_or(0, |before| before.children_deleted());
+    after.children_deleted().saturating_sub(earlier)
+}

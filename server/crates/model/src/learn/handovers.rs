@@ -1,0 +1,289 @@
+//! Finds locks by what they do: clients take turns at a path, and come back for more. That needs no name and no report from the servers.
+//!
+//! A restart does not look like that, because the new process has a new session.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{LockMode, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+
+use super::Change;
+use super::recent::RecentMap;
+use crate::learn::usual_holds::{RecentHolds, UsualHolds};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::family_patterns::family_pattern;
+use crate::recognize::members::sequence;
+use crate::recognize::recipes::{
+    contender_kind, has_lock_word, outer_directory, possible_role, possible_single_role,
+};
+use crate::recognize::roles::Role;
+use crate::tree::{Difference, Tree, Znode};
+
+/// Each handover adds 1 to the score of its family, which is a lock from this score on, until it falls to 0.
+const MIN_SCORE: u32 = 10;
+const MAX_SCORE: u32 = 60;
+
+/// What a turn costs during which other clients seemed to work, too.
+const PENALTY: u32 = 3;
+
+/// A longer turn is the term of a leader. Those come back with the same session after a lost connection.
+const MAX_TURN_MS: u64 = 3_600_000;
+
+/// A clone costs a few pointers.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Handovers {
+    places: RecentMap<ZnodePath, Place, 5_000>,
+    /// When the last turn of a session in a family ended.
+    last_turns: RecentMap<(SessionId, ZnodePath), Timestamp, 5_000>,
+    families: RecentMap<ZnodePath, Candidate, 2_000>,
+}
+
+/// A path that may be a lock.
+#[derive(Debug, Clone, Default)]
+struct Place {
+    turn: Option<Turn>,
+    previous_session: Option<SessionId>,
+}
+
+#[derive(Debug, Clone)]
+struct Turn {
+    holder: Holder,
+    since: Timestamp,
+    /// Since when others have stood behind the holder.
+    contended_since: Option<Timestamp>,
+    /// The longest stay of a client that has left before the holder.
+    overtaken_ms: u64,
+}
+
+#[derive(Debug, Clone)]
+struct Holder {
+    role: Role,
+    znode: ZnodePath,
+    czxid: Zxid,
+    session: Option<SessionId>,
+    is_reader: bool,
+}
+
+#[derive(Debug, Clone, Default)]
+struct Candidate {
+    score: u32,
+    holds: RecentHolds,
+}
+
+impl Handovers {
+    /// Gives a family its role in `usual`, or withdraws it. Takes logarithmic time for each difference.
+    pub(super) fn update(&mut self, change: &Change<'_>, usual: &mut UsualHolds) {
+        if !change.is_complete {
+            if !change.differences.is_empty() {
+                self.places = RecentMap::default();
+            }
+            return;
+        }
+
+        for (path, deleted) in changed_places(change) {
+            self.follow(path, &deleted, change, usual);
+        }
+    }
+
+    fn follow(
+        &mut self,
+        path: ZnodePath,
+        deleted: &[&Stat],
+        change: &Change<'_>,
+        usual: &mut UsualHolds,
+    ) {
+        if is_settled(change.old_catalog, &path) || is_settled(change.catalog, &path) {
+            self.places.remove(&path);
+            return;
+        }
+
+        let holder = holder_at(change.catalog, change.tree, &path);
+        let known = self.places.get(&path).cloned();
+        let Some(mut place) = known.or_else(|| holder.as_ref().map(|_| Place::default())) else {
+            return;
+        };
+
+        let czxid = holder.as_ref().map(|holder| holder.czxid);
+        if let Some(ended) = place.turn.take_if(|turn| Some(turn.holder.czxid) != czxid)
+            && ended.holder.has_left(change)
+        {
+            self.end_turn(&path, &ended, place.previous_session, change, usual);
+            place.previous_session = ended.holder.session;
+        }
+
+        if let Some(turn) = &mut place.turn {
+            turn.observe_overtaking(deleted, change.at);
+        } else {
+            // The start of a turn that began earlier is unknown.
+            let earlier = holder_at(change.old_catalog, change.old_tree, &path);
+            let is_new = earlier.map(|holder| holder.czxid) != czxid;
+            place.turn = holder.filter(|_| is_new).map(|holder| Turn {
+                holder,
+                since: change.at,
+                contended_since: None,
+                overtaken_ms: 0,
+            });
+        }
+
+        if let Some(turn) = &mut place.turn {
+            let is_contended = change
+                .tree
+                .get(&path)
+                .is_some_and(|znode| znode.child_count() > 1);
+            turn.contended_since = is_contended.then(|| turn.contended_since.unwrap_or(change.at));
+        }
+        self.places.insert(path, place);
+    }
+
+    fn end_turn(
+        &mut self,
+        path: &ZnodePath,
+        turn: &Turn,
+        previous_session: Option<SessionId>,
+        change: &Change<'_>,
+        usual: &mut UsualHolds,
+    ) {
+        let family = family_pattern(path);
+        let duration_ms = turn.since.millis_until(change.at);
+        let session = turn.holder.session;
+
+        let last_turn = session.and_then(|session| {
+            let key = (session, family.clone());
+            let last_turn = self.last_turns.get(&key).copied();
+            self.last_turns.insert(key, change.at);
+            last_turn
+        });
+
+        // Locks such as `/locks/order-17` may be taken only once each. Without that name, they may only mark work in progress.
+        let is_named = has_lock_word(path);
+        let has_changed_hands =
+            previous_session.map_or(is_named, |previous| Some(previous) != session);
+        let is_handover = session.is_none() || last_turn.is_some() && has_changed_hands;
+
+        // An attempt that gives up is short beside the hold. A process that owns several shards has them at the same time.
+        let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
+        let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
+
+        let is_confirmed = usual.roles().get(&family) == Some(&turn.holder.role);
+        let mut candidate = self.families.get(&family).cloned().unwrap_or(Candidate {
+            score: if is_confirmed { MAX_SCORE } else { 0 },
+            ..Candidate::default()
+        });
+
+        // No hold is an incident before the lock is known.
+        candidate.holds.add_ordinary(duration_ms, change.at);
+
+        if has_shared_work || owns_siblings && !is_named {
+            candidate.score = candidate.score.saturating_sub(PENALTY);
+        } else if is_handover && !owns_siblings && duration_ms < MAX_TURN_MS {
+            candidate.score = MAX_SCORE.min(candidate.score + 1);
+        }
+
+        if !is_confirmed && candidate.score >= MIN_SCORE {
+            let role = Some(turn.holder.role.clone());
+            usual.update(family.clone(), |recent| {
+                *recent = RecentHolds {
+                    role,
+                    ..candidate.holds.clone()
+                }
+            });
+        } else if is_confirmed && candidate.score == 0 {
+            usual.update(family.clone(), |recent| recent.role = None);
+        }
+        self.families.insert(family, candidate);
+    }
+}
+
+impl Turn {
+    /// Readers hold together, and leave in any order.
+    fn observe_overtaking(&mut self, deleted: &[&Stat], now: Timestamp) {
+        let contended_ms = self
+            .contended_since
+            .map_or(0, |since| since.millis_until(now));
+        let stays_ms = deleted.iter().map(|stat| stat.ctime.millis_until(now));
+
+        if !self.holder.is_reader
+            && let Some(stay_ms) = stays_ms.max()
+        {
+            self.overtaken_ms = self.overtaken_ms.max(stay_ms.min(contended_ms));
+        }
+    }
+}
+
+impl Holder {
+    /// A persistent znode that has had children was the directory of a lock.
+    fn has_left(&self, change: &Change<'_>) -> bool {
+        let is_same = |znode: &&Znode| znode.stat().czxid == self.czxid;
+        let before = change.old_tree.get(&self.znode).filter(is_same);
+
+        before.is_some_and(|znode| znode.stat().children_created() == 0)
+            && change.tree.get(&self.znode).filter(is_same).is_none()
+    }
+}
+
+/// The paths at which a possible contender has come or gone, each with the stats of those that have gone.
+fn changed_places<'a>(change: &Change<'a>) -> BTreeMap<ZnodePath, Vec<&'a Stat>> {
+    let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
+    let czxid = |znode: &Znode| znode.stat().czxid;
+
+    for Difference { path, .. } in change.differences {
+        let Some(parent) = path
+            .parent()
+            .filter(|parent| !is_settled(change.catalog, parent))
+        else {
+            continue;
+        };
+
+        let old = change.old_tree.get(path);
+        let new = change.tree.get(path);
+        let Some(znode) = new.or(old).filter(|_| old.map(czxid) != new.map(czxid)) else {
+            continue;
+        };
+
+        let place = match sequence::split(path.name()) {
+            Some(_) => parent,
+            None if possible_single_role(path, znode).is_some() => path.clone(),
+            None => continue,
+        };
+        places
+            .entry(place)
+            .or_default()
+            .extend(old.map(Znode::stat));
+    }
+    places
+}
+
+/// Whether the tree already tells what a directory is, or what it is a part of.
+fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
+    let is_known = |path: &ZnodePath| {
+        catalog.locks.get(path).is_some_and(|lock| !lock.is_guess())
+            || catalog.queues.contains_key(path)
+    };
+    is_known(path)
+        || catalog.holds_claims(path)
+        || outer_directory(path).is_some_and(|outer| is_known(&outer))
+}
+
+fn holder_at(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Option<Holder> {
+    let directory = catalog.directory(tree, path)?;
+    let guess = catalog.locks.get(path).map(AsRef::as_ref);
+    let role =
+        possible_role(&directory, guess).filter(|_| !catalog.applications.may_own(tree, path))?;
+
+    let (znode, is_reader) = if role == Role::NumberedLock {
+        let first = directory
+            .members(contender_kind(&directory, guess)?)?
+            .first()?;
+        (path.child(&first.name).ok()?, first.mode == LockMode::Read)
+    } else {
+        (path.clone(), false)
+    };
+
+    let stat = tree.get(&znode)?.stat();
+    stat.is_known().then(|| Holder {
+        role,
+        znode,
+        czxid: stat.czxid,
+        session: stat.owner(),
+        is_reader,
+    })
+}

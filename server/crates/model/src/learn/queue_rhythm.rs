@@ -1,0 +1,248 @@
+//! Learns how long the claims and the pauses of each queue usually last, and whether it drains in batches.
+
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::{Change, Observations};
+use crate::learn::usual_holds::{QueueTime, UsualHolds};
+use crate::recognize::queue_items::QueueItems;
+use crate::recognize::recipes::DetectedQueue;
+use crate::tree::Tree;
+use crate::tree::thresholds::Thresholds;
+
+const MIN_BATCH_ITEMS: u32 = 3;
+/// A batch may last this many times as long as its items have waited.
+const MAX_BATCH_FACTOR: u64 = 3;
+
+/// One queue at a tick.
+pub(super) struct QueueTick<'a> {
+    pub(super) path: &'a ZnodePath,
+    pub(super) queue: &'a DetectedQueue,
+    pub(super) tree: &'a Tree,
+    pub(super) thresholds: &'a Thresholds,
+    pub(super) at: Timestamp,
+    /// Since when consumers could take an item. `None` if none is due.
+    pub(super) due_since: Option<Timestamp>,
+    /// The number of items that have left since the previous tick.
+    pub(super) departures: u32,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct QueueRhythm {
+    pub(crate) pause: Option<Pause>,
+    pub(crate) last_departure: Option<Timestamp>,
+    /// The last tick at which a consumer had an item.
+    pub(crate) last_claim: Option<Timestamp>,
+    /// `None` after a gap of the mirror.
+    last_tick: Option<Timestamp>,
+    /// Short pauses before this time are not learned.
+    next_lesson: Timestamp,
+    run: Option<Run>,
+    /// The ends and the lengths of the last two overdue pauses, the older first.
+    overdue: [Option<(Timestamp, u64)>; 2],
+    /// How many claims there had ever been at the last tick, unless one existed then.
+    past_claims: Option<u32>,
+}
+
+/// No item leaves although one is due.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Pause {
+    pub(crate) since: Timestamp,
+    /// Without the gaps of the mirror, in which consumers may have had no server either.
+    watched_ms: u64,
+    due_since: Timestamp,
+}
+
+/// The departures since the last long pause.
+#[derive(Debug, Clone, Copy, PartialEq)]
+struct Run {
+    since: Timestamp,
+    departures: u32,
+    /// The time from the start of the previous run, if that was a batch.
+    interval_ms: Option<u64>,
+}
+
+impl QueueRhythm {
+    /// 0 if no item is due.
+    pub(crate) fn pause_ms(&self) -> u64 {
+        self.pause.map_or(0, |pause| pause.watched_ms)
+    }
+
+    /// `None` unless the queue drains in batches.
+    pub(crate) fn batch_interval_ms(&self, now: Timestamp) -> Option<u64> {
+        let run = self.run?;
+        run.interval_ms
+            .filter(|interval_ms| run.since.millis_until(now) / 2 < *interval_ms)
+    }
+
+    pub(super) fn interrupt(&mut self) {
+        self.last_tick = None;
+        self.past_claims = None;
+        self.run = None;
+    }
+
+    pub(super) fn update(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+        if let Some((pause, last_tick)) = self.pause.as_mut().zip(self.last_tick) {
+            pause.watched_ms = pause
+                .watched_ms
+                .saturating_add(last_tick.millis_until(tick.at));
+        }
+
+        // The mirror may show that the last item has left before the counters do.
+        if tick.departures > 0 || (self.pause.is_some() && tick.due_since.is_none()) {
+            self.learn_pause(tick, usual);
+            self.follow_run(tick);
+            self.pause = None;
+            self.last_departure = Some(tick.at);
+        }
+        if let Some(due_since) = tick.due_since {
+            self.pause.get_or_insert(Pause {
+                since: tick.at,
+                watched_ms: 0,
+                due_since,
+            });
+        }
+
+        if tick.queue.taken_items.in_flight > Some(0) {
+            self.last_claim = Some(tick.at);
+        }
+        self.learn_missed_claims(tick, usual);
+        self.last_tick = Some(tick.at);
+    }
+
+    fn learn_pause(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+        let QueueTick {
+            path,
+            thresholds,
+            at,
+            ..
+        } = *tick;
+        let pause_ms = self.pause_ms();
+
+        // A pause that was not seen from one departure to the next may have been an outage.
+        let Some(previous) = self.last_tick.and(self.last_departure) else {
+            let due_since = self.pause.map(|pause| pause.due_since).or(tick.due_since);
+            self.skip_possible_batch(due_since.map_or(0, |since| since.millis_until(at)), tick);
+            return;
+        };
+
+        if pause_ms >= usual.queue_limit(path, QueueTime::Pause, thresholds).ms {
+            let is_scheduled = self.repeats_overdue_pauses(pause_ms, at);
+            self.overdue = [self.overdue[1], Some((at, pause_ms))];
+            self.skip_possible_batch(pause_ms, tick);
+
+            if is_scheduled {
+                usual.update(QueueTime::Pause.key(path), |recent| {
+                    recent.accept(pause_ms, at);
+                });
+                return;
+            }
+        } else if pause_ms < thresholds.long_pause_ms() {
+            // An idle consumer takes an item at once. Without claims, that does not show how long the next one would have to wait.
+            let was_idle = previous.millis_until(at) >= thresholds.min_overdue_ms();
+            if at < self.next_lesson || (was_idle && tick.queue.claims.is_none()) {
+                return;
+            }
+
+            // A few busy seconds are no rhythm.
+            self.next_lesson = Timestamp(at.0.saturating_add_unsigned(thresholds.long_pause_ms()));
+        }
+
+        usual.add_queue_time(path, QueueTime::Pause, pause_ms, at, thresholds);
+    }
+
+    /// Items that have waited may now leave in a batch, whose pace says nothing about the next pause.
+    fn skip_possible_batch(&mut self, waited_ms: u64, tick: &QueueTick<'_>) {
+        let max_ms = tick.thresholds.queue.saturating_mul(1_000);
+        let batch_ms = waited_ms.saturating_mul(MAX_BATCH_FACTOR).min(max_ms);
+        self.next_lesson = Timestamp(tick.at.0.saturating_add_unsigned(batch_ms));
+    }
+
+    /// Three pauses of the same length at equal intervals come from a timer, not from incidents.
+    fn repeats_overdue_pauses(&self, pause_ms: u64, at: Timestamp) -> bool {
+        let [Some((first_end, first_ms)), Some((second_end, second_ms))] = self.overdue else {
+            return false;
+        };
+
+        let are_alike = |one: u64, other: u64| one.abs_diff(other) <= one.max(other) / 5;
+        are_alike(first_ms, pause_ms)
+            && are_alike(second_ms, pause_ms)
+            && are_alike(
+                first_end.millis_until(second_end),
+                second_end.millis_until(at),
+            )
+    }
+
+    fn follow_run(&mut self, tick: &QueueTick<'_>) {
+        let pause_ms = self.pause_ms();
+        if pause_ms >= tick.thresholds.long_pause_ms() {
+            let batch = self.run.filter(|run| run.departures >= MIN_BATCH_ITEMS);
+            let interval_ms = batch.map(|batch| batch.since.millis_until(tick.at));
+            self.run = Some(Run {
+                since: tick.at,
+                departures: 0,
+                interval_ms: interval_ms.filter(|ms| ms / (MAX_BATCH_FACTOR + 1) <= pause_ms),
+            });
+        }
+
+        if let Some(run) = &mut self.run {
+            run.departures = run.departures.saturating_add(tick.departures);
+        }
+    }
+
+    /// Claims that are too short for the mirror show only in the counters of their directory.
+    fn learn_missed_claims(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+        /// For so long after a claim that was seen, the counters may still be about that one.
+        const MIN_INTERVAL_MS: u64 = 5_000;
+
+        let directory = tick
+            .queue
+            .claims
+            .as_ref()
+            .and_then(|claims| tick.tree.get(claims));
+        let empty = directory.filter(|znode| znode.shows_children() && znode.child_count() == 0);
+        let count = empty.map(|znode| znode.stat().children_created());
+        let earlier = std::mem::replace(&mut self.past_claims, count);
+        if tick.departures == 0 || earlier.is_none() || count <= earlier {
+            return;
+        }
+
+        let recent = usual.of(&QueueTime::Claim.key(tick.path));
+        if recent.is_none_or(|recent| recent.at.millis_until(tick.at) >= MIN_INTERVAL_MS) {
+            usual.add_queue_time(tick.path, QueueTime::Claim, 0, tick.at, tick.thresholds);
+        }
+    }
+}
+
+impl Observations {
+    /// Learns from the claims of the changed items that have left. A returned item does not show how long the work takes.
+    pub(super) fn learn_claims(
+        &mut self,
+        path: &ZnodePath,
+        queue: &DetectedQueue,
+        changed_items: &[&str],
+        change: &Change<'_>,
+    ) {
+        let before = QueueItems::of(change.old_tree, &change.old_catalog.member_indexes, queue);
+        let Some(before) = before.filter(|_| change.is_complete) else {
+            return;
+        };
+        let Some(after) = change.tree.get(&queue.items) else {
+            return;
+        };
+
+        let finished = changed_items
+            .iter()
+            .filter(|name| after.child(name).is_none());
+        let claims = finished.filter_map(|name| change.old_tree.get(&before.claim(name)?.0));
+        for claim in claims {
+            let duration_ms = claim.stat().ctime.millis_until(change.at);
+            self.usual_holds.add_queue_time(
+                path,
+                QueueTime::Claim,
+                duration_ms,
+                change.at,
+                change.thresholds,
+            );
+        }
+    }
+}

@@ -1,0 +1,349 @@
+//! Learns from the items that leave a queue where its consumers claim them, and whether a hand-written queue is one.
+//!
+//! Many queues have equal item names. A claim is therefore paired with an item only if no namesake of either has left at the same time.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{Confidence, Timestamp, ZnodePath, Zxid};
+
+use super::Change;
+use super::recent::RecentMap;
+use crate::learn::usual_holds::UsualHolds;
+use crate::recognize::members::{MemberKind, sequence};
+use crate::recognize::roles::Role;
+use crate::tree::{DifferenceKind, Name};
+
+/// The longest time between the deletions of an item and its claim.
+const MAX_GAP_MS: u64 = 2_000;
+const MAX_NAMESAKES: usize = 16;
+const MIN_PAIRS: u32 = 3;
+/// If more znodes leave a directory without an item, its earlier matches were chance.
+const MAX_ALONE: u32 = 20;
+
+/// A hand-written queue is confirmed after this many items. One that overtakes others costs [`PENALTY`].
+const MIN_ITEMS: usize = 10;
+const PENALTY: usize = 3;
+
+/// A clone costs a few pointers.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct QueueRoles {
+    unpaired: RecentMap<Name, Vec<Departure>, 2_000>,
+    /// When znodes left the known places. Some consumers delete the claim before the item.
+    released: RecentMap<ZnodePath, Timestamp, 2_000>,
+    places: RecentMap<ZnodePath, Place, 2_000>,
+    candidates: RecentMap<ZnodePath, Candidate, 2_000>,
+}
+
+/// A deleted znode that may have been an item or a claim.
+#[derive(Debug, Clone)]
+struct Departure {
+    directory: ZnodePath,
+    is_claim: bool,
+    czxid: Zxid,
+    at: Timestamp,
+}
+
+/// A directory that may hold claims.
+#[derive(Debug, Clone, Default)]
+struct Place {
+    /// How many of its znodes have left with an item of any queue.
+    matches: u32,
+    /// The name of the last of them, and how many znodes have left since.
+    last_name: Option<Name>,
+    alone: u32,
+    /// The queue of the last pair, and how many pairs in a row it had.
+    queue: Option<ZnodePath>,
+    pairs: u32,
+}
+
+/// A directory that looks like a queue.
+#[derive(Debug, Clone, Copy, Default)]
+struct Candidate {
+    score: usize,
+    /// The lowest and the highest depth after items have left.
+    depths: Option<(usize, usize)>,
+}
+
+impl QueueRoles {
+    /// Stores its conclusions in `usual`. Takes logarithmic time for each difference.
+    pub(super) fn update(&mut self, change: &Change<'_>, usual: &mut UsualHolds) {
+        if !change.is_complete {
+            return;
+        }
+
+        let mut by_name: BTreeMap<&str, Vec<Departure>> = BTreeMap::new();
+        let mut by_queue: BTreeMap<ZnodePath, Vec<&str>> = BTreeMap::new();
+        let deleted = change
+            .differences
+            .iter()
+            .filter(|difference| difference.kind == DifferenceKind::Deleted);
+
+        for path in deleted.map(|difference| &difference.path) {
+            let known = &change.old_catalog.claim_places;
+            if path.parent().is_some_and(|parent| known.contains(&parent)) {
+                self.released.insert(path.clone(), change.at);
+            }
+
+            let Some(departure) = Departure::of(path, change) else {
+                continue;
+            };
+
+            if !departure.is_claim {
+                by_queue
+                    .entry(departure.directory.clone())
+                    .or_default()
+                    .push(path.name());
+            }
+            if !self.was_claimed(&departure.directory, path.name(), change) {
+                by_name.entry(path.name()).or_default().push(departure);
+            }
+        }
+
+        for (name, departures) in by_name {
+            self.pair(Name::from(name), departures, change, usual);
+        }
+
+        for (queue, names) in by_queue {
+            let (claims, was_confirmed) = queue_role(usual, &queue);
+            let is_confirmed = self
+                .judge_order(&queue, &names, change)
+                .unwrap_or(was_confirmed);
+            if claims.is_some() || was_confirmed || is_confirmed {
+                set_role(
+                    usual,
+                    &queue,
+                    Role::Queue {
+                        claims,
+                        is_confirmed,
+                    },
+                    change.at,
+                );
+            }
+        }
+    }
+
+    /// Whether an item that has just left had a claim in the known place.
+    fn was_claimed(&self, queue: &ZnodePath, name: &str, change: &Change<'_>) -> bool {
+        let place = change.old_catalog.claim_places.of(queue);
+        let Some(claim) = place.and_then(|place| place.child(name).ok()) else {
+            return false;
+        };
+
+        let released = self.released.get(&claim);
+        change.old_tree.get(&claim).is_some()
+            || released.is_some_and(|at| at.millis_until(change.at) <= MAX_GAP_MS)
+    }
+
+    fn pair(
+        &mut self,
+        name: Name,
+        mut departures: Vec<Departure>,
+        change: &Change<'_>,
+        usual: &mut UsualHolds,
+    ) {
+        for claim in departures.iter().filter(|departure| departure.is_claim) {
+            if let Some(mut place) = self.places.get(&claim.directory).cloned() {
+                place.alone = place.alone.saturating_add(1);
+                self.places.insert(claim.directory.clone(), place);
+            }
+        }
+
+        let earlier = self.unpaired.get(&name).into_iter().flatten();
+        departures.extend(
+            earlier
+                .filter(|earlier| earlier.at.millis_until(change.at) <= MAX_GAP_MS)
+                .cloned(),
+        );
+
+        let (claims, items): (Vec<&Departure>, Vec<&Departure>) =
+            departures.iter().partition(|departure| departure.is_claim);
+        let oldest_item = items.iter().map(|item| item.czxid).min();
+        let is_pair = claims.len() == 1 && items.len() == 1;
+        let queue = items
+            .first()
+            .filter(|_| is_pair)
+            .map(|item| &item.directory);
+
+        for claim in claims {
+            if oldest_item.is_some_and(|czxid| czxid <= claim.czxid) {
+                self.count_match(&claim.directory, &name, queue, change, usual);
+            }
+        }
+
+        if is_pair {
+            self.unpaired.remove(&name);
+        } else {
+            departures.truncate(MAX_NAMESAKES);
+            self.unpaired.insert(name, departures);
+        }
+    }
+
+    /// `queue` is `None` if the claim could belong to several.
+    fn count_match(
+        &mut self,
+        directory: &ZnodePath,
+        name: &Name,
+        queue: Option<&ZnodePath>,
+        change: &Change<'_>,
+        usual: &mut UsualHolds,
+    ) {
+        let known = self
+            .places
+            .get(directory)
+            .filter(|place| place.alone <= MAX_ALONE);
+        let mut place = known.cloned().unwrap_or_default();
+        if place.last_name.as_ref() == Some(name) {
+            return;
+        }
+
+        place.last_name = Some(name.clone());
+        place.alone = 0;
+        place.matches = place.matches.saturating_add(1);
+        if place.matches >= MIN_PAIRS {
+            set_role(usual, directory, Role::Claims, change.at);
+        }
+
+        if let Some(queue) = queue {
+            let is_same = place.queue.as_ref() == Some(queue);
+            place.pairs = if is_same {
+                place.pairs.saturating_add(1)
+            } else {
+                1
+            };
+            place.queue = Some(queue.clone());
+
+            if place.pairs >= MIN_PAIRS {
+                let (_, is_confirmed) = queue_role(usual, queue);
+                let claims = Some(directory.clone());
+                set_role(
+                    usual,
+                    queue,
+                    Role::Queue {
+                        claims,
+                        is_confirmed,
+                    },
+                    change.at,
+                );
+            }
+        }
+        self.places.insert(directory.clone(), place);
+    }
+
+    /// Whether actions are possible on a hand-written queue, now that these items have left. `None` if the verdict stays.
+    fn judge_order(
+        &mut self,
+        path: &ZnodePath,
+        names: &[&str],
+        change: &Change<'_>,
+    ) -> Option<bool> {
+        let queue = change.old_catalog.queues.get(path)?;
+        if !queue.is_hand_written(&change.old_catalog.directory(change.old_tree, path)?) {
+            return None;
+        }
+
+        // A transaction cannot wait for such a claim, because its name is unknown.
+        if queue.has_claims_beside_items() {
+            self.candidates.remove(path);
+            return Some(false);
+        }
+        if queue.recipe.confidence == Confidence::Observed {
+            return None;
+        }
+
+        let directory = change.catalog.directory(change.tree, path)?;
+        let depth = directory.member_count(queue.item_kind);
+        let first = directory
+            .members(queue.item_kind)
+            .and_then(|items| items.first());
+        let last_gone = names
+            .iter()
+            .filter_map(|name| Some(sequence::split(name)?.1))
+            .max()?;
+
+        // A log also loses its oldest entries first, but it is trimmed to the same length again and again.
+        let mut candidate = self.candidates.get(path).copied().unwrap_or_default();
+        let is_new_depth = candidate
+            .depths
+            .is_none_or(|(lowest, highest)| !(lowest..=highest).contains(&depth));
+        let (lowest, highest) = candidate.depths.unwrap_or((depth, depth));
+        candidate.depths = Some((lowest.min(depth), highest.max(depth)));
+
+        // Consumers that claim items take them in order, but may finish in any.
+        if depth == 0
+            || names
+                .iter()
+                .all(|name| self.was_claimed(path, name, change))
+        {
+            candidate.score += names.len();
+        } else if first.is_some_and(|first| first.sequence < last_gone) {
+            candidate.score = candidate.score.saturating_sub(PENALTY);
+        } else if is_new_depth {
+            candidate.score += 1;
+        }
+
+        self.candidates.insert(path.clone(), candidate);
+        (candidate.score >= MIN_ITEMS).then_some(true)
+    }
+}
+
+impl Departure {
+    /// `None` for a znode that is known to be something else, and for a claim whose queue is known.
+    fn of(path: &ZnodePath, change: &Change<'_>) -> Option<Self> {
+        let catalog = change.old_catalog;
+        let directory = path.parent()?;
+        let znode = change.old_tree.get(path)?;
+        let is_claim = znode.is_ephemeral();
+
+        let is_possible = if is_claim {
+            let is_contender = catalog
+                .locks
+                .get(&directory)
+                .is_some_and(|lock| !lock.may_be_claims());
+            !is_contender && !catalog.claim_places.contains(&directory)
+        } else {
+            let index = catalog.member_indexes.get(&directory)?;
+            let kind = index
+                .classify(&directory, &Name::from(path.name()), znode)?
+                .kind;
+
+            // A hand-written queue is recognised only from its second item on.
+            let is_first = kind == MemberKind::NumberedItem
+                && change.old_tree.get(&directory)?.stat().children_created() <= 1;
+            is_first || kind.may_be_claimed_anywhere() && catalog.queues.contains_key(&directory)
+        };
+
+        // The children of a directory that becomes private or left out only seem to leave.
+        let is_evidence = is_possible
+            && change.tree.lacks(path)
+            && !catalog.applications.may_own(change.old_tree, &directory);
+        is_evidence.then(|| Self {
+            directory,
+            is_claim,
+            czxid: znode.stat().czxid,
+            at: change.at,
+        })
+    }
+}
+
+/// The fields of [`Role::Queue`].
+fn queue_role(usual: &UsualHolds, queue: &ZnodePath) -> (Option<ZnodePath>, bool) {
+    match usual.roles().get(queue) {
+        Some(Role::Queue {
+            claims,
+            is_confirmed,
+        }) => (claims.clone(), *is_confirmed),
+        _ => (None, false),
+    }
+}
+
+/// Also renews the date once a day, because the recorder deletes old entries.
+fn set_role(usual: &mut UsualHolds, path: &ZnodePath, role: Role, now: Timestamp) {
+    const DAY_MS: u64 = 24 * 3_600_000;
+
+    usual.update(path.clone(), |recent| {
+        recent.role = Some(role);
+        if recent.at.millis_until(now) >= DAY_MS {
+            recent.at = now;
+        }
+    });
+}

@@ -1,0 +1,353 @@
+//! Detects returning (poison) items: a consumer takes one, fails, and puts it back.
+//!
+//! If a consumer returns an item by deleting its claim, the item's znode stays. Other consumers delete the item and create a new one, which
+//! is recognised by its data, unless two items had the same data at the same time.
+
+use std::collections::{BTreeMap, VecDeque};
+use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher};
+use std::sync::Arc;
+
+use imbl::OrdMap;
+use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+
+use crate::recognize::members::MemberKind;
+use crate::recognize::queue_items::item_data;
+use crate::recognize::recipes::DetectedQueue;
+use crate::tree::thresholds::RETURN_WINDOW_MS;
+use crate::tree::{Name, Tree, Znode};
+
+/// The items of one queue that came back, and the data of those that left recently. A clone costs a few pointers.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReturningItems {
+    returned: OrdMap<ItemKey, Arc<ReturningItem>>,
+    /// When data left the queue, and the [number](ZnodeId::number) of its znode, by its hash.
+    departures: OrdMap<u64, (Timestamp, u64)>,
+    /// The entries of `departures`, the oldest first.
+    departure_order: imbl::Vector<(Timestamp, u64)>,
+}
+
+/// How a returning item is recognised.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
+enum ItemKey {
+    Znode(ZnodeId),
+    /// The hash of its data.
+    Data(u64),
+}
+
+/// Identifies a znode among its siblings, also among deleted ones.
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct ZnodeId {
+    pub(crate) czxid: Zxid,
+    pub(crate) name: Name,
+}
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ReturningItem {
+    /// Its current znode, or the last one if it has none.
+    pub(crate) znode: ZnodeId,
+    pub(crate) away_since: Option<Timestamp>,
+    /// Its data, if it is recognised by that.
+    pub(crate) data: Option<Arc<[u8]>>,
+    /// Whether its claims were beside it. The queue shows that only while there is a claim.
+    pub(crate) has_claims_beside: bool,
+    /// Its most recent znodes.
+    znodes: VecDeque<ZnodeId>,
+    /// The [number](ZnodeId::number) of its first znode, if it is recognised by its data.
+    pub(crate) chain: Option<u64>,
+    pub(crate) times: u32,
+    /// How often it came back within [`QUICK_RETURN_MS`].
+    quick_returns: u32,
+    /// When it came back first.
+    pub(crate) since: Timestamp,
+    last: Timestamp,
+}
+
+/// Distinguishes a requeue from a producer that repeats the same data.
+const QUICK_RETURN_MS: u64 = 250;
+/// Shorter data does not identify an item.
+const MIN_DATA_BYTES: usize = 3;
+/// Limits for each queue.
+const MAX_DEPARTURES: usize = 1_000;
+const MAX_RETURNED: usize = 100;
+const MAX_ZNODES_PER_ITEM: usize = 250;
+
+impl ReturningItems {
+    pub(super) fn update(
+        &mut self,
+        queue: &DetectedQueue,
+        changes: &BTreeMap<ZnodePath, Vec<&str>>,
+        before: &Tree,
+        after: &Tree,
+        at: Timestamp,
+    ) {
+        let names = |directory: &ZnodePath| changes.get(directory).into_iter().flatten().copied();
+        let old_items = before.get(&queue.items);
+        let new_items = after.get(&queue.items);
+
+        let child = |directory: Option<&'_ Znode>, name: &str| {
+            directory?.child(name).map(|znode| {
+                // The mirror truncates long data, so different items may look the same.
+                let data = if znode.has_whole_data() {
+                    znode.record().data.clone()
+                } else {
+                    Arc::default()
+                };
+
+                (
+                    ZnodeId {
+                        czxid: znode.stat().czxid,
+                        name: name.into(),
+                    },
+                    data,
+                )
+            })
+        };
+
+        let mut created = Vec::new();
+        let is_item = |name: &&str| queue.item_of_claim(name).is_none_or(|item| item == *name);
+        for name in names(&queue.items).filter(is_item) {
+            let old = child(old_items, name);
+            let new = child(new_items, name);
+            if old.as_ref().map(|(id, _)| id) == new.as_ref().map(|(id, _)| id) {
+                continue;
+            }
+
+            if let Some((id, data)) = old {
+                self.item_deleted(queue.item_kind, &id, &data, at);
+            }
+            created.extend(new);
+        }
+
+        for (id, data) in created {
+            self.item_created(queue.item_kind, id, data, at);
+        }
+
+        let Some(claims) = &queue.claims else { return };
+
+        let claim = |tree: &Tree, name: &str| Some(tree.get(claims)?.child(name)?.stat().czxid);
+        for name in names(claims) {
+            let Some((old, item)) = claim(before, name).zip(queue.item_of_claim(name)) else {
+                continue;
+            };
+
+            if claim(after, name) != Some(old)
+                && let (Some((item, _)), Some((same, _))) =
+                    (child(old_items, item), child(new_items, item))
+                && item == same
+            {
+                let key = ItemKey::Znode(item.clone());
+                self.item_returned(key.clone(), item, None, at, true);
+                if let Some(item) = self.returned.get_mut(&key) {
+                    Arc::make_mut(item).has_claims_beside = queue.has_claims_beside_items();
+                }
+            }
+        }
+    }
+
+    pub(super) fn has_old(&self, now: Timestamp) -> bool {
+        self.departure_order
+            .front()
+            .is_some_and(|(at, _)| is_old(*at, now))
+            || self.returned.values().any(|item| is_old(item.last, now))
+    }
+
+    pub(super) fn forget_old(&mut self, now: Timestamp) {
+        while self
+            .departure_order
+            .front()
+            .is_some_and(|(at, _)| is_old(*at, now))
+        {
+            self.forget_first();
+        }
+
+        let returned = self
+            .returned
+            .iter()
+            .filter(|(_, item)| !is_old(item.last, now));
+        self.returned = returned
+            .map(|(key, item)| (key.clone(), item.clone()))
+            .collect();
+    }
+
+    /// Forgets the item whose last znode this transaction created.
+    pub(super) fn forget(&mut self, czxid: Zxid) {
+        let item = self
+            .returned
+            .iter()
+            .find(|(_, item)| item.znode.czxid == czxid);
+        if let Some(key) = item.map(|(key, _)| key.clone()) {
+            self.returned.remove(&key);
+        }
+    }
+
+    pub(super) fn is_empty(&self) -> bool {
+        self.returned.is_empty() && self.departures.is_empty()
+    }
+
+    /// The items that came back at least `times` times, and still do.
+    pub(crate) fn returning(
+        &self,
+        times: u32,
+        now: Timestamp,
+    ) -> impl Iterator<Item = &ReturningItem> {
+        self.returned
+            .values()
+            .map(Arc::as_ref)
+            .filter(move |item| item.is_returning(times, now))
+    }
+
+    /// The returning item that has or had this znode.
+    pub(crate) fn find(
+        &self,
+        znode: &ZnodeId,
+        times: u32,
+        now: Timestamp,
+    ) -> Option<&ReturningItem> {
+        self.returning(times, now)
+            .find(|item| item.znode == *znode || item.znodes.contains(znode))
+    }
+
+    /// The items that came back as new znodes: right away, or at least `times` times.
+    pub(crate) fn chains(&self, times: u32) -> impl Iterator<Item = &ReturningItem> {
+        let items = self.returned.values().map(Arc::as_ref);
+        items.filter(move |item| item.chain.is_some() && (item.is_quick() || item.times >= times))
+    }
+
+    fn item_deleted(&mut self, kind: MemberKind, id: &ZnodeId, data: &[u8], at: Timestamp) {
+        self.returned.remove(&ItemKey::Znode(id.clone()));
+        let Some(hash) = hash(kind, data) else { return };
+
+        let key = ItemKey::Data(hash);
+        if let Some(item) = self.returned.get_mut(&key) {
+            if item.znode == *id && item.away_since.is_none() {
+                Arc::make_mut(item).away_since = Some(at);
+                return;
+            }
+            // There were two at the same time, so they are different items with the same data.
+            self.returned.remove(&key);
+        }
+
+        self.departures.insert(hash, (at, id.number()));
+        self.departure_order.push_back((at, hash));
+        if self.departure_order.len() > MAX_DEPARTURES {
+            self.forget_first();
+        }
+    }
+
+    fn item_created(&mut self, kind: MemberKind, id: ZnodeId, data: Arc<[u8]>, at: Timestamp) {
+        let Some(hash) = hash(kind, &data) else {
+            return;
+        };
+
+        let key = ItemKey::Data(hash);
+        let away = match self.returned.get(&key) {
+            Some(item) if item.data.as_deref() != Some(&*data) => None,
+            Some(item) => item.away_since.zip(item.chain),
+            None => self.departures.remove(&hash),
+        };
+
+        match away {
+            Some((away, chain)) => {
+                let is_quick = away.millis_until(at) <= QUICK_RETURN_MS;
+                self.item_returned(key.clone(), id, Some(data), at, is_quick);
+                if let Some(item) = self.returned.get_mut(&key) {
+                    Arc::make_mut(item).chain = Some(chain);
+                }
+            }
+            None => drop(self.returned.remove(&key)),
+        }
+    }
+
+    fn item_returned(
+        &mut self,
+        key: ItemKey,
+        znode: ZnodeId,
+        data: Option<Arc<[u8]>>,
+        at: Timestamp,
+        is_quick: bool,
+    ) {
+        let mut item = match self.returned.get(&key) {
+            Some(item) => ReturningItem::clone(item),
+            None if self.returned.len() >= MAX_RETURNED => return,
+            None => ReturningItem {
+                data,
+                since: at,
+                ..ReturningItem::default()
+            },
+        };
+        item.times = item.times.saturating_add(1);
+        item.quick_returns = item.quick_returns.saturating_add(u32::from(is_quick));
+        item.znode = znode.clone();
+        item.away_since = None;
+        item.last = at;
+
+        if item.data.is_some() {
+            item.znodes.push_back(znode);
+            if item.znodes.len() > MAX_ZNODES_PER_ITEM {
+                item.znodes.pop_front();
+            }
+        }
+        self.returned.insert(key, Arc::new(item));
+    }
+
+    fn forget_first(&mut self) {
+        let Some((at, hash)) = self.departure_order.pop_front() else {
+            return;
+        };
+        if self
+            .departures
+            .get(&hash)
+            .is_some_and(|(left, _)| *left == at)
+        {
+            self.departures.remove(&hash);
+        }
+    }
+}
+
+impl ZnodeId {
+    /// A hash that fits into a JavaScript number.
+    pub(crate) fn number(&self) -> u64 {
+        let hasher = BuildHasherDefault::<DefaultHasher>::new();
+        hasher.hash_one((self.czxid, &*self.name)) >> 16
+    }
+}
+
+impl ReturningItem {
+    /// Whether it mostly came back right after it had left. Otherwise a producer may be repeating the same data.
+    pub(crate) fn is_quick(&self) -> bool {
+        self.quick_returns * 2 > self.times
+    }
+
+    /// Whether consumers still claim and return its znode, at about the same pace as before.
+    pub(crate) fn is_still_claimed(&self, now: Timestamp) -> bool {
+        self.data.is_none() && self.last.millis_until(now) <= self.max_absence_ms()
+    }
+
+    /// An item that is away for much longer than before was processed or moved.
+    fn max_absence_ms(&self) -> u64 {
+        let period = self.since.millis_until(self.last);
+        (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS)
+    }
+
+    fn is_returning(&self, times: u32, now: Timestamp) -> bool {
+        let period = self.since.millis_until(self.last);
+        let is_frequent = u64::from(self.times) * RETURN_WINDOW_MS >= u64::from(times) * period;
+        let is_recent = self
+            .away_since
+            .is_none_or(|away| away.millis_until(now) <= self.max_absence_ms());
+        self.times >= times
+            && is_frequent
+            && is_recent
+            && self.last.millis_until(now) <= RETURN_WINDOW_MS
+    }
+}
+
+fn is_old(at: Timestamp, now: Timestamp) -> bool {
+    at.millis_until(now) > RETURN_WINDOW_MS
+}
+
+/// `None` if the data does not identify an item.
+fn hash(kind: MemberKind, data: &[u8]) -> Option<u64> {
+    let hasher = BuildHasherDefault::<DefaultHasher>::new();
+    (item_data(kind, data).len() >= MIN_DATA_BYTES).then(|| hasher.hash_one(data))
+}

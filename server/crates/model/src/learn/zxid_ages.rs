@@ -1,0 +1,80 @@
+//! Which transactions are older than the threshold for left-over directories. ZooKeeper keeps the zxid of a directory's last use, but
+//! not its time.
+
+use imbl::OrdMap;
+use zooscope_protocol::{Timestamp, Zxid};
+
+use super::Change;
+use crate::recognize::catalog::is_left_over;
+use crate::tree::{Difference, Tree};
+
+/// Times are rounded up to this fraction of the threshold, which limits the number of entries.
+const STEPS: u64 = 32;
+
+/// Each entry says that all transactions up to a zxid are old from a time on. A clone costs a pointer.
+#[derive(Debug, Clone, Default)]
+pub(crate) struct ZxidAges(OrdMap<Timestamp, Zxid>);
+
+impl ZxidAges {
+    /// Dates the transactions from before the console's start by later writes. Linear in the size of the tree.
+    pub(crate) fn of(tree: &Tree, threshold_s: u64, now: Timestamp) -> Self {
+        let mut ages = Self::default();
+        for (zxid, time) in tree.transactions(now) {
+            ages.add(zxid, old_at(time.min(now), threshold_s).max(now));
+        }
+        ages
+    }
+
+    /// The newest transaction that is known to be old.
+    pub(crate) fn last_old(&self, now: Timestamp) -> Option<Zxid> {
+        self.0.range(..=now).map(|(_, zxid)| *zxid).max()
+    }
+
+    pub(super) fn update(&mut self, change: &Change<'_>) {
+        for Difference { path, .. } in change.differences {
+            let Some(directory) = change.tree.get(path).filter(|znode| is_left_over(znode)) else {
+                continue;
+            };
+
+            let pzxid = directory.stat().pzxid;
+            let before = change.old_tree.get(path);
+            if before.is_none_or(|before| !is_left_over(before) || before.stat().pzxid != pzxid) {
+                self.add_recent(pzxid, change.thresholds.left_over, change.at);
+            }
+        }
+    }
+
+    fn add_recent(&mut self, zxid: Zxid, threshold_s: u64, now: Timestamp) {
+        let due = old_at(now, threshold_s);
+
+        // An ensemble that has lost transactions uses their zxids again.
+        let is_reused = self.0.range(..due).any(|(_, known)| *known >= zxid);
+        if is_reused || !self.0.contains_key(&due) {
+            let previous = Zxid(zxid.0.saturating_sub(1));
+
+            // This also merges the entries whose time has come.
+            for (time, known) in std::mem::take(&mut self.0) {
+                self.add(known.min(previous), time.max(now));
+                self.add(known, time.max(due));
+            }
+        }
+
+        self.add(zxid, due);
+    }
+
+    fn add(&mut self, zxid: Zxid, due: Timestamp) {
+        if self.0.get(&due).is_none_or(|known| *known < zxid) {
+            self.0.insert(due, zxid);
+        }
+    }
+}
+
+fn old_at(time: Timestamp, threshold_s: u64) -> Timestamp {
+    let threshold_ms = threshold_s.saturating_mul(1_000);
+    let step_ms = i64::try_from(threshold_ms / STEPS)
+        .unwrap_or(i64::MAX)
+        .max(1);
+
+    let exact = time.0.saturating_add_unsigned(threshold_ms);
+    Timestamp(exact.saturating_add(step_ms - exact.rem_euclid(step_ms)))
+}

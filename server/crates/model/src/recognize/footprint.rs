@@ -1,0 +1,70 @@
+//! Estimates the memory of mirrored znodes. The factors were measured with a release build on x86-64.
+
+use crate::recognize::members::sequence;
+use crate::tree::{Record, Tree, Znode};
+
+/// One node of a B-tree, which even a single child needs.
+const DIRECTORY_BYTES: u64 = 620;
+const INDEXED_DIRECTORY_BYTES: u64 = 150;
+const INDEXED_MEMBER_BYTES: u64 = 200;
+const INDEXED_EPHEMERAL_BYTES: u64 = 1_100;
+/// The state of one lock or queue, which its members share.
+const RECIPE_BYTES: u64 = 4_500;
+
+/// The memory of some znodes in bytes.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
+pub struct Footprint {
+    pub tree: u64,
+    /// In the catalogue and the recorder. It is allocated only when the tree is published.
+    pub indexes: u64,
+}
+
+impl Footprint {
+    /// A leaf with a short name and without data.
+    pub const MIN_ZNODE_BYTES: u64 = 250;
+
+    /// Of one znode without its children. `siblings` includes the znode itself.
+    pub fn of(name: &str, record: &Record, siblings: usize) -> Self {
+        let is_directory = u64::from(record.stat.num_children > 0);
+        let is_member = u64::from(sequence::split(name).is_some());
+        let is_ephemeral = u64::from(record.stat.owner().is_some());
+
+        // The allocator rounds sizes up by up to a quarter.
+        let content = (name.len() + record.data.len()) as u64 * 6 / 5;
+        Self {
+            tree: Self::MIN_ZNODE_BYTES + content + is_directory * DIRECTORY_BYTES,
+            indexes: is_directory * INDEXED_DIRECTORY_BYTES
+                + is_member * (INDEXED_MEMBER_BYTES + RECIPE_BYTES / siblings.max(1) as u64)
+                + is_ephemeral * INDEXED_EPHEMERAL_BYTES,
+        }
+    }
+
+    /// Visits each znode.
+    pub fn of_tree(tree: &Tree) -> Self {
+        Self::of_subtree("", tree.root(), 1)
+    }
+
+    /// In constant time, from the totals of the tree.
+    pub fn rough_bytes(tree: &Tree) -> u64 {
+        let max_data = tree.len() * Tree::DATA_BYTES as u64;
+        tree.len() * Self::MIN_ZNODE_BYTES + tree.root().subtree_bytes().min(max_data)
+    }
+
+    pub fn total(self) -> u64 {
+        self.tree + self.indexes
+    }
+
+    pub fn add(&mut self, other: Self) {
+        self.tree += other.tree;
+        self.indexes += other.indexes;
+    }
+
+    /// Recurses at most [`Tree::MAX_DEPTH`] deep.
+    fn of_subtree(name: &str, znode: &Znode, siblings: usize) -> Self {
+        let mut sum = Self::of(name, znode.record(), siblings);
+        for (name, child) in znode.children() {
+            sum.add(Self::of_subtree(name, child, znode.child_count()));
+        }
+        sum
+    }
+}

@@ -1,0 +1,70 @@
+//! A semaphore whose holders are a JSON list in the data of one znode. Source: Zuul 14.3, `zuul/zk/semaphore.py`.
+
+use serde::Deserialize;
+use zooscope_protocol::{LockMode, Member, ZnodePath};
+
+use super::{Contenders, LockCounts};
+use crate::recognize::members::{Directory, displayable, single_holder};
+use crate::saturating_u32;
+use crate::tree::Znode;
+
+#[derive(Deserialize)]
+struct Entry {
+    job_name: String,
+}
+
+pub(super) struct HolderList {
+    /// The znode as a holder without an identity.
+    znode: Member,
+    entries: Vec<Entry>,
+}
+
+/// Whether a znode is such a semaphore and has a holder. Zuul sorts the keys.
+pub(crate) fn is_holder_list(znode: &Znode) -> bool {
+    znode.data().starts_with(br#"[{"buildset_path":"#)
+}
+
+impl HolderList {
+    pub(super) fn of(directory: &Directory<'_>) -> Self {
+        let znode = Member {
+            // The time of an entry is not stored. It is not later than the last change.
+            created: directory.znode.stat().mtime,
+            ..single_holder(directory.path.clone(), directory.znode, LockMode::Lease)
+        };
+
+        let entries = parse_entries(directory.znode.data()).unwrap_or_default();
+        Self { znode, entries }
+    }
+}
+
+/// The complete entries. The mirror truncates a long list.
+fn parse_entries(data: &[u8]) -> Option<Vec<Entry>> {
+    let end = data.windows(2).rposition(|pair| pair == b"\"}")? + 2;
+    serde_json::from_slice(&[&data[..end], b"]"].concat()).ok()
+}
+
+impl Contenders for HolderList {
+    fn counts(&self) -> LockCounts {
+        LockCounts {
+            held_by: saturating_u32(self.entries.len()),
+            ..LockCounts::default()
+        }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        let holder = |entry: &Entry| Member {
+            identity: displayable(&entry.job_name),
+            ..self.znode.clone()
+        };
+        self.entries.iter().take(limit).map(holder).collect()
+    }
+
+    fn waiters(&self, _: usize) -> Vec<Member> {
+        Vec::new()
+    }
+
+    /// No path identifies one of the holders.
+    fn member(&self, _: &ZnodePath) -> Option<Member> {
+        None
+    }
+}

@@ -1,0 +1,272 @@
+//! The items of a queue in the order in which consumers take them.
+
+use std::borrow::Cow;
+use std::ops::Bound::{Excluded, Unbounded};
+
+use zooscope_protocol::queue::MessageCount;
+use zooscope_protocol::{
+    Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
+};
+
+use crate::recognize::members::{
+    CLAIM_SUFFIXES, ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind,
+    Members, Position, request_priority,
+};
+use crate::recognize::recipes::{DetectedQueue, item_lock_holder};
+use crate::tree::{Name, Tree, Znode};
+
+pub(crate) struct QueueItems<'a> {
+    queue: &'a DetectedQueue,
+    directory: &'a Znode,
+    member_index: &'a MemberIndex,
+    members: &'a Members,
+    claims: Option<&'a Znode>,
+    /// `directory` without hidden znodes and masked data.
+    visible_directory: &'a Znode,
+}
+
+impl<'a> QueueItems<'a> {
+    /// `None` if the queue is empty.
+    pub(crate) fn of(
+        tree: &'a Tree,
+        indexes: &'a MemberIndexes,
+        queue: &'a DetectedQueue,
+    ) -> Option<Self> {
+        let member_index: &MemberIndex = indexes.get(&queue.items)?;
+        let members = member_index.members(queue.item_kind)?;
+        let claims = queue.claims.as_ref().and_then(|path| tree.get(path));
+        let directory = tree.get(&queue.items)?;
+        let visible_directory = directory;
+
+        Some(Self {
+            queue,
+            directory,
+            member_index,
+            members,
+            claims,
+            visible_directory,
+        })
+    }
+
+    /// Omits items that a restricted tree does not contain.
+    pub(crate) fn visible_in(self, tree: &'a Tree) -> Option<Self> {
+        Some(Self {
+            visible_directory: tree.get(&self.queue.items)?,
+            ..self
+        })
+    }
+
+    pub(crate) fn len(&self) -> usize {
+        self.members.len()
+    }
+
+    pub(crate) fn window(&self, start: usize, limit: usize) -> Vec<Item> {
+        if self.is_by_number() {
+            self.visible_items(self.members.in_creation_order(), start, limit)
+        } else {
+            self.visible_items(
+                self.members.ordered.iter().map(|position| &position.name),
+                start,
+                limit,
+            )
+        }
+    }
+
+    pub(crate) fn first(&self) -> Option<Item> {
+        self.window(0, 1).pop()
+    }
+
+    /// The items after the one with this name, which may no longer exist. Starts with the first item if the position of the name is
+    /// unknown.
+    pub(crate) fn after(&self, name: Option<&str>, limit: usize) -> Vec<Item> {
+        let Some(position) = name.and_then(|name| self.position_of(name)) else {
+            return self.window(0, limit);
+        };
+
+        if self.is_by_number() {
+            self.visible_items(self.members.created_after(&position), 0, limit)
+        } else {
+            let positions = self.members.ordered.range((Excluded(position), Unbounded));
+            self.visible_items(positions.map(|position| &position.name), 0, limit)
+        }
+    }
+
+    fn visible_items<'n>(
+        &self,
+        names: impl Iterator<Item = &'n Name>,
+        start: usize,
+        limit: usize,
+    ) -> Vec<Item> {
+        let is_whole = std::ptr::eq(self.directory, self.visible_directory);
+        let names = names.filter(|name| is_whole || self.visible_directory.child(name).is_some());
+
+        // Stop after the last visible item instead of searching the hidden ones behind it.
+        let limit = limit.min(self.visible_directory.child_count().saturating_sub(start));
+        names
+            .skip(start)
+            .take(limit)
+            .filter_map(|name| self.item(name))
+            .collect()
+    }
+
+    pub(crate) fn item(&self, name: &str) -> Option<Item> {
+        let (name, child) = self.directory.child_map().get_key_value(name)?;
+        let znode = child.znode();
+        let visible = self.visible_directory.child(name)?;
+        let child = self.classify(name, znode)?;
+        let stat = znode.stat();
+        let taken_by = self.claim(name).and_then(|(_, session)| session);
+        let declared = self.queue.recipe.declared.as_ref();
+        let is_numbered =
+            self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
+        let data = item_data(self.queue.item_kind, visible.data());
+
+        Some(Item {
+            path: self.queue.items.child(name).ok()?,
+            name: name.to_string(),
+            rank: self.rank(&child.position),
+            sequence: is_numbered.then_some(child.position.sequence),
+            priority: self.priority(&child),
+            not_before: self.not_before(&child),
+            size: u32::try_from(stat.data_length).unwrap_or(0),
+            created: stat.ctime,
+            taken_by,
+            owner: None,
+            location: None,
+            client: None,
+            preview: Bytes(data[..data.len().min(Item::PREVIEW_BYTES)].to_vec()),
+            messages: message_count(visible),
+            czxid: stat.czxid,
+            version: stat.version,
+            dead_letter_origin: self.dead_letter_origin(visible),
+            age_ms: None,
+        })
+    }
+
+    fn dead_letter_origin(&self, znode: &Znode) -> Option<DeadLetterOrigin> {
+        let is_dead_letter = self.queue.item_kind == MemberKind::DeadLetter;
+        let origin = is_dead_letter.then(|| znode.child(DeadLetterOrigin::ZNODE_NAME))??;
+        serde_json::from_slice(origin.data()).ok()
+    }
+
+    /// The claim of the consumer that has taken an item, and its session.
+    pub(crate) fn claim(&self, name: &str) -> Option<(ZnodePath, Option<SessionId>)> {
+        if self.queue.item_kind.item_locks().is_some() {
+            let (holder, stat) = item_lock_holder(self.claims?, name)?;
+            let lock = self.queue.claims.as_ref()?.child(name).ok()?;
+            return Some((lock.child(holder).ok()?, stat.owner()));
+        }
+
+        let claim = self.claim_name(name);
+        let owner = self.claims?.child(&claim)?.stat().owner();
+        Some((self.queue.claims.as_ref()?.child(&claim).ok()?, owner))
+    }
+
+    fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
+        if !self.queue.has_claims_beside_items() {
+            return Cow::Borrowed(name);
+        }
+
+        let [usual, others @ ..] = CLAIM_SUFFIXES.map(|suffix| format!("{name}{suffix}"));
+        let exists = |claim: &String| self.directory.child(claim).is_some();
+        Cow::Owned(others.into_iter().find(exists).unwrap_or(usual))
+    }
+
+    /// The first taken items: the item, its claim, and the stat of the claim.
+    pub(crate) fn taken_items(
+        &self,
+        limit: usize,
+    ) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
+        let claims = self.claims.into_iter().flat_map(Znode::children);
+        let claims = claims
+            .filter_map(move |(name, claim)| Some((self.queue.item_of_claim(name)?, name, claim)))
+            .take(limit);
+
+        claims
+            .filter(|(item, ..)| self.directory.child(item).is_some())
+            .filter_map(|(item, name, claim)| {
+                let item = self.queue.items.child(item);
+                let path = self.queue.claims.as_ref()?.child(name);
+                Some((item.ok()?, path.ok()?, claim.stat()))
+            })
+    }
+
+    /// The position of a name, even if its znode is gone.
+    fn position_of(&self, name: &str) -> Option<Position> {
+        // Some kinds are recognised by the start of their data, which all items of a queue share.
+        let deleted = self
+            .directory
+            .child(&self.members.first()?.name)?
+            .with_same_data();
+        let name = Name::from(name);
+        let znode = self.directory.child(&name).unwrap_or(&deleted);
+        self.classify(&name, znode).map(|child| child.position)
+    }
+
+    fn classify(&self, name: &Name, znode: &Znode) -> Option<ClassifiedChild> {
+        self.member_index
+            .classify(&self.queue.items, name, znode)
+            .filter(|child| child.kind == self.queue.item_kind)
+    }
+
+    /// Whether consumers ignore everything in the names except the number.
+    fn is_by_number(&self) -> bool {
+        self.queue.kind == QueueKind::Id
+    }
+
+    /// A sort key in queue order.
+    fn rank(&self, position: &Position) -> String {
+        let number = position.sequence.cast_unsigned() ^ (1 << 31);
+        if self.is_by_number() {
+            return format!("{number:08x}");
+        }
+        let primary = position.primary.cast_unsigned() ^ (1 << 63);
+        // Requests of the same millisecond differ only in their names.
+        let name = match self.queue.item_kind {
+            MemberKind::ZuulRequest => &*position.name,
+            _ => "",
+        };
+        format!("{primary:016x}{number:08x}{name}")
+    }
+
+    fn priority(&self, child: &ClassifiedChild) -> Option<i64> {
+        match (self.queue.item_kind, child.shape) {
+            (MemberKind::KazooEntry | MemberKind::DeclaredPriorityItem, _) => {
+                Some(child.position.primary)
+            }
+            (MemberKind::ZuulRequest | MemberKind::NodepoolRequest, _) => {
+                Some(request_priority(&child.position))
+            }
+            // The first of the nine digits is the sign, which the other eight contain too.
+            (MemberKind::CuratorItem, ItemNameShape::Priority) => {
+                Some(i64::from(child.position.primary as u32 as i32))
+            }
+            _ => None,
+        }
+    }
+
+    fn not_before(&self, child: &ClassifiedChild) -> Option<Timestamp> {
+        let has_time = matches!(
+            child.shape,
+            ItemNameShape::Delay | ItemNameShape::Hex | ItemNameShape::LikelyId
+        );
+        (self.queue.kind == QueueKind::Delay && has_time)
+            .then_some(Timestamp(child.position.primary))
+    }
+}
+
+/// `None` unless the znode has several messages.
+pub(crate) fn message_count(znode: &Znode) -> Option<MessageCount> {
+    let size = usize::try_from(znode.stat().data_length).ok()?;
+    MessageCount::of(znode.data(), size)
+}
+
+/// The data of an item without Curator's framing. If several messages share a znode, the first one.
+pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
+    match kind {
+        MemberKind::CuratorItem | MemberKind::DeadLetter => {
+            Item::without_curator_frame(data).unwrap_or(data)
+        }
+        _ => data,
+    }
+}

@@ -1,0 +1,99 @@
+//! Tells locks from elections, as far as the tree and the declarations can. kazoo and Curator create the same znodes for both.
+//!
+//! `ClusterState::kind_of` adds the evidence of the recent holds and of the counters.
+
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{Confidence, FindingCode, LockKind, LockMode};
+
+use super::DetectedLock;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::{Declarations, Directory, MemberKind};
+
+impl DetectedLock {
+    /// Makes a mutex an election, or the reverse, by the strongest evidence. Both have the same holder.
+    pub(crate) fn judged(mut self, declarations: &Declarations, directory: &Directory<'_>) -> Self {
+        if !matches!(self.kind, LockKind::Mutex | LockKind::Election) {
+            return self;
+        }
+
+        let (kind, evidence) = self.strongest_evidence(declarations, directory);
+        self.kind_evidence = evidence;
+
+        // A process may run several candidates, as a Solr node does for two replicas of one shard.
+        if kind == LockKind::Election {
+            self.findings
+                .retain(|finding| finding.code() != FindingCode::SelfWait);
+        }
+
+        self.kind = kind;
+        if let HolderRule::First { mode, .. } | HolderRule::Znode { mode, .. } = &mut self.rule {
+            *mode = match (kind, *mode) {
+                (LockKind::Election, LockMode::Exclusive) => LockMode::Candidate,
+                (LockKind::Mutex, LockMode::Candidate) => LockMode::Exclusive,
+                (_, mode) => mode,
+            };
+        }
+        self
+    }
+
+    fn strongest_evidence(
+        &self,
+        declarations: &Declarations,
+        directory: &Directory<'_>,
+    ) -> (LockKind, KindEvidence) {
+        // A declaration of one znode does not say whether its owner holds or leads.
+        if self.recipe.confidence == Confidence::Declared
+            && (self.rule.shows_waiters() || declarations.marked_kind(directory.path).is_none())
+        {
+            return (self.kind, KindEvidence::Declaration);
+        }
+        if let Some(kind) = declarations.marked_kind(directory.path) {
+            return (kind, KindEvidence::Declaration);
+        }
+
+        let mut names = directory.path.segments().rev().take(2);
+        match (self.kind, self.kind_evidence) {
+            known @ ((_, KindEvidence::Application)
+            | (LockKind::Election, KindEvidence::Layout)) => known,
+            _ if names.any(says_election) => (LockKind::Election, KindEvidence::Name),
+            _ if self.has_holder_written(directory) => {
+                (LockKind::Election, KindEvidence::HolderWrites)
+            }
+            (_, evidence) => (LockKind::Mutex, evidence),
+        }
+    }
+
+    /// Vault 1.21 and valkeyrie elect with go-zookeeper's lock. Their leader writes its name into the directory.
+    fn has_holder_written(&self, directory: &Directory<'_>) -> bool {
+        let stat = directory.znode.stat();
+        if self.rule.member_kind() != Some(MemberKind::GoLock) || stat.version <= 0 {
+            return false;
+        }
+
+        let holder = self.rule.holders(directory, 1).pop();
+        holder.is_some_and(|holder| stat.mtime >= holder.created)
+    }
+}
+
+/// Whether a whole name says election, in any case and with any separators. `leader-board` does not.
+pub(super) fn says_election(name: &str) -> bool {
+    const NAMES: [&str; 11] = [
+        "elect",
+        "election",
+        "elections",
+        "leader",
+        "leaderelect",
+        "leaderelection",
+        "leaderelections",
+        "leaderlatch",
+        "leaders",
+        "leaderselector",
+        "leadership",
+    ];
+
+    let letters = || {
+        let bytes = name.bytes().filter(|byte| !b"-_. ".contains(byte));
+        bytes.map(|byte| byte.to_ascii_lowercase())
+    };
+    NAMES.iter().any(|known| letters().eq(known.bytes()))
+}

@@ -1,0 +1,180 @@
+//! Locks that only the behaviour of their clients has shown. `learn/handovers.rs` collects that evidence.
+
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
+
+use super::lock_or_election::says_election;
+use super::zookeeper::{first_label, has_lock_word, kind_of_label, kind_of_name};
+use super::{DetectedLock, Detection, IdentityPin, Recipe, ReleaseRule, Structure, shapes, within};
+use crate::recognize::family_patterns::family_pattern;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::{Directory, MemberKind, sequence};
+use crate::recognize::roles::{Role, Roles};
+use crate::tree::Znode;
+
+const NUMBERED_LOCK: Recipe = Recipe {
+    names: &["unknown.Lock"],
+    ..Recipe::DEFAULT
+};
+
+impl DetectedLock {
+    /// Whether the tree leaves open what it is, so that its handovers decide.
+    pub(crate) fn is_guess(&self) -> bool {
+        matches!(
+            self.recipe.confidence,
+            Confidence::Likely | Confidence::Observed
+        ) && matches!(
+            self.kind,
+            LockKind::Mutex | LockKind::ReadWrite | LockKind::Election | LockKind::Group
+        ) && self.rule != HolderRule::SeveralLibraries
+            && !self.recipe.is_protected()
+    }
+
+    /// The names may be those of a library, but nothing shows that its code runs.
+    pub(super) fn confirmed(mut self) -> Self {
+        let pin = match self.rule {
+            HolderRule::Znode { .. } => IdentityPin::Reread,
+            _ => IdentityPin::Parent,
+        };
+
+        self.recipe.confidence = Confidence::Observed;
+        self.kind_evidence = KindEvidence::Handovers;
+        self.release = ReleaseRule {
+            pin,
+            ..ReleaseRule::UNKNOWN
+        };
+        self
+    }
+}
+
+/// Corrects what the tree suggests by the roles that are known.
+pub(super) fn detect(
+    directory: &Directory<'_>,
+    roles: &Roles,
+    found: Option<Detection>,
+) -> Option<Detection> {
+    let guess = match &found {
+        Some(Detection::Lock(lock)) if lock.is_guess() => Some(lock),
+        Some(_) => return found,
+        None => None,
+    };
+
+    // Locks that several sessions hold side by side look like the members of a group.
+    if guess.is_some_and(|lock| lock.kind == LockKind::Group)
+        && has_single_locks(directory.path, roles)
+    {
+        return None;
+    }
+
+    let role = roles.get(&family_pattern(directory.path));
+    let Some(role) = role.filter(|role| possible_role(directory, guess).as_ref() == Some(role))
+    else {
+        return found;
+    };
+
+    let lock = match guess {
+        Some(lock) if matches!(lock.kind, LockKind::Mutex | LockKind::ReadWrite) => lock.clone(),
+        _ if *role == Role::NumberedLock => numbered_lock(directory)?,
+        _ => apply(&shapes::SINGLE_LOCK, directory)?,
+    };
+    Some(Detection::Lock(lock.confirmed()))
+}
+
+/// `None` unless these are the names of a numbered lock without a known layout.
+pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option<DetectedLock> {
+    let is_named = NUMBERED_LOCK.names.iter().eq(&names.0);
+    is_named
+        .then(|| numbered_lock(directory))?
+        .map(DetectedLock::confirmed)
+}
+
+fn numbered_lock(directory: &Directory<'_>) -> Option<DetectedLock> {
+    let members = numbered_kind(directory).unwrap_or(MemberKind::Sequential);
+    let structure = Structure::mutex(members);
+    apply(
+        &Recipe {
+            structure,
+            ..NUMBERED_LOCK
+        },
+        directory,
+    )
+}
+
+fn apply(recipe: &Recipe, directory: &Directory<'_>) -> Option<DetectedLock> {
+    match recipe.apply(directory)? {
+        Detection::Lock(lock) => Some(lock),
+        Detection::Queue(_) => None,
+    }
+}
+
+fn has_single_locks(directory: &ZnodePath, roles: &Roles) -> bool {
+    const MAX_SCANNED: usize = 100;
+
+    within(roles, directory)
+        .take(MAX_SCANNED)
+        .any(|(pattern, role)| {
+            *role == Role::EphemeralLock && pattern.parent().as_ref() == Some(directory)
+        })
+}
+
+/// The form of lock that a znode could be. `guess` is what the tree suggests there.
+pub(crate) fn possible_role(
+    directory: &Directory<'_>,
+    guess: Option<&DetectedLock>,
+) -> Option<Role> {
+    if directory.znode.child_count() == 0 {
+        return possible_single_role(directory.path, directory.znode);
+    }
+
+    let members = contender_kind(directory, guess)?;
+    let is_candidate =
+        first_label(directory, members).and_then(kind_of_label) == Some(LockKind::Election);
+
+    // An id with ten digits only looks like a sequence number. The directory's stat may lag behind its children.
+    const MAX_LAG: i64 = 10_000;
+    let number = directory.members(members)?.first()?.sequence;
+    let is_id = i64::from(number) > i64::from(directory.znode.stat().children_created()) + MAX_LAG;
+
+    (!is_candidate && !is_id && !is_named_as_election(directory.path)).then_some(Role::NumberedLock)
+}
+
+/// The same for a znode that would be a lock by itself.
+pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Role> {
+    let is_leaf =
+        znode.readable() && znode.child_count() == 0 && znode.stat().children_created() == 0;
+    if !is_leaf || sequence::split(path.name()).is_some() || is_named_as_election(path) {
+        return None;
+    }
+
+    match znode.is_ephemeral() {
+        true => Some(Role::EphemeralLock),
+        false => has_lock_word(path).then_some(Role::PersistentLock),
+    }
+}
+
+/// The kind of the children that would stand in line. Persistent ones need a lock's name, and so a guess.
+pub(crate) fn contender_kind(
+    directory: &Directory<'_>,
+    guess: Option<&DetectedLock>,
+) -> Option<MemberKind> {
+    match guess.filter(|lock| lock.rule.has_queue()) {
+        Some(lock) => lock.rule.member_kind(),
+        None => numbered_kind(directory),
+    }
+}
+
+/// `None` if there are several, because their order is unknown.
+fn numbered_kind(directory: &Directory<'_>) -> Option<MemberKind> {
+    let kinds = directory
+        .member_index?
+        .members
+        .iter()
+        .map(|(kind, _)| *kind);
+    let mut kinds = kinds.filter(|kind| kind.contends() && kind.is_numbered());
+    kinds.next().filter(|_| kinds.next().is_none())
+}
+
+fn is_named_as_election(path: &ZnodePath) -> bool {
+    kind_of_name(path.name()) == Some(LockKind::Election)
+        || path.segments().rev().take(2).any(says_election)
+}

@@ -1,0 +1,170 @@
+//! Divides the tree among the applications that use it. Each znode belongs to the nearest subtree of a known application, or else to its
+//! ancestor below `/`.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::iter::successors;
+
+use zooscope_protocol::{LockKind, ZnodePath};
+
+use crate::recognize::recipes::{Extent, KnownApplication};
+use crate::state::ClusterState;
+use crate::tree::{Tree, Znode};
+
+/// The children of `/` that ZooKeeper and the console use themselves.
+const RESERVED: [&str; 2] = ["zookeeper", "zooscope"];
+
+#[derive(Default)]
+pub(crate) struct Applications {
+    /// By key.
+    pub(crate) all: BTreeMap<String, DetectedApplication>,
+    /// The key of the owner of each subtree.
+    subtrees: BTreeMap<ZnodePath, String>,
+}
+
+#[derive(Default)]
+pub(crate) struct DetectedApplication {
+    /// `None` for a subtree that belongs to no known application.
+    pub(crate) name: Option<&'static str>,
+    pub(crate) known: Option<&'static KnownApplication>,
+    pub(crate) roots: BTreeSet<ZnodePath>,
+    pub(crate) znodes: u64,
+    pub(crate) bytes: u64,
+    /// The number of its subtrees that are left out.
+    pub(crate) left_out: u64,
+}
+
+impl Applications {
+    /// Linear in the number of roots, of locks, and of the children of `/`.
+    pub(crate) fn of(state: &ClusterState) -> Self {
+        let mut applications = Self::default();
+        applications.add_known(state);
+        applications.add_libraries(state);
+        applications.add_others(&state.tree);
+        applications.measure(&state.tree);
+        applications
+    }
+
+    /// The key of the application that has a path, which need not exist.
+    pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&str> {
+        let mut ancestors = successors(Some(path.clone()), ZnodePath::parent);
+        ancestors.find_map(|top| self.subtrees.get(&top).map(String::as_str))
+    }
+
+    fn add_known(&mut self, state: &ClusterState) {
+        for (root, known) in state.catalog.applications.outermost() {
+            // It may be hidden.
+            if state.tree.get(&root).is_none() {
+                continue;
+            }
+
+            let name = known.name;
+            let key = match known.extent {
+                Extent::Root => format!("{name}{root}"),
+                Extent::Siblings => {
+                    format!("{name}{}", root.parent().unwrap_or_else(ZnodePath::root))
+                }
+                Extent::Tree => name.to_owned(),
+            };
+
+            let subtrees = known.subtrees(&state.tree, &root, self.subtrees.contains_key(&root));
+            let application = self.add(key, root, subtrees);
+            application.name = Some(name);
+            application.known = Some(known);
+        }
+    }
+
+    fn add_libraries(&mut self, state: &ClusterState) {
+        for (path, lock) in state.locks() {
+            let Some(name) = lock.recipe.used_by else {
+                continue;
+            };
+
+            // The other locks of these applications are single znodes.
+            let directory = match lock.kind {
+                LockKind::Group => Some(path.clone()),
+                _ => path.parent(),
+            };
+            if let Some(directory) = directory {
+                self.add(name.to_owned(), directory.clone(), vec![directory])
+                    .name = Some(name);
+            }
+        }
+    }
+
+    fn add_others(&mut self, tree: &Tree) {
+        // The znodes that only lead to known applications are no application.
+        let ancestors = self
+            .subtrees
+            .keys()
+            .flat_map(|top| successors(top.parent(), ZnodePath::parent));
+        let ancestors: BTreeSet<ZnodePath> = ancestors.collect();
+
+        let names = tree.root().children().map(|(name, _)| name);
+        let tops = names.filter(|name| !RESERVED.contains(name));
+        for top in tops.filter_map(|name| ZnodePath::root().child(name).ok()) {
+            if self.has_other_znodes(tree, &top, &ancestors) {
+                self.add(top.to_string(), top.clone(), vec![top]);
+            }
+        }
+    }
+
+    fn has_other_znodes(
+        &self,
+        tree: &Tree,
+        path: &ZnodePath,
+        ancestors: &BTreeSet<ZnodePath>,
+    ) -> bool {
+        let names = tree.get(path).into_iter().flat_map(Znode::children);
+        let mut children = names.filter_map(|(name, _)| path.child(name).ok());
+
+        !self.subtrees.contains_key(path)
+            && (!ancestors.contains(path)
+                || children.any(|child| self.has_other_znodes(tree, &child, ancestors)))
+    }
+
+    fn add(
+        &mut self,
+        key: String,
+        root: ZnodePath,
+        subtrees: Vec<ZnodePath>,
+    ) -> &mut DetectedApplication {
+        for top in subtrees {
+            self.subtrees.entry(top).or_insert_with(|| key.clone());
+        }
+
+        let application = self.all.entry(key).or_default();
+        application.roots.insert(root);
+        application
+    }
+
+    /// A subtree comes after the one around it, from which it takes its znodes.
+    fn measure(&mut self, tree: &Tree) {
+        for (top, key) in &self.subtrees {
+            let Some((znode, application)) = tree.get(top).zip(self.all.get_mut(key)) else {
+                continue;
+            };
+            let znodes = znode.descendants() + 1;
+            application.znodes += znodes;
+            application.bytes += znode.subtree_bytes();
+            application.left_out += znode.left_out_count();
+
+            let outer = top
+                .parent()
+                .and_then(|parent| self.owner(&parent).map(str::to_owned));
+            if let Some(outer) = outer.and_then(|key| self.all.get_mut(&key)) {
+                outer.znodes = outer.znodes.saturating_sub(znodes);
+                outer.bytes = outer.bytes.saturating_sub(znode.subtree_bytes());
+                outer.left_out = outer.left_out.saturating_sub(znode.left_out_count());
+            }
+        }
+    }
+}
+
+impl DetectedApplication {
+    /// The lowest common ancestor of its roots.
+    pub(crate) fn root(&self) -> ZnodePath {
+        let mut ancestors = successors(self.roots.first().cloned(), ZnodePath::parent);
+        let common = ancestors.find(|top| self.roots.iter().all(|root| root.is_within(top)));
+        common.unwrap_or_else(ZnodePath::root)
+    }
+}

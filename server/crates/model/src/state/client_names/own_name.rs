@@ -1,0 +1,198 @@
+//! Finds the name that one member gives itself. Where no library says what the data is, it may be any payload.
+
+use std::cell::LazyCell;
+
+use zooscope_protocol::{LockKind, Member, MemberState, ZnodePath};
+
+use super::{ClientName, ClientNames, is_ip_address};
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::{
+    Directory, MemberKind, address_in, decode_identity, displayable, id_in_data, id_in_name,
+    is_payload,
+};
+use crate::recognize::recipes::DetectedLock;
+
+const MAX_COMPARED: usize = 4;
+
+pub(super) fn find(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<ClientName> {
+    let text = match lock.rule {
+        _ if lock.recipe.declared.is_some() => member.identity.clone(),
+        HolderRule::Znode { .. } => member.identity.clone().filter(|text| !is_payload(text)),
+        _ if lock.has_free_data() => {
+            let directory = names.state.directory(lock_path)?;
+            name_or_id(names, &directory, lock, member)
+        }
+        _ if member.identity.is_none() => {
+            return name_in_directory(names, lock_path, lock, member);
+        }
+        _ if lock.kind == LockKind::Group && lock.recipe.application.is_none() => {
+            member.identity.clone().filter(|text| !is_payload(text))
+        }
+        _ => member.identity.clone(),
+    };
+    let text = text?;
+    let text = match id_among_namesakes(names, lock_path, lock, member, &text) {
+        Some(id) => format!("{text} ({id})"),
+        None => text,
+    };
+    Some(ClientName::new(text, &member.path))
+}
+
+/// What tells a member of a group from another one that has written the same name. `None` if there is no such member.
+///
+/// The contenders of a lock get no id, because their names would change whenever a namesake comes or goes.
+fn id_among_namesakes(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+    name: &str,
+) -> Option<String> {
+    const MAX_SEARCHED: usize = 32;
+
+    let is_own_group = lock.kind == LockKind::Group && lock.recipe.application.is_none();
+    let is_address = || is_ip_address(name) || address_in(name.as_bytes()).is_some();
+    if !is_own_group || member.identity.as_deref() != Some(name) || is_address() {
+        return None;
+    }
+
+    // A search for the text is much cheaper than decoding each member.
+    let directory = names.state.directory(lock_path)?;
+    let children = directory.znode.children().take(MAX_SEARCHED);
+    let candidates = children.filter(|(child, znode)| {
+        let is_in_data = || str::from_utf8(znode.data()).is_ok_and(|data| data.contains(name));
+        znode.stat().owner() != member.session && (child.contains(name) || is_in_data())
+    });
+    let namesake = candidates
+        .filter_map(|(child, _)| lock_path.child(child).ok())
+        .filter(|path| !names.is_masked(path))
+        .take(MAX_COMPARED)
+        .filter_map(|path| lock.rule.member(&directory, &path))
+        .find(|other| other.identity == member.identity)?;
+
+    let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        read(member).filter(|id| read(&namesake).as_ref() != Some(id))
+    };
+    let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
+    let in_name = |member: &Member| {
+        id_in_name(&member.name, directory.znode).filter(|_| lock.has_free_data())
+    };
+
+    distinct(&in_data)
+        .or_else(|| distinct(&in_name))
+        .or_else(|| Some(member.session?.to_string()))
+}
+
+/// Whether the members of other sessions have the same text in their data.
+pub(super) fn is_shared(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> bool {
+    let Some(directory) = names.state.directory(lock_path) else {
+        return false;
+    };
+
+    let others = other_members(names, &directory, lock, member, MAX_COMPARED);
+    let is_same = |other: &Member| other.identity == member.identity;
+    member.identity.is_some() && !others.is_empty() && others.iter().all(is_same)
+}
+
+/// Whether the name of each contender is just the text in its data.
+pub(super) fn is_in_data(lock: &DetectedLock) -> bool {
+    let is_queue = matches!(
+        lock.rule,
+        HolderRule::First { .. } | HolderRule::ReadWrite { .. }
+    );
+    is_queue && !lock.has_free_data() && !may_name_directory(lock)
+}
+
+fn may_name_directory(lock: &DetectedLock) -> bool {
+    lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock)
+}
+
+/// The name in the data, unless it is payload or all members have it. Then an id in the data or in the name of the znode is better.
+fn name_or_id(
+    names: ClientNames<'_>,
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<String> {
+    // Each member costs a decoding of its data, and usually the first one already differs.
+    let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
+    let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
+    let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
+        let own = read(member)?;
+        let is_same = |other: &Member| read(other).as_ref() == Some(&own);
+        let is_common =
+            first.iter().all(is_same) && !others.is_empty() && others.iter().all(is_same);
+        (!is_common).then_some(own)
+    };
+
+    let written = |member: &Member| member.identity.clone().filter(|text| !is_payload(text));
+    let is_known = lock.recipe.application.is_some();
+    let is_vague = |text: &str| !is_known && is_ip_address(text) || text.parse::<f64>().is_ok();
+    let own = distinct(&written);
+    if own.as_deref().is_some_and(|text| !is_vague(text)) {
+        return own;
+    }
+
+    let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
+    let in_name = |member: &Member| {
+        // The only contender of a lock is named after the lock as often as after its process.
+        let is_id =
+            |id: &String| lock.kind == LockKind::Group || address_in(id.as_bytes()).is_some();
+        id_in_name(&member.name, directory.znode).filter(is_id)
+    };
+    let id = distinct(&in_data).or_else(|| distinct(&in_name));
+
+    // Several processes on one host may all write its name.
+    let is_host = |text: &String| lock.kind != LockKind::Group || is_ip_address(text);
+    id.or(own)
+        .or_else(|| is_known.then(|| displayable(&member.name))?)
+        .or_else(|| written(member).filter(is_host))
+}
+
+/// The visible members of other sessions among the first `limit` members.
+fn other_members(
+    names: ClientNames<'_>,
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    member: &Member,
+    limit: usize,
+) -> Vec<Member> {
+    let mut others = lock.rule.holders(directory, limit);
+    if others.len() < limit {
+        others.extend(lock.rule.waiters(directory, limit - others.len()));
+    }
+
+    others.retain(|other| other.session != member.session && !names.is_masked(&other.path));
+    others
+}
+
+/// The leader of valkeyrie writes its value into the directory. That of Vault writes only a random id.
+fn name_in_directory(
+    names: ClientNames<'_>,
+    lock_path: &ZnodePath,
+    lock: &DetectedLock,
+    member: &Member,
+) -> Option<ClientName> {
+    if !may_name_directory(lock) || lock.recipe.application.is_some() {
+        return None;
+    }
+
+    let directory = names.visible.get(lock_path)?;
+    let is_own = member.state == MemberState::Holding && directory.stat().mtime >= member.created;
+    if !is_own {
+        return None;
+    }
+
+    let text = decode_identity(MemberKind::GoLock, "", directory.data())?;
+    Some(ClientName::new(text, lock_path))
+}

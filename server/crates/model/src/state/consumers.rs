@@ -1,0 +1,141 @@
+//! Finds the queue of each claim, and describes its consumer like the holder of a lock.
+
+use std::collections::BTreeSet;
+
+use serde_json::Value;
+use zooscope_protocol::{Member, MemberState, SessionId, Timestamp, ZnodePath};
+
+use crate::recognize::members::{
+    MemberKind, claimed_item, decode_identity, displayable, is_payload,
+};
+use crate::state::ClusterState;
+use crate::tree::{Difference, Tree, names_by_parent};
+
+/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
+pub(crate) const LONG_HOLD_MS: u64 = 10_000;
+
+impl ClusterState {
+    /// A claim as a holder, with the name in its own data. `None` for other znodes.
+    pub(crate) fn consumer(&self, claim: &ZnodePath) -> Option<Member> {
+        self.queue_by_claim.get(claim)?;
+        let znode = self.tree.get(claim)?;
+        let stat = znode.stat();
+
+        Some(Member {
+            path: claim.clone(),
+            name: claim.name().to_owned(),
+            session: stat.owner(),
+            identity: name_in_claim(claim.name(), znode.data()),
+            created: stat.ctime,
+            czxid: stat.czxid,
+            version: stat.version,
+            state: MemberState::Holding,
+            ..Member::default()
+        })
+    }
+
+    /// `None` unless the znode is a claim that has lasted for [`LONG_HOLD_MS`].
+    pub(crate) fn slow_consumer(&self, claim: &ZnodePath, now: Timestamp) -> Option<SessionId> {
+        self.queue_by_claim.get(claim)?;
+        let stat = self.tree.get(claim)?.stat();
+        stat.owner()
+            .filter(|_| stat.ctime.millis_until(now) >= LONG_HOLD_MS)
+    }
+
+    /// Linear in the number of claims.
+    pub(crate) fn slow_consumers(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
+        let claims = self.queue_by_claim.keys();
+        claims.filter_map(move |claim| self.slow_consumer(claim, now))
+    }
+
+    /// A claim keeps its queue until it is deleted, because Curator deletes the item first.
+    pub(crate) fn update_consumers(
+        &mut self,
+        old: &Self,
+        changed: &BTreeSet<ZnodePath>,
+        differences: &[Difference],
+    ) {
+        for Difference { path, .. } in differences {
+            let creation = |tree: &Tree| tree.get(path).map(|znode| znode.stat().creation());
+            if self.queue_by_claim.contains_key(path) && creation(&old.tree) != creation(&self.tree)
+            {
+                self.queue_by_claim.remove(path);
+            }
+        }
+
+        let found = self.new_claims(old, changed, differences);
+        self.queue_by_claim.extend(found);
+    }
+
+    /// Each claim with its queue. Known ones may be among them.
+    fn new_claims(
+        &self,
+        old: &Self,
+        changed: &BTreeSet<ZnodePath>,
+        differences: &[Difference],
+    ) -> Vec<(ZnodePath, ZnodePath)> {
+        let mut changed_names = None;
+        let mut found = Vec::new();
+
+        for path in changed {
+            // The items of some applications have whole locks, which are followed as such.
+            let Some(queue) = self
+                .queue(path)
+                .filter(|queue| queue.item_kind.item_locks().is_none())
+            else {
+                continue;
+            };
+            let Some((claims, items)) = queue.claims.as_ref().zip(self.items(queue)) else {
+                continue;
+            };
+
+            // Claims beside the items make their place known, so the first one is among the differences.
+            let was_known = old
+                .queue(path)
+                .is_some_and(|old| old.claims == queue.claims || queue.has_claims_beside_items());
+            if !was_known || differences.is_empty() {
+                let taken = items.taken_items(usize::MAX);
+                found.extend(taken.map(|(_, claim, _)| (claim, path.clone())));
+                continue;
+            }
+
+            // The mirror may read a claim before its item.
+            let names = &*changed_names.get_or_insert_with(|| names_by_parent(differences));
+            let of_items = names.get(&queue.items).into_iter().flatten().copied();
+            let of_claims = names.get(claims).into_iter().flatten().copied();
+            let of_claims = of_claims.filter_map(|name| queue.item_of_claim(name));
+
+            let directory = self.tree.get(&queue.items);
+            for name in of_items.chain(of_claims) {
+                if directory.is_some_and(|directory| directory.child(name).is_some()) {
+                    found.extend(items.claim(name).map(|(claim, _)| (claim, path.clone())));
+                }
+            }
+        }
+        found
+    }
+}
+
+/// The name of the item that a claim is for. A claim beside its item has a suffix.
+pub(crate) fn item_name<'a>(queue: &ZnodePath, claim: &'a ZnodePath) -> &'a str {
+    let is_beside = claim.parent().as_ref() == Some(queue);
+    claimed_item(claim.name())
+        .filter(|_| is_beside)
+        .unwrap_or(claim.name())
+}
+
+/// TaskFlow writes `{"owner": …}`, Curator the address of its host, and kazoo a random id, which is no name.
+fn name_in_claim(name: &str, data: &[u8]) -> Option<String> {
+    let json = serde_json::from_slice::<Value>(data).unwrap_or_default();
+    if let Some(owner) = json.get("owner").and_then(Value::as_str) {
+        return displayable(owner);
+    }
+
+    let text = decode_identity(MemberKind::ItemClaim, name, data)?;
+    let is_id = text.len() >= 32
+        && text
+            .bytes()
+            .all(|byte| byte.is_ascii_hexdigit() || byte == b'-');
+    let is_number = text.parse::<f64>().is_ok();
+    (!is_id && !is_number && !is_payload(&text)).then_some(text)
+}

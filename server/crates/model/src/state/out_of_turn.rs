@@ -1,0 +1,71 @@
+//! Finds the contenders of read/write locks that hold although an earlier one should block them.
+//!
+//! A contender that watches no blocker may also be a waiter that never wakes. So it counts as a holder only if its library is known to
+//! give it the lock there.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{LockMode, ZnodePath};
+
+use crate::learn::watch_analysis::{Unblocked, WatchedLock};
+use crate::recognize::members::WatchEvidence;
+use crate::state::ClusterState;
+use crate::tree::Name;
+
+/// The evidence of each lock whose holders out of turn have changed with the last report.
+pub(crate) fn evidence_of_holders(state: &ClusterState) -> BTreeMap<ZnodePath, WatchEvidence> {
+    let changed = |lock: WatchedLock<'_>| {
+        let path = lock.directory.path;
+        let known = &lock.directory.member_index?.evidence;
+
+        // A client that was paused before it could set its watch has only seemed to hold.
+        let still_holds = |name: &&Name| {
+            let member = path.child(name).ok().and_then(|path| lock.member(&path));
+            member.is_some_and(|member| !lock.watches_blocker(&member))
+        };
+        let kept = known.holders_out_of_turn.iter().filter(still_holds);
+
+        let unblocked = state.watch_analysis.unblocked(path);
+        let found = unblocked
+            .filter(|unblocked| is_explained(state, &lock, unblocked))
+            .map(|unblocked| Name::from(unblocked.contender.name()));
+
+        let evidence = WatchEvidence {
+            holders_out_of_turn: kept.cloned().chain(found).collect(),
+            ..known.clone()
+        };
+        (evidence != *known).then(|| (path.clone(), evidence))
+    };
+
+    state.watched_locks().filter_map(changed).collect()
+}
+
+fn is_explained(state: &ClusterState, lock: &WatchedLock<'_>, unblocked: &Unblocked) -> bool {
+    let Some((contender, blocker)) = lock
+        .member(&unblocked.contender)
+        .zip(lock.member(&unblocked.blocker))
+    else {
+        return false;
+    };
+
+    // A paused client cannot set its watch.
+    let silent = &state.session_report.silent;
+    if contender
+        .session
+        .is_some_and(|session| silent.contains(&session))
+    {
+        return false;
+    }
+
+    if contender.mode == LockMode::Read {
+        let readers = state
+            .observations
+            .possible_downgrades
+            .get(lock.directory.path);
+        return readers.is_some_and(|readers| readers.contains(contender.name.as_str()));
+    }
+
+    // kazoo's `Lock` (2.11) has the znode of a `WriteLock`, but ignores readers. A `WriteLock` would still watch the reader with the
+    // number before its own.
+    blocker.sequence.and_then(|number| number.checked_add(1)) == contender.sequence
+}

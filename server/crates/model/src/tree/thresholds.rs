@@ -1,0 +1,207 @@
+//! When a wait, a hold or a fault becomes a finding.
+
+use std::time::Duration;
+
+use zooscope_protocol::Severity;
+use zooscope_protocol::finding::Threshold;
+
+use crate::tree::limits::DEFAULT_PACKET_BYTES;
+
+/// The threshold for returns applies within this window.
+pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
+
+/// A leader that stays for less than this counts towards the threshold for leader changes.
+pub(crate) const SHORT_TERM_MS: u64 = 60_000;
+
+/// The thresholds of findings, in seconds unless stated otherwise.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct Thresholds {
+    /// How long a lock is held while others wait for it.
+    pub held: SeverityLevels,
+    /// How long a contender waits.
+    pub waiting: SeverityLevels,
+    /// How long no item leaves a queue, or its first item stays while others leave.
+    pub queue: u64,
+    /// How long a queue grows steadily although items leave it.
+    pub growing: u64,
+    /// How long a consumer has an item.
+    pub taken: u64,
+    /// How many times an item comes back within ten minutes.
+    pub returns: u32,
+    /// How many leaders in a row each stay for less than a minute.
+    pub leader_changes: u32,
+    /// How long the first waiter of a semaphore gets no lease although it is its turn.
+    pub wedged: u64,
+    /// The age of an empty directory that is considered left over.
+    pub left_over: u64,
+    /// The age of a persistent lease whose client may be gone.
+    pub abandoned: u64,
+    /// How long the files of a server grow without a purge.
+    pub unpurged: u64,
+    /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is assumed.
+    pub jute_maxbuffer: Option<u32>,
+}
+
+/// The number of seconds after which a finding has each severity.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub struct SeverityLevels {
+    /// [`Severity::Info`].
+    pub info: u64,
+    pub warn: u64,
+    pub critical: u64,
+}
+
+impl Default for Thresholds {
+    fn default() -> Self {
+        Self {
+            held: SeverityLevels {
+                info: 60,
+                warn: 300,
+                critical: 600,
+            },
+            waiting: SeverityLevels {
+                info: 10,
+                warn: 30,
+                critical: 60,
+            },
+            queue: 300,
+            growing: 600,
+            taken: 300,
+            returns: 5,
+            leader_changes: 10,
+            wedged: 120,
+            left_over: 86_400,
+            abandoned: 600,
+            unpurged: 172_800,
+            jute_maxbuffer: None,
+        }
+    }
+}
+
+impl Thresholds {
+    /// The lowest value of `jute_maxbuffer`.
+    pub const MIN_JUTE_MAXBUFFER: u32 = 100_000;
+
+    /// How long a console that has just started may need to warn about a fault that goes on.
+    pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
+        /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
+        const LEAD_IN_S: u64 = 180;
+        const MAX_S: u64 = 7 * 24 * 3_600;
+
+        let seconds = match threshold {
+            Threshold::Abandoned => self.abandoned,
+            // The first period only gives the low to compare with, and some others may show no rise.
+            Threshold::Growing => self.growing.saturating_mul(2),
+            Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
+            Threshold::LeaderChanges => {
+                (u64::from(self.leader_changes) + 1) * SHORT_TERM_MS / 1_000
+            }
+            Threshold::Queue => self.queue,
+            Threshold::Returns => RETURN_WINDOW_MS / 1_000,
+            Threshold::Waiting => self.waiting.warn.max(LEAD_IN_S),
+            Threshold::Wedged => self.wedged,
+        };
+        Duration::from_secs(seconds.min(MAX_S))
+    }
+
+    pub(crate) fn max_packet_bytes(&self) -> usize {
+        let configured = self
+            .jute_maxbuffer
+            .map(|bytes| bytes.max(Self::MIN_JUTE_MAXBUFFER));
+        configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
+    }
+
+    /// No claim and no pause is overdue sooner, however quick its queue usually is.
+    pub(crate) fn min_overdue_ms(&self) -> u64 {
+        self.waiting.warn.saturating_mul(1_000)
+    }
+
+    /// A shorter pause of a queue is only the time between two items.
+    pub(crate) fn long_pause_ms(&self) -> u64 {
+        self.min_overdue_ms() / 3
+    }
+
+    /// A hold is short if it ends before it is worth an info.
+    pub(crate) fn short_hold_ms(&self) -> u64 {
+        self.held.info.saturating_mul(1_000)
+    }
+}
+
+impl SeverityLevels {
+    pub(crate) fn severity(self, seconds: u64) -> Option<Severity> {
+        let levels = [
+            (self.critical, Severity::Critical),
+            (self.warn, Severity::Warn),
+            (self.info, Severity::Info),
+        ];
+
+        levels
+            .into_iter()
+            .find(|(threshold, _)| seconds >= *threshold)
+            .map(|(_, severity)| severity)
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::FindingCode;
+
+    use super::*;
+
+    #[test]
+    fn explanations_state_the_defaults() {
+        let default = Thresholds::default();
+        let seconds = |seconds| format!("{seconds} second");
+        let minutes = |seconds: u64| format!("{} minute", seconds / 60);
+        let days = |seconds: u64| format!("{} day", seconds / 86_400);
+
+        let limits = [
+            (FindingCode::Backlog, minutes(default.queue)),
+            (FindingCode::BlockedQueue, minutes(default.queue)),
+            (FindingCode::BlockedSemaphore, minutes(default.wedged)),
+            (FindingCode::ContendersGiveUp, minutes(default.held.info)),
+            (FindingCode::FailedMember, seconds(default.waiting.warn)),
+            (FindingCode::FailedTakeover, seconds(default.waiting.warn)),
+            (FindingCode::HeldLong, minutes(default.held.info)),
+            (FindingCode::HeldLong, seconds(default.waiting.warn)),
+            (FindingCode::InactiveMember, minutes(default.abandoned)),
+            (FindingCode::JobBlocked, minutes(default.queue)),
+            (FindingCode::LeaderExpired, seconds(default.waiting.warn)),
+            (
+                FindingCode::LeaderFlapping,
+                format!("{} or more", default.leader_changes),
+            ),
+            (FindingCode::LeftOverDirectories, days(default.left_over)),
+            (FindingCode::NeverPurged, days(default.unpurged)),
+            (FindingCode::NoConsumer, minutes(default.queue)),
+            (FindingCode::NoConsumer, seconds(default.waiting.warn)),
+            (FindingCode::OverdueHold, seconds(default.waiting.warn)),
+            (FindingCode::OverdueHold, minutes(default.held.warn)),
+            (FindingCode::NoLeader, seconds(default.waiting.warn)),
+            (
+                FindingCode::PoisonLoop,
+                format!("{} times", default.returns),
+            ),
+            (FindingCode::PossiblyAbandoned, minutes(default.abandoned)),
+            (
+                FindingCode::PublishedLeaderDiffers,
+                seconds(default.waiting.warn),
+            ),
+            (FindingCode::QueueGrows, minutes(default.growing)),
+            (FindingCode::SelfWait, seconds(default.waiting.warn)),
+            (FindingCode::StuckHead, minutes(default.queue)),
+            (FindingCode::TakenLong, minutes(default.taken)),
+            (FindingCode::TakenLong, seconds(default.waiting.warn)),
+            (FindingCode::WaitingLong, seconds(default.waiting.info)),
+            (FindingCode::WedgedSemaphore, minutes(default.wedged)),
+        ];
+
+        for (code, limit) in limits {
+            let meaning = code.explanation().meaning;
+            assert!(
+                meaning.contains(&format!(" {limit}")),
+                "{code} lacks {limit}"
+            );
+        }
+    }
+}
