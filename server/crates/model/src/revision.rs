@@ -227,7 +227,7 @@ impl Revision {
             || ages.last_old(self.at) != ages.last_old(at)
             || change_counts.is_some_and(|counts| counts.are_outdated(at))
             || self.observations.acquisitions.are_outdated(self.at, at)
-            || !self.observations.failed_attempts.is_empty()
+            || self.observations.all_attempts().next().is_some()
             || !self.observations.short_terms.is_empty()
             || !self.observations.vacancies.is_empty()
             || self.observations.missing_sessions.depends_on_time(self.at)
@@ -248,10 +248,8 @@ impl Revision {
         next.state
             .observations
             .tick(&self.catalog, &self.tree, at, &self.thresholds);
-        next.state.observations.estimated_tenures = next.estimated_tenures();
         // An estimate tells a lock from an election, and deadlocks depend on that.
-        let has_new_estimates =
-            next.observations.estimated_tenures != self.observations.estimated_tenures;
+        let has_new_estimates = next.state.note_estimates();
         if has_new_estimates || !self.is_wait_analysis_final() {
             next.wait_analysis.take();
         }
@@ -778,11 +776,17 @@ fn restrict_families_and_rates(
         },
     );
 
-    state.observations.acquisitions.by_lock = restricted_entries(
+    state.observations.locks = restricted_entries(
         state,
         earlier,
-        |state| &state.observations.acquisitions.by_lock,
-        |path, meter| (!may_hide(rules, path.segments())).then(|| Arc::clone(meter)),
+        |state| &state.observations.locks,
+        |path, track| {
+            let mut track = Arc::clone(track);
+            if may_hide(rules, path.segments()) {
+                Arc::make_mut(&mut track).meter = None;
+            }
+            Some(track)
+        },
     );
     state.observations.acquisitions.total = None;
 }

@@ -20,7 +20,7 @@ use crate::learn::rate_meter::RateMeter;
 use crate::learn::released_holders::ReleasedHolder;
 use crate::learn::usual_holds::{QueueLimit, QueueTime, UsualHold, UsualHolds};
 use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
-use crate::learn::{Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
+use crate::learn::{LockTrack, Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::lock_candidates::lock_candidates;
@@ -106,10 +106,10 @@ impl ClusterState {
                 )
             });
 
-        let locks = changed_values(&old.acquisitions.by_lock, &new.acquisitions.by_lock);
-        let locks = locks
+        let meter = |track: &Arc<LockTrack>| Some(track.meter?.meter);
+        let locks = changed_values(&old.locks, &new.locks)
             .filter(|(path, ..)| self.family_of(path).is_none())
-            .map(|(path, old, new)| (path, old.map(|old| old.meter), Some(new.meter)));
+            .map(|(path, old, new)| (path, old.and_then(meter), meter(new)));
 
         let total = |meter: Option<RateMeter>| meter.map_or(0, |meter| meter.total);
         let counts = families.chain(locks).filter_map(|(path, old, new)| {
@@ -192,17 +192,18 @@ impl ClusterState {
 
     /// There is no estimate between two attempts, because nobody is waiting then.
     fn had_estimate_before_timeout(&self, path: &ZnodePath) -> bool {
-        let observations = &self.observations;
-        let attempts = observations.failed_attempts.get(path);
-
-        attempts.is_some_and(|attempts| attempts.timeouts.is_some())
-            && observations.estimated_tenures.get(path)
-                == observations.tenures.get(path).map(|tenure| &tenure.czxid)
+        self.observations.locks.get(path).is_some_and(|track| {
+            track.has_estimate
+                && track
+                    .attempts
+                    .as_ref()
+                    .is_some_and(|attempts| attempts.timeouts.is_some())
+        })
     }
 
     /// The clients that have waited for the present holder and given up. In a possible election they may be standbys, and do not count.
     pub(crate) fn timeouts(&self, lock: &ZnodePath) -> Option<&Timeouts> {
-        let attempts = self.observations.failed_attempts.get(lock)?;
+        let attempts = self.observations.attempts(lock)?;
         attempts
             .timeouts
             .as_ref()
@@ -226,14 +227,14 @@ impl ClusterState {
 
     /// Long holds that the console has seen outrank the counters.
     fn estimated_hold_ms(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<u32> {
-        let earlier = self.observations.estimated_tenures.get(path);
-        if earlier.is_none() && !may_have_estimate(lock) {
+        let track = self.observations.locks.get(path)?;
+        let was_lock = track.has_estimate;
+        if !was_lock && !may_have_estimate(lock) {
             return None;
         }
 
-        let tenure = self.observations.tenures.get(path)?;
+        let tenure = track.tenures.first()?;
         let directory = self.directory(path)?;
-        let was_lock = earlier == Some(&tenure.czxid);
         let estimate_ms = estimated_hold_ms(
             &directory,
             lock,
@@ -248,21 +249,25 @@ impl ClusterState {
         (!are_long).then_some(estimate_ms)
     }
 
-    /// The present tenures that have or have had an estimate. Linear in the number of locks.
-    pub(crate) fn estimated_tenures(&self) -> OrdMap<ZnodePath, Zxid> {
-        let locks = self.catalog.locks.iter();
-        let estimated = locks.filter_map(|(path, lock)| {
-            let earlier = self.observations.estimated_tenures.get(path);
-            if earlier.is_none() && !may_have_estimate(lock) {
-                return None;
-            }
-
-            let czxid = self.observations.tenures.get(path)?.czxid;
-            let has_estimate =
-                earlier == Some(&czxid) || self.estimated_hold_ms(path, lock).is_some();
-            has_estimate.then(|| (path.clone(), czxid))
+    /// Notes the locks that have an estimate for the first time in their tenure, and returns whether there are any. Linear in the number
+    /// of held locks.
+    pub(crate) fn note_estimates(&mut self) -> bool {
+        let is_new = |path: &ZnodePath| {
+            self.observations
+                .locks
+                .get(path)
+                .is_some_and(|track| !track.has_estimate)
+        };
+        let estimated = self.catalog.locks.iter().filter(|(path, lock)| {
+            may_have_estimate(lock) && is_new(path) && self.estimated_hold_ms(path, lock).is_some()
         });
-        estimated.collect()
+        let paths: Vec<ZnodePath> = estimated.map(|(path, _)| path.clone()).collect();
+
+        for path in &paths {
+            self.observations
+                .change_lock(path, |track| track.has_estimate = true);
+        }
+        !paths.is_empty()
     }
 
     /// Whether there is a lock at a path, and nothing tells it from an election.
@@ -305,7 +310,7 @@ impl ClusterState {
         /// Most such readers wait, and not for long.
         const MIN_AGE_S: u64 = 3;
 
-        let locks = self.observations.possible_downgrades.keys();
+        let locks = self.observations.unusual_locks().map(|(path, _)| path);
         locks.filter(|lock| {
             self.possible_downgrades(lock)
                 .any(|reader| self.seconds_since(reader.created) >= MIN_AGE_S)
@@ -316,8 +321,7 @@ impl ClusterState {
     pub(crate) fn possible_downgrades(&self, lock: &ZnodePath) -> impl Iterator<Item = Member> {
         let names = self
             .observations
-            .possible_downgrades
-            .get(lock)
+            .possible_downgrades(lock)
             .into_iter()
             .flatten();
         names.filter_map(|name| Some(self.contender(&lock.child(name).ok()?)?.2))
@@ -476,10 +480,8 @@ impl ClusterState {
     /// The returning item that has or had this znode.
     pub(crate) fn returning_item(&self, path: &ZnodePath, czxid: Zxid) -> Option<&ReturningItem> {
         let directory = path.parent()?;
-        let by_queue = &self.observations.returning_items;
-        let items = by_queue
-            .get(&directory)
-            .or_else(|| by_queue.get(&outer_directory(&directory)?))?;
+        let items_of = |queue: &ZnodePath| self.observations.returning_items(queue);
+        let items = items_of(&directory).or_else(|| items_of(&outer_directory(&directory)?))?;
 
         items.find(
             &ZnodeId {
@@ -527,8 +529,8 @@ impl ClusterState {
     fn stalled_waiters(&self) -> impl Iterator<Item = (&ZnodePath, &StalledWaiter)> {
         let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
         self.observations
-            .stalled_waiters
-            .iter()
+            .unusual_locks()
+            .filter_map(|(path, track)| Some((path, track.stalled_waiter.as_deref()?)))
             .filter(move |(_, stalled)| is_old(stalled.since))
     }
 

@@ -154,7 +154,7 @@ impl Departures {
                 return false;
             };
 
-            let flow = newest.observations.flows.get(&path);
+            let flow = newest.observations.flow(&path);
             let counts_claims =
                 queue.has_claims_beside_items() || flow.is_some_and(|flow| flow.counts_claims);
             let count = counter.settle(znode);
@@ -308,7 +308,7 @@ fn chains<'a>(
     queue: &ZnodePath,
 ) -> impl Iterator<Item = &'a ReturningItem> + use<'a> {
     let times = revision.thresholds.returns;
-    let items = revision.observations.returning_items.get(queue);
+    let items = revision.observations.returning_items(queue);
     items.into_iter().flat_map(move |items| items.chains(times))
 }
 

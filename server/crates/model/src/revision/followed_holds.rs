@@ -10,10 +10,11 @@ impl Revision {
     ///
     /// `now` may be later than this revision, because an unchanged tree gets no new one.
     pub fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
-        let tenures = self.observations.tenures.iter();
-        tenures
-            .filter(move |(lock, _)| self.is_followed_lock(lock, now))
-            .filter_map(|(_, tenure)| self.tree.get(&tenure.holder)?.stat().owner())
+        self.catalog
+            .locks
+            .keys()
+            .filter(move |lock| self.is_followed_lock(lock, now))
+            .filter_map(|lock| self.observations.tenure(lock)?.session)
             .chain(self.slow_consumers(now))
     }
 
@@ -31,7 +32,7 @@ impl Revision {
     }
 
     fn is_followed_lock(&self, path: &ZnodePath, now: Timestamp) -> bool {
-        let tenure = self.observations.tenures.get(path);
+        let tenure = self.observations.tenure(path);
         let is_long = tenure.is_some_and(|tenure| tenure.since.millis_until(now) >= LONG_HOLD_MS);
 
         self.lock(path).is_some_and(|lock| {

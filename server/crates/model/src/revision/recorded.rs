@@ -16,7 +16,7 @@ use zooscope_protocol::{
 
 use super::Revision;
 use crate::learn::usual_holds::UsualHolds;
-use crate::learn::{FailedAttempts, Observations, StalledWaiter, Tenure};
+use crate::learn::{FailedAttempts, LockTrack, Observations, StalledWaiter, Tenure};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Declarations;
@@ -152,27 +152,21 @@ impl RecordedChanges {
             );
         }
 
-        for (_, tenures) in changed_entries(&old.tenures, &new.tenures) {
-            paths.extend(
-                tenures
-                    .into_iter()
-                    .flatten()
-                    .map(|tenure| tenure.holder.clone()),
-            );
-        }
-
-        for (_, stalled) in changed_entries(&old.stalled_waiters, &new.stalled_waiters) {
-            paths.extend(
-                stalled
-                    .into_iter()
-                    .flatten()
-                    .map(|stalled| stalled.znode.clone()),
-            );
-        }
-
-        for (_, attempts) in changed_entries(&old.failed_attempts, &new.failed_attempts) {
-            let attempts = attempts.into_iter().flatten();
-            paths.extend(attempts.map(|attempts| attempts.holder.clone()));
+        for (_, [old, new]) in changed_entries(&old.locks, &new.locks) {
+            let parts = [old, new].map(|track| {
+                track.map(|track| {
+                    (
+                        track.tenures.first(),
+                        &track.attempts,
+                        &track.stalled_waiter,
+                    )
+                })
+            });
+            for (tenure, _, stalled) in parts.into_iter().flatten().filter(|_| parts[0] != parts[1])
+            {
+                paths.extend(tenure.map(|tenure| tenure.holder.clone()));
+                paths.extend(stalled.as_ref().map(|stalled| stalled.znode.clone()));
+            }
         }
 
         Self::of_paths(before, after, paths)
@@ -216,18 +210,20 @@ impl RecordedZnode {
 
         let contender = state.contender(path).filter(|_| consumer.is_none());
         let lock = contender.as_ref().map(|(lock, ..)| lock);
-        let tenure = lock.and_then(|lock| state.observations.tenures.get(lock));
-        let tenure = tenure.filter(|tenure| tenure.holder == *path && tenure.seen);
+        let track = lock.and_then(|lock| state.observations.locks.get(lock));
+        let first = track
+            .and_then(|track| track.tenures.first())
+            .filter(|tenure| tenure.holder == *path);
+        let tenure = first.filter(|tenure| tenure.seen);
         let is_out_of_turn = lock.is_some_and(|lock| {
             state
                 .holders_out_of_turn(lock)
                 .any(|holder| holder == *path)
         });
         let out_of_turn_since = is_out_of_turn.then(|| znode.stat().ctime);
-        let stalled = lock.and_then(|lock| state.observations.stalled_waiters.get(lock));
+        let stalled = track.and_then(|track| track.stalled_waiter.as_deref());
         let stalled = stalled.filter(|stalled| stalled.znode == *path);
-        let attempts = lock.and_then(|lock| state.observations.failed_attempts.get(lock));
-        let attempts = attempts.filter(|attempts| attempts.holder == *path);
+        let attempts = first.and(track).and_then(|track| track.attempts.as_deref());
         let timeouts = attempts.and(lock).and_then(|lock| state.timeouts(lock));
         let turns_away_since = timeouts
             .map(|timeouts| timeouts.since)
@@ -307,16 +303,16 @@ impl Revision {
             clients: clients.collect(),
             ..SessionReport::default()
         };
+        let mut observations = recorded_observations(&tree, &catalog, &znodes);
+        observations.usual_holds = usual_holds;
+
         let state = ClusterState {
             at,
             info: ClusterInfo {
                 znodes: tree.len(),
                 ..info
             },
-            observations: Observations {
-                usual_holds,
-                ..recorded_observations(&tree, &catalog, &znodes)
-            },
+            observations,
             session_report: Arc::new(session_report),
             is_recorded: true,
             queue_samples: queues
@@ -365,7 +361,7 @@ fn named_by(state: &ClusterState, path: &ZnodePath) -> Vec<ZnodePath> {
 
     let is_election = |lock: &DetectedLock| lock.kind == LockKind::Election;
     if state.lock(path).is_some_and(is_election) {
-        let tenure = state.observations.tenures.get(path);
+        let tenure = state.observations.tenure(path);
         return Vec::from_iter(tenure.map(|tenure| tenure.holder.clone()));
     }
 
@@ -398,28 +394,22 @@ fn recorded_observations(
             continue;
         };
 
+        let mut track = LockTrack {
+            contended_since: lock.counts.waiting_since,
+            ..LockTrack::default()
+        };
         if let Some(holder) = lock.rule.holders(&directory, 1).pop() {
-            let seen = znodes.get(&holder.path).and_then(|znode| znode.held_since);
-            let since = seen.unwrap_or(holder.created);
-            let tenure = Tenure {
-                holder: holder.path,
-                czxid: holder.czxid,
-                since,
-                seen: seen.is_some(),
-                standbys_until: None,
-            };
-
-            if let Some(znode) = znodes.get(&tenure.holder)
-                && let Some(since) = znode.stalled_since
-            {
-                let attempts = FailedAttempts::recorded(&tenure, since, znode.timed_out);
-                observations.failed_attempts.insert(path.clone(), attempts);
-            }
-            observations.tenures.insert(path.clone(), tenure);
-        }
-
-        if let Some(since) = lock.counts.waiting_since {
-            observations.contended_since.insert(path.clone(), since);
+            let znode = znodes.get(&holder.path);
+            track.attempts = znode.and_then(|znode| {
+                Some(Box::new(FailedAttempts::recorded(
+                    znode.stalled_since?,
+                    znode.timed_out,
+                )))
+            });
+            track.tenures.push(Tenure::new(
+                holder,
+                znode.and_then(|znode| znode.held_since),
+            ));
         }
 
         let first = lock.rule.waiters(&directory, 1).pop();
@@ -431,8 +421,9 @@ fn recorded_observations(
                 czxid: first.czxid,
                 since,
             };
-            observations.stalled_waiters.insert(path.clone(), stalled);
+            track.stalled_waiter = Some(Box::new(stalled));
         }
+        observations.set_lock(path, Some(track));
     }
 
     observations

@@ -58,10 +58,7 @@ fn is_explained(state: &ClusterState, lock: &WatchedLock<'_>, unblocked: &Unbloc
     }
 
     if contender.mode == LockMode::Read {
-        let readers = state
-            .observations
-            .possible_downgrades
-            .get(lock.directory.path);
+        let readers = state.observations.possible_downgrades(lock.directory.path);
         return readers.is_some_and(|readers| readers.contains(contender.name.as_str()));
     }
 

@@ -163,7 +163,7 @@ fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
             .rule
             .holders(&state.directory(path)?, MAX_HOLDERS);
         let first = holders.first()?.path.clone();
-        let tenure = state.observations.tenures.get(path)?;
+        let tenure = state.observations.tenure(path)?;
 
         // Some findings of a busy lock name whichever client holds it at the moment.
         let thresholds = &state.thresholds;
@@ -266,7 +266,7 @@ fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
         (&*record.data, item.has_whole_data())
     } else {
         // A returning item has no znode while a consumer has it.
-        let items = state.observations.returning_items.get(queue)?;
+        let items = state.observations.returning_items(queue)?;
         let mut items = items.returning(state.thresholds.returns, state.at);
         let item = items.find(|item| &*item.znode.name == znode.name())?;
         (item.data.as_deref()?, true)
@@ -424,7 +424,7 @@ fn returning_target(state: &Revision, queue: &ZnodePath, item: &ZnodePath) -> Op
         return Some(target(item.clone(), znode));
     }
 
-    let items = state.observations.returning_items.get(queue)?;
+    let items = state.observations.returning_items(queue)?;
     let mut items = items.returning(state.thresholds.returns, state.at);
     let last = items.find(|other| &*other.znode.name == item.name())?;
 

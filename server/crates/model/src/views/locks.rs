@@ -115,7 +115,11 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     findings.extend(directory.and_then(|directory| lease_finding(revision, lock, &directory)));
 
     let (kind, kind_evidence) = revision.kind_of(path, lock);
-    let meter = revision.observations.acquisitions.by_lock.get(path);
+    let meter = revision
+        .observations
+        .locks
+        .get(path)
+        .and_then(|track| track.meter.as_ref());
     let usual = revision
         .usual_hold(path, lock)
         .filter(|_| changes_hands(revision, path, lock));
@@ -152,7 +156,7 @@ pub(super) fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock
     let tenure = if has_ended || lock.rule == HolderRule::Listed {
         None
     } else {
-        revision.observations.tenures.get(path)
+        revision.observations.tenure(path)
     };
     let written = anonymous_lease_written(revision, path, lock);
     let waiter_count = revision.waiter_count(path, lock);

@@ -73,7 +73,12 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
 
     // Zero would be wrong if there are only locks that cannot be counted.
     let acquisitions = &revision.observations.acquisitions;
-    let is_countable = others.is_empty() || !acquisitions.by_lock.is_empty();
+    let is_countable = others.is_empty()
+        || revision
+            .observations
+            .locks
+            .values()
+            .any(|track| track.meter.is_some());
     let rate = revision.rate(acquisitions.total.as_ref());
 
     let query = FindingsQuery {

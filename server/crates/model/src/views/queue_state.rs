@@ -89,8 +89,7 @@ pub(super) fn verdict(
     // ClickHouse clears its log of DDL long after the hosts have read it.
     let flow = revision
         .observations
-        .flows
-        .get(path)
+        .flow(path)
         .filter(|_| queue.item_kind != MemberKind::ClickhouseQuery);
     let is_unattended = queue.taken_items.in_flight.unwrap_or(0) == 0
         && flow.is_some_and(|flow| flow.rhythm.pause_ms() >= revision.thresholds.long_pause_ms());

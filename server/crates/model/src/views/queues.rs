@@ -78,7 +78,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let (flow, oldest) = if has_hidden {
         (None, None)
     } else {
-        (revision.observations.flows.get(path), queue.oldest)
+        (revision.observations.flow(path), queue.oldest)
     };
     let has_hidden_claims = queue.claims.as_ref().is_some_and(|claims| {
         let is_hidden =

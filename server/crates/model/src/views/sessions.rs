@@ -251,7 +251,7 @@ fn time_held(revision: &Revision, lock: &ZnodePath, member: &Member) -> Option<E
         return None;
     }
 
-    let tenure = revision.observations.tenures.get(lock);
+    let tenure = revision.observations.tenure(lock);
     let tenure = tenure.filter(|tenure| tenure.holder == member.path);
     let is_seen = tenure.is_some_and(|tenure| tenure.seen);
     let start = HoldStart::of_first(revision.lock(lock)?.kind, is_seen, member.has_stat());

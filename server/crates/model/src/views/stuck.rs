@@ -21,7 +21,7 @@ fn stuck_level(revision: &Revision, lock: &ZnodePath) -> HarmLevel {
         .held
         .info
         .min(state.thresholds.waiting.info);
-    let tenure = state.observations.tenures.get(lock);
+    let tenure = state.observations.tenure(lock);
     let is_held_long =
         tenure.is_some_and(|tenure| state.seconds_since(tenure.since) >= min_seconds);
 

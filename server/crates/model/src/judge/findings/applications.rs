@@ -115,7 +115,7 @@ fn fact(state: &ClusterState, symptom: &Symptom, first_seen: Timestamp) -> Findi
             fix,
         }),
         SymptomKind::OtherLeader { role, session } => {
-            let tenure = state.observations.tenures.get(&symptom.about);
+            let tenure = state.observations.tenure(&symptom.about);
             let first = tenure.and_then(|tenure| state.contender(&tenure.holder));
 
             FindingFact::from(PublishedLeaderDiffers {

@@ -55,7 +55,7 @@ pub(crate) fn changes_hands(state: &ClusterState, path: &ZnodePath, lock: &Detec
 fn blocked_since(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> Option<Timestamp> {
     let observations = &state.observations;
     let is_wait = |since: &Timestamp| {
-        let attempts = observations.failed_attempts.get(path);
+        let attempts = observations.attempts(path);
         let min_wait_ms = match attempts.and_then(|attempts| attempts.repeated_since()) {
             None => 0,
             Some(_) if state.may_be_election(path) => {
@@ -64,7 +64,10 @@ fn blocked_since(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) ->
             Some(_) => MIN_WAIT_MS,
         };
         since.millis_until(state.at) >= min_wait_ms
-            && observations.contended_ms(path, state.at) >= MIN_WAIT_MS
+            && observations
+                .locks
+                .get(path)
+                .is_some_and(|track| track.contended_ms(state.at) >= MIN_WAIT_MS)
     };
 
     let in_line = lock.counts.waiting_since.filter(is_wait);
@@ -77,13 +80,12 @@ fn held_long(state: &ClusterState, found: &mut Vec<Finding>) {
 
     let tried = state
         .observations
-        .failed_attempts
-        .keys()
-        .filter_map(|path| Some((path, state.lock(path)?)));
+        .all_attempts()
+        .filter_map(|(path, _)| Some((path, state.lock(path)?)));
     let between_attempts = tried.filter(|(_, lock)| lock.counts.waiter_count == 0);
 
     for (path, lock) in contended_locks(state).chain(between_attempts) {
-        let tenure = state.observations.tenures.get(path);
+        let tenure = state.observations.tenure(path);
         let Some((tenure, blocked_since)) = tenure.zip(blocked_since(state, path, lock)) else {
             continue;
         };
@@ -127,7 +129,7 @@ fn long_hold(
     path: &ZnodePath,
     lock: &DetectedLock,
 ) -> Option<(LongHold, ZnodePath)> {
-    let tenure = state.observations.tenures.get(path)?;
+    let tenure = state.observations.tenure(path)?;
     let holder = lock.rule.holders(&state.directory(path)?, 1).pop()?;
 
     // Where holds overlap, it only measures how long the first holder stays the first.
@@ -156,7 +158,7 @@ fn overdue_hold(state: &ClusterState, found: &mut Vec<Finding>) {
         let limit_ms = recent.and_then(|recent| recent.limit_ms(&state.thresholds));
         let limit_ms = limit_ms.unwrap_or(state.thresholds.held.warn.saturating_mul(1_000));
 
-        let tenure = state.observations.tenures.get(path);
+        let tenure = state.observations.tenure(path);
         if tenure.is_some_and(|tenure| tenure.since.millis_until(state.at) >= limit_ms)
             && let Some((hold, holder)) = long_hold(state, path, lock)
         {
@@ -332,7 +334,7 @@ fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
     /// A hold of this many usual ones is a warning from the first threshold on.
     const OVERDUE_HOLDS: u64 = 10;
 
-    for (path, attempts) in &state.observations.failed_attempts {
+    for (path, attempts) in state.observations.all_attempts() {
         // `held_long` reports the clients that wait before they give up.
         let Some(since) = attempts
             .repeated_since()
@@ -345,7 +347,11 @@ fn contenders_give_up(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(severity) = state.thresholds.held.severity(failing_s) else {
             continue;
         };
-        let Some((.., holder)) = state.contender(&attempts.holder) else {
+        let Some((.., holder)) = state
+            .observations
+            .tenure(path)
+            .and_then(|tenure| state.contender(&tenure.holder))
+        else {
             continue;
         };
 

@@ -46,8 +46,9 @@ fn queue_finding(
 fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
-    for (path, orphans) in &state.observations.orphans {
-        let old = orphans
+    for (path, track) in &state.observations.queues {
+        let old = track
+            .orphans
             .iter()
             .filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
         let old: Vec<ZnodePath> = old.map(|(orphan, _)| orphan.path.clone()).collect();
@@ -72,13 +73,7 @@ fn queues_with_work(
             && queue.item_kind != MemberKind::ClickhouseQuery
     });
 
-    queues.filter_map(|(path, queue)| {
-        Some((
-            path,
-            queue.as_ref(),
-            state.observations.flows.get(path)?.as_ref(),
-        ))
-    })
+    queues.filter_map(|(path, queue)| Some((path, queue.as_ref(), state.observations.flow(path)?)))
 }
 
 /// The first item, if it has been available for longer than the threshold.
@@ -149,7 +144,7 @@ fn stopped_since(
     path: &ZnodePath,
     queue: &DetectedQueue,
 ) -> Option<Timestamp> {
-    let flow = state.observations.flows.get(path)?;
+    let flow = state.observations.flow(path)?;
     let since = flow.rhythm.pause?.since;
     let is_overdue = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
     if !is_overdue || flow.has_just_moved(queue, &state.tree) {
@@ -160,8 +155,7 @@ fn stopped_since(
         queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
     let is_retried = state
         .observations
-        .returning_items
-        .get(path)
+        .returning_items(path)
         .is_some_and(|items| {
             items
                 .returning(state.thresholds.returns, state.at)
@@ -338,7 +332,7 @@ fn claim_severity(
     queue: &DetectedQueue,
     since: Timestamp,
 ) -> Severity {
-    let flow = state.observations.flows.get(path);
+    let flow = state.observations.flow(path);
     let is_critical = state.seconds_since(since) >= state.thresholds.waiting.critical
         && can_be_critical(state, path, queue, QueueTime::Claim)
         && flow.is_some_and(|flow| flow.has_grown_since_claim(&state.thresholds));
@@ -359,8 +353,9 @@ fn consumer_activity(client: Option<&ClientInfo>) -> ConsumerActivity {
 
 /// Items that consumers take and return again and again.
 fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, items) in &state.observations.returning_items {
-        let Some(queue) = state.queue(path) else {
+    for (path, track) in &state.observations.queues {
+        let items = &track.returning_items;
+        let Some(queue) = state.queue(path).filter(|_| !items.is_empty()) else {
             continue;
         };
 
@@ -421,7 +416,7 @@ pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<
         .queue(&queue_path)
         .filter(|queue| queue.items == *path)?;
 
-    let flow = state.observations.flows.get(&queue_path)?;
+    let flow = state.observations.flow(&queue_path)?;
     let directory = state.tree.get(&queue.items)?;
     let bytes = list_bytes(directory);
     let item_bytes = bytes

@@ -32,8 +32,8 @@ fn self_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 fn self_wait(state: &ClusterState, path: &ZnodePath, lock: &DetectedLock) -> Option<Finding> {
     let usual_ms = state.usual_hold(path, lock).map_or(0, |usual| usual.ms);
     let limit_s = (2 * u64::from(usual_ms) / 1_000).max(state.thresholds.waiting.warn);
-    let tenure = state.observations.tenures.get(path)?;
-    let has_free_lease = state.observations.stalled_waiters.contains_key(path);
+    let tenure = state.observations.tenure(path)?;
+    let has_free_lease = state.observations.locks.get(path)?.stalled_waiter.is_some();
     let is_too_large = lock.counts.held_by as usize > MAX_CONTENDERS;
     if state.seconds_since(tenure.since) < limit_s || has_free_lease || is_too_large {
         return None;

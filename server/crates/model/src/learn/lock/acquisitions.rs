@@ -2,29 +2,24 @@
 
 use std::sync::Arc;
 
-use imbl::OrdMap;
-use zooscope_protocol::{LockKind, LockMode, Member, Timestamp, ZnodePath};
+use zooscope_protocol::{LockKind, LockMode, Timestamp, ZnodePath};
 
-use super::{Change, Observations};
+use super::LockStep;
+use super::{Change, Observations, Tenure};
 use crate::learn::rate_meter::RateMeter;
-use crate::recognize::catalog::{Catalog, is_left_over};
+use crate::recognize::catalog::is_left_over;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::DetectedLock;
-use crate::tree::{Tree, Znode};
-use crate::{saturating_u32, set_entry};
+use crate::saturating_u32;
+use crate::tree::Znode;
 
 /// How long after a child the mirror may read its directory.
 const MAX_READ_DELAY_MS: u64 = 500;
-/// The holders of a shared lock beyond these are counted by the directory alone.
-const MAX_COMPARED_HOLDERS: usize = 16;
 
-/// A clone costs a pointer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acquisitions {
     /// Summed over all locks. `None` until the mirror is live, or if the policy may hide locks from the caller.
     pub(crate) total: Option<RateMeter>,
-    /// Only the locks whose acquisitions can be counted.
-    pub(crate) by_lock: OrdMap<ZnodePath, Arc<LockMeter>>,
     /// `None` while the mirror is not live.
     live_since: Option<Timestamp>,
     /// When a meter of a lock was last started or raised.
@@ -43,7 +38,7 @@ pub(crate) struct LockMeter {
 }
 
 impl Acquisitions {
-    pub(super) fn observe_status(&mut self, is_live: bool, at: Timestamp) {
+    pub(crate) fn observe_status(&mut self, is_live: bool, at: Timestamp) {
         if !is_live {
             self.live_since = None;
         } else if self.live_since.is_none() {
@@ -67,7 +62,7 @@ impl Acquisitions {
 
 impl Observations {
     /// Takes a used, empty directory for a free lock if many of its siblings are locks. Its only holder came and went unseen.
-    pub(super) fn observe_unseen_member(&mut self, path: &ZnodePath, change: &Change<'_>) -> bool {
+    pub(crate) fn observe_unseen_member(&mut self, path: &ZnodePath, change: &Change<'_>) -> bool {
         if !change.tree.get(path).is_some_and(is_left_over) {
             return false;
         }
@@ -88,17 +83,18 @@ impl Observations {
         true
     }
 
-    /// Updates the family and the meters of a lock. The idle locks must be up to date.
-    pub(super) fn observe_acquisitions(&mut self, path: &ZnodePath, change: &Change<'_>) {
+    /// Adds the holds that have ended to the meters of a lock, of its family and of all locks. `lock` may be idle.
+    pub(super) fn count_acquisitions(
+        &mut self,
+        known: Option<LockMeter>,
+        lock: Option<&DetectedLock>,
+        step: &LockStep<'_>,
+    ) -> Option<LockMeter> {
+        let LockStep { path, change, .. } = *step;
         let at = change.at;
-        let lock = change.catalog.locks.get(path);
-        let lock = lock.or_else(|| self.idle_locks.get(path)).cloned();
-        self.families.update(path, lock.as_ref(), at);
-
-        let directory = lock.as_ref().and_then(|lock| counted_directory(path, lock));
-        let known = self.acquisitions.by_lock.get(path).map(|known| **known);
+        let directory = lock.and_then(|lock| counted_directory(path, lock));
         if directory.is_none() && known.is_none() {
-            return;
+            return None;
         }
 
         let mut meter = known.unwrap_or(LockMeter {
@@ -108,7 +104,7 @@ impl Observations {
             holders_changed_at: None,
         });
         let count = if change.is_complete {
-            meter.observe(path, directory.as_ref(), change)
+            meter.observe(directory.as_ref(), step)
         } else {
             0
         };
@@ -121,29 +117,21 @@ impl Observations {
             self.acquisitions.last_change = Some(at);
         }
 
-        let meter = directory.map(|_| meter);
-        if meter != known {
-            set_entry(&mut self.acquisitions.by_lock, path, meter.map(Arc::new));
-        }
+        directory.map(|_| meter)
     }
 }
 
 impl LockMeter {
     /// Returns the number of holds that have ended with this change. `directory` is `None` if the lock is gone.
-    fn observe(
-        &mut self,
-        path: &ZnodePath,
-        directory: Option<&ZnodePath>,
-        change: &Change<'_>,
-    ) -> u32 {
-        let before = holders(change.old_catalog, change.old_tree, path);
-        let after = holders(change.catalog, change.tree, path);
-
-        let has_left = |holder: &&Member| {
-            let znode = change.tree.get(&holder.path);
-            znode.is_none_or(|znode| znode.stat().czxid != holder.czxid)
-        };
-        let left = before.iter().filter(has_left).count();
+    fn observe(&mut self, directory: Option<&ZnodePath>, step: &LockStep<'_>) -> u32 {
+        let LockStep {
+            change,
+            lock,
+            before,
+            after,
+            ..
+        } = step;
+        let left = step.released.len();
         self.seen += left as u64;
         if left > 0 || before.len() != after.len() {
             self.holders_changed_at = Some(change.at);
@@ -153,8 +141,7 @@ impl LockMeter {
         let is_steady = self
             .holders_changed_at
             .is_none_or(|changed| changed.millis_until(change.at) > MAX_READ_DELAY_MS);
-        let lock = change.catalog.locks.get(path);
-        let is_blocked = is_steady && lock.is_some_and(|lock| is_full(lock, &after));
+        let is_blocked = is_steady && lock.is_some_and(|lock| is_full(lock, after));
         if !is_blocked && let Some(directory) = directory {
             self.deleted += u64::from(deleted_children(directory, change));
         }
@@ -191,16 +178,8 @@ fn counted_directory(path: &ZnodePath, lock: &DetectedLock) -> Option<ZnodePath>
     }
 }
 
-fn holders(catalog: &Catalog, tree: &Tree, path: &ZnodePath) -> Vec<Member> {
-    let Some((lock, directory)) = catalog.locks.get(path).zip(catalog.directory(tree, path)) else {
-        return Vec::new();
-    };
-
-    lock.rule.holders(&directory, MAX_COMPARED_HOLDERS)
-}
-
 /// Whether a new contender would have to wait.
-fn is_full(lock: &DetectedLock, holders: &[Member]) -> bool {
+fn is_full(lock: &DetectedLock, holders: &[Tenure]) -> bool {
     let is_exclusive = holders
         .first()
         .is_some_and(|holder| matches!(holder.mode, LockMode::Exclusive | LockMode::Write));

@@ -5,31 +5,17 @@
 //! thread has the same znode: only the watches tell them apart.
 
 use imbl::OrdSet;
-use zooscope_protocol::{LockMode, ZnodePath};
+use zooscope_protocol::LockMode;
 
-use super::{Change, Observations};
+use super::Change;
 use crate::recognize::members::{Directory, MemberKind, Position};
-use crate::set_entry;
 use crate::tree::Name;
 
 /// The limit for each lock.
 const MAX_READERS: usize = 100;
 
-impl Observations {
-    pub(super) fn observe_downgrades(&mut self, path: &ZnodePath, change: &Change<'_>) {
-        let known = self.possible_downgrades.get(path);
-        let directory = change.catalog.directory(change.tree, path);
-        let readers =
-            directory.and_then(|directory| possible_downgrades(known, &directory, change));
-
-        if readers.as_ref() != known {
-            set_entry(&mut self.possible_downgrades, path, readers);
-        }
-    }
-}
-
 /// The readers behind a writer that have outlived an earlier writer of their own session. `None` if there is none.
-fn possible_downgrades(
+pub(super) fn possible_downgrades(
     known: Option<&OrdSet<Name>>,
     directory: &Directory<'_>,
     change: &Change<'_>,

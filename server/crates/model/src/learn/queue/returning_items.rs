@@ -180,7 +180,7 @@ impl ReturningItems {
         }
     }
 
-    pub(super) fn is_empty(&self) -> bool {
+    pub(crate) fn is_empty(&self) -> bool {
         self.returned.is_empty() && self.departures.is_empty()
     }
 

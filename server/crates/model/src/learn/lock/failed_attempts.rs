@@ -2,15 +2,12 @@
 
 use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::{
-    LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
-};
+use zooscope_protocol::{LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath};
 
-use super::{Change, Tenure};
-use crate::recognize::catalog::Catalog;
+use super::LockStep;
+use super::{Change, LockTrack};
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::{MemberKind, inner_lock_path};
-use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 use crate::tree::Tree;
 
@@ -21,8 +18,6 @@ const MIN_INTERVAL_MS: u64 = 1_000;
 const MIN_STANDBY_MS: u64 = 120_000;
 /// A Curator client that gets its lease at once also looks like a waiter, for a few milliseconds.
 const MIN_LEASE_WAIT_MS: u64 = 500;
-/// The holders of a semaphore are compared in each change.
-const MAX_HOLDERS: usize = 100;
 
 /// A client that stays for a second has waited. Its timeout starts before its znode exists, and the mirror reads that a little later.
 pub(crate) const MIN_WAIT_MS: u64 = 800;
@@ -41,8 +36,6 @@ enum Evidence {
 /// The contenders that have left during one tenure without holding.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct FailedAttempts {
-    pub(crate) holder: ZnodePath,
-    czxid: Zxid,
     count: u32,
     first: Timestamp,
     last: Timestamp,
@@ -80,10 +73,8 @@ impl Timeouts {
 }
 
 impl FailedAttempts {
-    pub(crate) fn recorded(tenure: &Tenure, since: Timestamp, timed_out: u32) -> Self {
+    pub(crate) fn recorded(since: Timestamp, timed_out: u32) -> Self {
         Self {
-            holder: tenure.holder.clone(),
-            czxid: tenure.czxid,
             count: MIN_ATTEMPTS,
             first: since,
             last: since,
@@ -91,28 +82,19 @@ impl FailedAttempts {
         }
     }
 
-    /// The attempts at the lock at `path` after a change that has kept its first holder.
-    ///
-    /// `contended_ms` is how long the lock has had waiters by the console's clock, which may differ from ZooKeeper's.
-    pub(super) fn after(
-        known: Option<&Self>,
-        path: &ZnodePath,
-        tenure: &Tenure,
-        contended_ms: u64,
-        change: &Change<'_>,
-    ) -> Option<Self> {
-        let known =
-            known.filter(|known| known.holder == tenure.holder && known.czxid == tenure.czxid);
-        let lock = change.catalog.locks.get(path)?;
-        let evidence = evidence(path, lock, change)?;
+    /// `None` after a new first holder.
+    pub(super) fn after(track: &LockTrack, step: &LockStep<'_>) -> Option<Self> {
+        let LockStep { path, change, .. } = *step;
+        let evidence = step.keeps_first_holder().then(|| evidence(step))??;
+        let known = track.attempts.as_deref();
 
+        // The console's clock may differ from ZooKeeper's.
+        let contended_ms = track.contended_ms(change.at);
         let gone = ended_waiters(path, change);
         let waited_ms = |waiter: &Member| waiter.created.millis_until(change.at).min(contended_ms);
         let longest_wait_ms = gone.iter().map(waited_ms).max();
 
-        let mut attempts = known.cloned().unwrap_or_else(|| Self {
-            holder: tenure.holder.clone(),
-            czxid: tenure.czxid,
+        let mut attempts = known.cloned().unwrap_or(Self {
             count: 0,
             first: change.at,
             last: change.at,
@@ -154,7 +136,7 @@ impl FailedAttempts {
     }
 
     /// What is left when the attempts [have stopped](Self::have_stopped). Clients with a timeout may back off for much longer.
-    pub(super) fn after_pause(&self, now: Timestamp) -> Option<Self> {
+    pub(crate) fn after_pause(&self, now: Timestamp) -> Option<Self> {
         let may_return = self.timeouts.is_some() && self.last.millis_until(now) <= MAX_PAUSE_MS;
         may_return.then(|| Self {
             count: 0,
@@ -168,7 +150,7 @@ impl FailedAttempts {
     }
 
     /// Whether three attempts are overdue at their usual interval.
-    pub(super) fn have_stopped(&self, now: Timestamp) -> bool {
+    pub(crate) fn have_stopped(&self, now: Timestamp) -> bool {
         const MIN_PAUSE_MS: u64 = 120_000;
 
         let pause_ms = match self.repeated_since() {
@@ -180,7 +162,9 @@ impl FailedAttempts {
 }
 
 /// `None` if failed attempts leave no trace or are no fault, and if a semaphore has room or has changed hands.
-fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Option<Evidence> {
+fn evidence(step: &LockStep<'_>) -> Option<Evidence> {
+    let LockStep { path, change, .. } = *step;
+    let lock = step.lock?;
     let is_lock = matches!(
         lock.kind,
         LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
@@ -189,8 +173,8 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
         return None;
     }
 
-    let directory = change.catalog.directory(change.tree, path)?;
-    let holder = || lock.rule.holders(&directory, 1).pop();
+    let directory = step.directory?;
+    let first = step.after.first()?;
     let is_full = || {
         lock.capacity
             .is_some_and(|capacity| lock.counts.held_by >= capacity)
@@ -200,18 +184,16 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
     match lock.rule {
         HolderRule::First { .. } => Some(own_deletions()),
         HolderRule::SeveralLibraries if lock.counts.held_by != 1 => None,
-        HolderRule::SeveralLibraries | HolderRule::ReadWrite { .. } => match holder()?.mode {
+        HolderRule::SeveralLibraries | HolderRule::ReadWrite { .. } => match first.mode {
             LockMode::Read => Some(Evidence::SeenWaiters { min_wait_ms: 0 }),
             _ => Some(own_deletions()),
         },
         // `SEMI_SHARED` admits readers.
         HolderRule::All(MemberKind::HiveLock) => {
-            let is_exclusive = holder()?.name.starts_with("LOCK-EXCLUSIVE-");
+            let is_exclusive = first.holder.name().starts_with("LOCK-EXCLUSIVE-");
             is_exclusive.then(own_deletions)
         }
-        HolderRule::FirstFew { .. } => {
-            (is_full() && has_same_holders(path, change)).then(own_deletions)
-        }
+        HolderRule::FirstFew { .. } => (is_full() && step.keeps_all_holders()).then(own_deletions),
         HolderRule::KazooSemaphore => {
             let before = change.old_tree.get(path)?.stat();
             let is_unchanged = before.cversion == directory.znode.stat().cversion;
@@ -226,11 +208,9 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
             (is_full() && is_unchanged && !is_acquiring).then_some(Evidence::Deletions(inner))
         }
         // Its capacity is not stored, and each attempt creates a lease.
-        HolderRule::CuratorSemaphore => {
-            has_same_holders(path, change).then_some(Evidence::SeenWaiters {
-                min_wait_ms: MIN_LEASE_WAIT_MS,
-            })
-        }
+        HolderRule::CuratorSemaphore => step.keeps_all_holders().then_some(Evidence::SeenWaiters {
+            min_wait_ms: MIN_LEASE_WAIT_MS,
+        }),
         // A failed `create` leaves no trace, or the number of holders is unknown.
         HolderRule::Znode { .. }
         | HolderRule::Child { .. }
@@ -240,18 +220,6 @@ fn evidence(path: &ZnodePath, lock: &DetectedLock, change: &Change<'_>) -> Optio
         | HolderRule::Registrations
         | HolderRule::Barrier(_) => None,
     }
-}
-
-fn has_same_holders(path: &ZnodePath, change: &Change<'_>) -> bool {
-    let holders = |catalog: &Catalog, tree: &Tree| {
-        let lock = catalog.locks.get(path)?;
-        let directory = catalog.directory(tree, path)?;
-        let is_small = lock.counts.held_by as usize <= MAX_HOLDERS;
-        is_small.then(|| lock.rule.holders(&directory, MAX_HOLDERS))
-    };
-
-    holders(change.old_catalog, change.old_tree)
-        .is_some_and(|before| Some(before) == holders(change.catalog, change.tree))
 }
 
 /// The waiters whose znodes were deleted in this change.

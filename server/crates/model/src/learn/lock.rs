@@ -1,0 +1,337 @@
+//! One record for each lock. Its holders are compared once in each change, and all its parts follow from that step.
+
+use std::sync::Arc;
+
+use imbl::OrdSet;
+use zooscope_protocol::{
+    Confidence, LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
+};
+
+use self::acquisitions::LockMeter;
+use self::downgrades::possible_downgrades;
+use super::{Change, FailedAttempts, Observations};
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::Directory;
+use crate::recognize::recipes::DetectedLock;
+use crate::tree::Name;
+use crate::{saturating_u32, set_entry};
+
+pub(super) mod acquisitions;
+pub(super) mod downgrades;
+pub(super) mod failed_attempts;
+pub(super) mod holds;
+
+/// Further holders of a shared lock are followed from when they move up.
+const MAX_TENURES: usize = 16;
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct LockTrack {
+    /// Of its first holders, in their order.
+    pub(crate) tenures: Vec<Tenure>,
+    /// The contenders up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of
+    /// them leads briefly, which shows neither a lock nor an unstable election.
+    pub(crate) standbys_until: Option<Zxid>,
+    /// Since when it has had waiters, if the console saw the first one arrive.
+    pub(crate) contended_since: Option<Timestamp>,
+    /// Whether its counters have told it from an election during the first tenure.
+    pub(crate) has_estimate: bool,
+    /// During the first tenure.
+    pub(crate) attempts: Option<Box<FailedAttempts>>,
+    pub(crate) stalled_waiter: Option<Box<StalledWaiter>>,
+    /// The readers that may hold it behind a writer.
+    pub(crate) possible_downgrades: Option<OrdSet<Name>>,
+    /// `None` if its acquisitions cannot be counted, or may include hidden ones.
+    pub(crate) meter: Option<LockMeter>,
+}
+
+/// One holder's hold.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct Tenure {
+    pub(crate) holder: ZnodePath,
+    pub(crate) czxid: Zxid,
+    pub(crate) session: Option<SessionId>,
+    pub(crate) mode: LockMode,
+    /// When it acquired the lock, or when it queued if `seen` is false.
+    pub(crate) since: Timestamp,
+    pub(crate) seen: bool,
+}
+
+/// The first waiter of a semaphore, while it should get a lease within milliseconds.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct StalledWaiter {
+    pub(crate) znode: ZnodePath,
+    /// Whether the znode is a pending lease of Curator. Otherwise it is in the inner lock.
+    pub(crate) is_pending: bool,
+    pub(crate) czxid: Zxid,
+    /// When this was first seen.
+    pub(crate) since: Timestamp,
+}
+
+/// What one change has done to one lock.
+pub(super) struct LockStep<'a> {
+    pub(super) change: &'a Change<'a>,
+    pub(super) path: &'a ZnodePath,
+    /// `None` if it was idle or unknown.
+    pub(super) old_lock: Option<&'a DetectedLock>,
+    /// `None` if it is idle or gone.
+    pub(super) lock: Option<&'a DetectedLock>,
+    pub(super) directory: Option<Directory<'a>>,
+    pub(super) before: &'a [Tenure],
+    pub(super) after: Vec<Tenure>,
+    /// Those whose znode is gone. Others may only have lost their place, because the directory is recognised differently.
+    pub(super) released: Vec<&'a Tenure>,
+}
+
+impl LockTrack {
+    /// An upper bound for the present waits.
+    pub(crate) fn contended_ms(&self, now: Timestamp) -> u64 {
+        self.contended_since
+            .map_or(u64::MAX, |since| since.millis_until(now))
+    }
+
+    fn is_unusual(&self) -> bool {
+        self.attempts.is_some()
+            || self.stalled_waiter.is_some()
+            || self.possible_downgrades.is_some()
+    }
+}
+
+impl Tenure {
+    /// `seen_at` is when the console saw it acquire the lock.
+    pub(crate) fn new(holder: Member, seen_at: Option<Timestamp>) -> Self {
+        Self {
+            since: seen_at.unwrap_or(holder.created),
+            seen: seen_at.is_some(),
+            holder: holder.path,
+            czxid: holder.czxid,
+            session: holder.session,
+            mode: holder.mode,
+        }
+    }
+
+    fn is_of(&self, holder: &Member) -> bool {
+        // Znodes without a czxid differ in the time at which the console first saw them.
+        let may_be_same =
+            holder.has_stat() || holder.czxid != Zxid(0) || self.since >= holder.created;
+        may_be_same && self.czxid == holder.czxid && self.holder == holder.path
+    }
+
+    pub(super) fn is_same(&self, other: &Self) -> bool {
+        (self.czxid, self.since, &self.holder) == (other.czxid, other.since, &other.holder)
+    }
+}
+
+impl<'a> LockStep<'a> {
+    fn new(path: &'a ZnodePath, known: Option<&'a LockTrack>, change: &'a Change<'a>) -> Self {
+        let lock = change.catalog.locks.get(path).map(Arc::as_ref);
+        let directory = lock.and_then(|_| change.catalog.directory(change.tree, path));
+        let before = known.map_or(&[][..], |track| &track.tenures);
+
+        let is_group = lock.is_some_and(|lock| lock.kind == LockKind::Group);
+        let holders = lock.zip(directory).map(|(lock, directory)| {
+            lock.rule
+                .holders(&directory, if is_group { 1 } else { MAX_TENURES })
+        });
+
+        let tenure = |(index, holder): (usize, Member)| {
+            let earlier = if index == 0 {
+                &before[..before.len().min(1)]
+            } else {
+                before
+            };
+            if let Some(same) = earlier.iter().find(|tenure| tenure.is_of(&holder)) {
+                return Tenure {
+                    since: same.since,
+                    seen: same.seen,
+                    ..Tenure::new(holder, None)
+                };
+            }
+
+            // No event reports a private holder, so a new lock may have been held for a while.
+            // A group is recognised only with its second member, and may turn out to be a lock.
+            let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
+            Tenure::new(holder, is_seen.then_some(change.at))
+        };
+        let after: Vec<Tenure> = holders
+            .into_iter()
+            .flatten()
+            .enumerate()
+            .map(tenure)
+            .collect();
+
+        let has_left = |tenure: &&Tenure| {
+            !after.iter().any(|other| other.is_same(tenure))
+                && change
+                    .tree
+                    .get(&tenure.holder)
+                    .is_none_or(|znode| znode.stat().czxid != tenure.czxid)
+        };
+        Self {
+            change,
+            path,
+            old_lock: change.old_catalog.locks.get(path).map(Arc::as_ref),
+            lock,
+            directory,
+            before,
+            released: before.iter().filter(has_left).collect(),
+            after,
+        }
+    }
+
+    pub(super) fn keeps_first_holder(&self) -> bool {
+        let first = self.before.first().zip(self.after.first());
+        first.is_some_and(|(before, after)| before.is_same(after))
+    }
+
+    pub(super) fn keeps_all_holders(&self) -> bool {
+        let count = |lock: Option<&DetectedLock>| lock.map(|lock| lock.counts.held_by);
+        self.before == self.after && count(self.old_lock) == count(self.lock)
+    }
+
+    fn contended_since(&self, earlier: Option<Timestamp>) -> Option<Timestamp> {
+        let has_waiters =
+            |lock: Option<&DetectedLock>| lock.is_some_and(|lock| lock.counts.waiter_count > 0);
+
+        match has_waiters(self.lock) {
+            true if self.change.is_complete && !has_waiters(self.old_lock) => Some(self.change.at),
+            true => earlier,
+            false => None,
+        }
+    }
+
+    fn stalled_waiter(&self, earlier: Option<&StalledWaiter>) -> Option<StalledWaiter> {
+        let stalled = stalled_waiter(&self.directory?, self.lock?, self.change.at)?;
+        let same = earlier.filter(|earlier| earlier.czxid == stalled.czxid);
+        Some(same.cloned().unwrap_or(stalled))
+    }
+}
+
+impl Observations {
+    /// The idle locks must be up to date.
+    pub(super) fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let known = self.locks.get(path).cloned();
+        let listed = change
+            .catalog
+            .locks
+            .get(path)
+            .or_else(|| self.idle_locks.get(path))
+            .cloned();
+        if known.is_none() && listed.is_none() {
+            return;
+        }
+
+        let step = LockStep::new(path, known.as_deref(), change);
+        let old = known.clone().unwrap_or_default();
+        self.families.update(path, listed.as_ref(), change.at);
+
+        let track = LockTrack {
+            meter: self.count_acquisitions(old.meter, listed.as_deref(), &step),
+            standbys_until: self.learn_holds(old.standbys_until, &step),
+            contended_since: step.contended_since(old.contended_since),
+            has_estimate: old.has_estimate && step.keeps_first_holder(),
+            attempts: FailedAttempts::after(&old, &step).map(Box::new),
+            stalled_waiter: step
+                .stalled_waiter(old.stalled_waiter.as_deref())
+                .map(Box::new),
+            possible_downgrades: step.directory.and_then(|directory| {
+                possible_downgrades(old.possible_downgrades.as_ref(), &directory, change)
+            }),
+            tenures: step.after,
+        };
+
+        let track = listed.map(|_| track);
+        if track.as_ref() != known.as_deref() {
+            self.set_lock(path, track);
+        }
+    }
+
+    pub(crate) fn set_lock(&mut self, path: &ZnodePath, track: Option<LockTrack>) {
+        let is_unusual = track.as_ref().is_some_and(LockTrack::is_unusual);
+        if is_unusual {
+            self.unusual_locks.insert(path.clone());
+        } else if self.unusual_locks.contains(path) {
+            self.unusual_locks.remove(path);
+        }
+
+        set_entry(&mut self.locks, path, track.map(Arc::new));
+    }
+
+    pub(crate) fn change_lock(&mut self, path: &ZnodePath, change: impl FnOnce(&mut LockTrack)) {
+        if let Some(mut track) = self.locks.get(path).map(|track| LockTrack::clone(track)) {
+            change(&mut track);
+            self.set_lock(path, Some(track));
+        }
+    }
+
+    /// That of the first holder.
+    pub(crate) fn tenure(&self, lock: &ZnodePath) -> Option<&Tenure> {
+        self.locks.get(lock)?.tenures.first()
+    }
+
+    pub(crate) fn attempts(&self, lock: &ZnodePath) -> Option<&FailedAttempts> {
+        self.locks.get(lock)?.attempts.as_deref()
+    }
+
+    pub(crate) fn possible_downgrades(&self, lock: &ZnodePath) -> Option<&OrdSet<Name>> {
+        self.locks.get(lock)?.possible_downgrades.as_ref()
+    }
+
+    /// The locks with failed attempts, a stalled waiter or a possible downgrade.
+    pub(crate) fn unusual_locks(&self) -> impl Iterator<Item = (&ZnodePath, &LockTrack)> {
+        let paths = self.unusual_locks.iter();
+        paths.filter_map(|path| Some((path, self.locks.get(path)?.as_ref())))
+    }
+
+    pub(crate) fn all_attempts(&self) -> impl Iterator<Item = (&ZnodePath, &FailedAttempts)> {
+        self.unusual_locks()
+            .filter_map(|(path, track)| Some((path, track.attempts.as_deref()?)))
+    }
+}
+
+fn stalled_waiter(
+    directory: &Directory<'_>,
+    lock: &DetectedLock,
+    since: Timestamp,
+) -> Option<StalledWaiter> {
+    let is_curator = match lock.rule {
+        HolderRule::CuratorSemaphore => true,
+        HolderRule::KazooSemaphore => false,
+        _ => return None,
+    };
+
+    let first = lock.rule.waiters(directory, 1).pop()?;
+    if !first.has_stat() {
+        return None;
+    }
+
+    let is_pending = first.state == MemberState::Pending;
+    let is_stalled = if is_pending {
+        // No lease is created after the pending one, so a later change among the leases was a deletion.
+        let leases = directory.tree.get(&first.path.parent()?)?.stat();
+        is_curator && leases.pzxid > first.czxid
+    } else {
+        // Curator creates a lease as soon as it is first. kazoo does if one is free, and counts every child as a lease.
+        let leases = saturating_u32(directory.znode.child_count());
+        let has_turn =
+            is_curator || lowest_limit(directory, lock).is_some_and(|limit| leases < limit);
+        has_turn && lock.recipe.confidence != Confidence::Likely
+    };
+
+    is_stalled.then_some(StalledWaiter {
+        znode: first.path,
+        is_pending,
+        czxid: first.czxid,
+        since,
+    })
+}
+
+/// The lowest limit that a client of a kazoo semaphore may have. After an edit, running clients keep the old one, which is unknown.
+fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
+    /// kazoo writes the limit right after it has created the directory.
+    const MAX_SETUP_MS: u64 = 2_000;
+
+    let limit = lock.rule.capacity(directory)?;
+    let stat = directory.znode.stat();
+    let is_edited = stat.ctime.millis_until(stat.mtime) > MAX_SETUP_MS;
+    Some(if is_edited { limit.min(1) } else { limit })
+}

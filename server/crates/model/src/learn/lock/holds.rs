@@ -1,0 +1,112 @@
+//! Learns from each hold that ends.
+
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
+
+use super::LockStep;
+use super::{Change, Observations, Tenure};
+use crate::tree::thresholds::SHORT_TERM_MS;
+use crate::tree::{Difference, DifferenceKind, Znode};
+
+/// Successive terms of an election, none of which has lasted a minute.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(crate) struct ShortTerms {
+    pub(crate) count: u32,
+    /// When the first began.
+    pub(crate) since: Timestamp,
+    /// When the last ended.
+    pub(crate) until: Timestamp,
+}
+
+impl ShortTerms {
+    /// Limits the memory if an application holds an election for each piece of work.
+    const MAX_ELECTIONS: usize = 10_000;
+
+    /// Whether the next term can no longer be short.
+    pub(crate) fn have_ended(self, now: Timestamp) -> bool {
+        self.until.millis_until(now) >= SHORT_TERM_MS
+    }
+}
+
+impl Observations {
+    /// Learns from the holds that were too short for the mirror.
+    pub(crate) fn observe_missed_holds(&mut self, change: &Change<'_>) {
+        for Difference { path, kind } in change.differences {
+            if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
+                self.usual_holds.add(path, 0, change.at, change.thresholds);
+            }
+        }
+    }
+
+    /// Returns `standbys_until` for the next tenure.
+    pub(super) fn learn_holds(
+        &mut self,
+        standbys_until: Option<Zxid>,
+        step: &LockStep<'_>,
+    ) -> Option<Zxid> {
+        let LockStep { path, change, .. } = *step;
+        let is_long = |tenure: &Tenure| {
+            tenure.since.millis_until(change.at) >= change.thresholds.short_hold_ms()
+        };
+        let first = step.before.first()?;
+
+        for &ended in step.released.iter().filter(|ended| ended.is_same(first)) {
+            let was_standby = standbys_until.is_some_and(|last| ended.czxid <= last);
+            if ended.seen && change.is_complete && (is_long(ended) || !was_standby) {
+                self.usual_holds.add(
+                    path,
+                    ended.since.millis_until(change.at),
+                    change.at,
+                    change.thresholds,
+                );
+                self.count_term(path, ended, change);
+            }
+        }
+
+        match is_long(first) && !step.keeps_first_holder() {
+            true => Some(step.directory?.znode.stat().pzxid),
+            false => standbys_until,
+        }
+    }
+
+    fn count_term(&mut self, path: &ZnodePath, ended: &Tenure, change: &Change<'_>) {
+        // An application may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
+        let is_election = change.old_catalog.locks.get(path).is_some_and(|lock| {
+            let is_described = lock.recipe.application.is_none()
+                || lock.kind_evidence == KindEvidence::Application;
+            lock.kind == LockKind::Election && is_described
+        });
+        if !is_election || ended.since.millis_until(change.at) >= SHORT_TERM_MS {
+            return;
+        }
+
+        let earlier = self.short_terms.get(path);
+        if earlier.is_none() && self.short_terms.len() >= ShortTerms::MAX_ELECTIONS {
+            return;
+        }
+
+        let terms = ShortTerms {
+            count: earlier.map_or(0, |terms| terms.count).saturating_add(1),
+            since: earlier.map_or(ended.since, |terms| terms.since),
+            until: change.at,
+        };
+        self.short_terms.insert(path.clone(), terms);
+    }
+}
+
+/// Whether a child has come and gone in an empty directory before the mirror could read it. In a lock that is a very short hold.
+fn has_missed_hold(path: &ZnodePath, change: &Change<'_>) -> bool {
+    let is_empty =
+        |znode: &&Znode| change.is_complete && !znode.is_left_out() && znode.child_count() == 0;
+    let Some(after) = change.tree.get(path).filter(is_empty) else {
+        return false;
+    };
+    let Some(before) = change.old_tree.get(path).filter(is_empty) else {
+        return false;
+    };
+
+    let (old, new) = (before.stat(), after.stat());
+    old.czxid == new.czxid
+        && new.children_created() > old.children_created()
+        && new.children_deleted() > old.children_deleted()
+}

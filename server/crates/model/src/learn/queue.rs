@@ -1,0 +1,336 @@
+//! One record for each queue: its flow, its orphaned claims and its returning items.
+
+use std::collections::VecDeque;
+use std::sync::Arc;
+
+use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, Timestamp, ZnodePath, Zxid};
+
+use self::growth::QueueGrowth;
+use self::rhythm::{QueueRhythm, QueueTick};
+use super::{Change, Observations, ReturningItems};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::queue_items::QueueItems;
+use crate::recognize::recipes::{DetectedQueue, OrphanedClaim};
+use crate::set_entry;
+use crate::tree::thresholds::Thresholds;
+use crate::tree::{Tree, names_by_parent};
+
+pub(super) mod backlog;
+pub(super) mod growth;
+pub(super) mod returning_items;
+pub(super) mod rhythm;
+
+#[derive(Debug, Clone, Default)]
+pub(crate) struct QueueTrack {
+    /// `None` until its first tick.
+    flow: Option<Arc<QueueFlow>>,
+    /// Each with the time when it was first seen.
+    pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
+    pub(crate) returning_items: ReturningItems,
+}
+
+#[derive(Debug, Clone, Default, PartialEq)]
+pub(crate) struct QueueFlow {
+    /// The czxid of the directory. A recreated directory restarts its counters.
+    czxid: Zxid,
+    pub(super) samples: VecDeque<Sample>,
+    ticks: u64,
+    /// Whether the directory's counters include claims, so that they give no rates.
+    pub(crate) counts_claims: bool,
+    pub(crate) in_rate: Option<f64>,
+    pub(crate) out_rate: Option<f64>,
+    pub(crate) trend: Vec<u32>,
+    pub(crate) rhythm: QueueRhythm,
+    /// When the oldest claim began, and the backlog when it became the oldest.
+    pub(super) oldest_claim: Option<(Timestamp, u32)>,
+    pub(crate) growth: QueueGrowth,
+    head: Option<HeadItem>,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+struct HeadItem {
+    /// The czxid, which a private item lacks, and the sequence number.
+    id: (Zxid, Option<i32>),
+    /// When it was first seen at the head, and how many items had left the queue by then.
+    since: Timestamp,
+    deleted: u32,
+}
+
+/// The counters of a directory at a time.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Sample {
+    pub(crate) at: Timestamp,
+    pub(crate) created: u32,
+    pub(crate) deleted: u32,
+    /// The number of items that are due and not taken.
+    pub(super) backlog: u32,
+}
+
+impl Sample {
+    pub(super) fn depth(self) -> u32 {
+        self.created.saturating_sub(self.deleted)
+    }
+}
+
+impl QueueFlow {
+    pub(super) const RATE_WINDOW_MS: u64 = 60_000;
+    const MAX_TICKS_PER_TREND_POINT: u64 = 4;
+    const MAX_TREND_POINTS: usize = 60;
+
+    /// When the first item reached the head, if others have left since then.
+    pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
+        let head = self.head?;
+        let last = self.samples.back()?;
+        (last.deleted != head.deleted).then_some(head.since)
+    }
+
+    /// Whether an item has left since the last tick.
+    pub(crate) fn has_just_moved(&self, queue: &DetectedQueue, tree: &Tree) -> bool {
+        let deleted = tree
+            .get(&queue.items)
+            .map(|directory| directory.stat().children_deleted());
+        deleted != self.samples.back().map(|last| last.deleted)
+    }
+
+    fn observe_head(&mut self, first: Option<&Item>, at: Timestamp) {
+        let Some((first, last)) = first.zip(self.samples.back().copied()) else {
+            self.head = None;
+            return;
+        };
+
+        let id = (first.czxid, first.sequence);
+        if self.head.is_none_or(|head| head.id != id) {
+            self.head = Some(HeadItem {
+                id,
+                since: at,
+                deleted: last.deleted,
+            });
+        }
+    }
+
+    /// Returns the number of items that have left since the previous sample.
+    fn take_sample(
+        &mut self,
+        queue: &DetectedQueue,
+        backlog: u32,
+        tree: &Tree,
+        at: Timestamp,
+        growing_s: u64,
+    ) -> u32 {
+        let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
+            return 0;
+        };
+
+        if self.czxid != stat.czxid {
+            *self = Self {
+                czxid: stat.czxid,
+                ..Self::default()
+            };
+        }
+
+        let sample = Sample {
+            at,
+            created: stat.children_created(),
+            deleted: stat.children_deleted(),
+            backlog,
+        };
+        let previous = self.samples.back();
+        let departures =
+            previous.map_or(0, |previous| sample.deleted.wrapping_sub(previous.deleted));
+        self.growth.update(sample, departures > 0, growing_s);
+        self.samples.push_back(sample);
+
+        let is_old = |sample: &Sample| sample.at.millis_until(at) >= Self::RATE_WINDOW_MS;
+        while self.samples.len() > 2 && self.samples.get(1).is_some_and(is_old) {
+            self.samples.pop_front();
+        }
+
+        self.counts_claims |= queue.has_claims_beside_items();
+        if self.counts_claims {
+            self.in_rate = None;
+            self.out_rate = None;
+            self.growth = QueueGrowth::default();
+        } else if let Some(first) = self.samples.front().filter(|first| first.at < at) {
+            let seconds = first.at.millis_until(at) as f64 / 1_000.0;
+            // Two decimals, so a constant rate does not change all the time.
+            let rate = |now: u32, then: u32| {
+                (f64::from(now.wrapping_sub(then)) / seconds * 100.0).round() / 100.0
+            };
+            self.in_rate = Some(rate(sample.created, first.created));
+            self.out_rate = Some(rate(sample.deleted, first.deleted));
+        }
+
+        if self.oldest_claim.map(|(since, _)| since) != queue.taken_items.since {
+            self.oldest_claim = queue.taken_items.since.map(|since| (since, backlog));
+        }
+
+        self.extend_trend(queue.depth);
+        self.ticks += 1;
+        departures
+    }
+
+    /// At first each tick adds a point. Whenever the trend is full, the interval doubles, up to its limit.
+    fn extend_trend(&mut self, depth: u32) {
+        let interval_at = |tick: u64| {
+            let interval = (tick / Self::MAX_TREND_POINTS as u64 + 1).next_power_of_two();
+            interval.min(Self::MAX_TICKS_PER_TREND_POINT)
+        };
+
+        let interval = interval_at(self.ticks);
+        if interval > interval_at(self.ticks.saturating_sub(1)) {
+            self.trend = self.trend.iter().copied().step_by(2).collect();
+        }
+
+        if self.ticks.is_multiple_of(interval) {
+            self.trend.push(depth);
+            let surplus = self.trend.len().saturating_sub(Self::MAX_TREND_POINTS);
+            self.trend.drain(..surplus);
+        }
+    }
+}
+
+impl Observations {
+    pub(crate) fn flow(&self, queue: &ZnodePath) -> Option<&QueueFlow> {
+        self.queues.get(queue)?.flow.as_deref()
+    }
+
+    pub(crate) fn returning_items(&self, queue: &ZnodePath) -> Option<&ReturningItems> {
+        Some(&self.queues.get(queue)?.returning_items).filter(|items| !items.is_empty())
+    }
+
+    fn queue_mut(&mut self, queue: &ZnodePath) -> Option<&mut QueueTrack> {
+        self.queues.get_mut(queue).map(Arc::make_mut)
+    }
+
+    /// The idle queues must be up to date.
+    pub(super) fn observe_queue(&mut self, path: &ZnodePath, change: &Change<'_>) {
+        let Some(queue) = change
+            .catalog
+            .queues
+            .get(path)
+            .or_else(|| self.idle_queues.get(path))
+        else {
+            set_entry(&mut self.queues, path, None);
+            return;
+        };
+
+        let track = Arc::make_mut(self.queues.entry(path.clone()).or_default());
+        let orphans = queue.taken_items.orphans.iter().map(|orphan| {
+            let known = track.orphans.iter().find(|(other, _)| other == orphan);
+            (orphan.clone(), known.map_or(change.at, |(_, since)| *since))
+        });
+        track.orphans = orphans.collect();
+    }
+
+    /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
+    pub(super) fn observe_dead_letters(&mut self, change: &Change<'_>) {
+        if self.queues.is_empty() {
+            return;
+        }
+
+        let paths = change.differences.iter().map(|difference| &difference.path);
+        let origins = paths
+            .filter(|path| path.name() == DeadLetterOrigin::ZNODE_NAME)
+            .filter_map(|path| serde_json::from_slice(change.tree.get(path)?.data()).ok());
+
+        for DeadLetterOrigin { queue, czxid, .. } in origins {
+            if let Some(track) = self.queue_mut(&queue) {
+                track.returning_items.forget(czxid);
+            }
+        }
+    }
+
+    pub(super) fn observe_items(&mut self, change: &Change<'_>) {
+        let Change {
+            old_tree,
+            old_catalog,
+            tree,
+            catalog,
+            changed,
+            ..
+        } = *change;
+
+        // Some queues are known to have claims only while there is one.
+        let queue_at = |path: &ZnodePath| {
+            let known = [&catalog.queues, &old_catalog.queues, &self.idle_queues];
+            let known = known.into_iter().filter_map(|queues| queues.get(path));
+            known.min_by_key(|queue| queue.claims.is_none()).cloned()
+        };
+
+        let queues: Vec<_> = changed
+            .iter()
+            .filter_map(|path| Some((path, queue_at(path)?)))
+            .collect();
+        if queues.is_empty() {
+            return;
+        }
+
+        let names = names_by_parent(change.differences);
+        for (path, queue) in queues {
+            if let Some(changed_items) = names.get(&queue.items) {
+                self.learn_claims(path, &queue, changed_items, change);
+            }
+
+            // Applications requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Dead letters are
+            // meant to stay.
+            let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
+                || queue.recipe.application.is_some()
+                || queue.kind == QueueKind::DeadLetter;
+            let Some(track) = self.queue_mut(path) else {
+                continue;
+            };
+            if is_ignored || tree.get(&queue.items).is_none() {
+                track.returning_items = ReturningItems::default();
+            } else {
+                track
+                    .returning_items
+                    .update(&queue, &names, old_tree, tree, change.at);
+            }
+        }
+    }
+
+    /// At the start of a gap.
+    pub(super) fn interrupt_queues(&mut self) {
+        for path in self.queues.clone().keys() {
+            if let Some(flow) = self.queue_mut(path).and_then(|track| track.flow.as_mut()) {
+                Arc::make_mut(flow).rhythm.interrupt();
+            }
+        }
+    }
+
+    pub(super) fn tick_queues(
+        &mut self,
+        catalog: &Catalog,
+        tree: &Tree,
+        at: Timestamp,
+        thresholds: &Thresholds,
+    ) {
+        for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
+            let track = Arc::make_mut(self.queues.entry(path.clone()).or_default());
+            if track.returning_items.has_old(at) {
+                track.returning_items.forget_old(at);
+            }
+
+            let flow = Arc::make_mut(track.flow.get_or_insert_default());
+            let items = QueueItems::of(tree, &catalog.member_indexes, queue);
+            let first = items.as_ref().and_then(QueueItems::first);
+            let backlog = items.map_or(0, |items| backlog::backlog(queue, &items, at));
+
+            let departures = flow.take_sample(queue, backlog, tree, at, thresholds.growing);
+            flow.observe_head(first.as_ref(), at);
+
+            let due = first.filter(|first| first.not_before <= Some(at));
+            let due_since = due.map(|first| first.not_before.or(queue.oldest).unwrap_or(at));
+            let tick = QueueTick {
+                path,
+                queue,
+                tree,
+                thresholds,
+                at,
+                due_since,
+                departures,
+            };
+            flow.rhythm.update(&tick, &mut self.usual_holds);
+        }
+    }
+}
