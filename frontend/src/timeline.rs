@@ -2,8 +2,8 @@
 //!
 //! Shapes are drawn in a box of 1000 × 20 units, which the page stretches.
 
-mod blame;
 mod contention;
+mod findings;
 mod histogram;
 mod lanes;
 mod lock;
@@ -14,8 +14,8 @@ mod series;
 mod shapes;
 mod throughput;
 
-pub use self::blame::*;
 pub use self::contention::*;
+pub use self::findings::*;
 pub use self::histogram::*;
 pub use self::lanes::*;
 pub use self::lock::*;

@@ -2,7 +2,7 @@
 //!
 //! Each receiver has its own task, which retries while it is down. Nothing else waits for a receiver.
 
-use std::collections::BTreeSet;
+use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
 
@@ -47,8 +47,8 @@ pub struct Receiver {
     /// The host of the URL, for logs.
     pub host: String,
     pub format: Format,
-    /// The types of problems. Empty for all.
-    pub types: BTreeSet<FindingCode>,
+    /// The types of problems, by the names in the configuration. Empty for all.
+    pub types: BTreeMap<String, FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
     /// Alerts are redacted for this role.
@@ -149,7 +149,7 @@ impl Receiver {
         let matches_path =
             |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
 
-        (self.types.is_empty() || self.types.contains(&finding.code()))
+        (self.types.is_empty() || self.types.values().any(|code| *code == finding.code()))
             && self.path.as_ref().is_none_or(matches_path)
     }
 
@@ -218,7 +218,7 @@ mod tests {
             url: Secret::new("https://example.com/token".to_owned()),
             host: "example.com".to_owned(),
             format: Format::Json,
-            types: BTreeSet::new(),
+            types: BTreeMap::new(),
             min_severity: Severity::Warn,
             path: None,
             role: Role::Viewer,
@@ -308,7 +308,10 @@ mod tests {
             ),
             (vec![FindingCode::Deadlock], None, false),
         ] {
-            let types = types.into_iter().collect();
+            let types = types
+                .into_iter()
+                .map(|code| (code.to_string(), code))
+                .collect();
             let receiver = Receiver {
                 types,
                 path,

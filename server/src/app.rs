@@ -16,7 +16,7 @@ use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::item_history::ItemAction;
-use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
@@ -207,6 +207,11 @@ impl MirroredCluster {
         self.unredacted.monitor().record_action(path);
     }
 
+    /// Notes that an action has ended these holds, claims or items, so that their durations do not become ordinary.
+    pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
+        self.unredacted.mirror().record_forced_ends(czxids);
+    }
+
     /// Notes for the recording that an action has deleted a znode.
     pub fn record_removal(&self, znode: &ExpectedZnode, action: ItemAction) {
         self.unredacted
@@ -261,7 +266,7 @@ impl MirroredCluster {
 
     /// How many of the last holds of a lock the console has seen from start to end: at most 15. Not redacted.
     pub fn observed_holds(&self, lock: &ZnodePath) -> usize {
-        self.unredacted.mirror().current().usual_holds().count(lock)
+        self.unredacted.mirror().current().lessons().count(lock)
     }
 
     pub fn changes(&self) -> ChangeReceiver {

@@ -25,9 +25,11 @@ fn alerts() {
     run_folder("alerts");
 }
 
-#[test]
-fn weeks() {
-    run_folder("weeks");
+mod heavy {
+    #[test]
+    fn weeks() {
+        super::run_folder("weeks");
+    }
 }
 
 /// `SCENARIO` selects the files whose path contains it.

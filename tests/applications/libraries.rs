@@ -12,9 +12,10 @@ use zookeeper_client::Client;
 
 use crate::judge::{Judge, Verdict};
 
-const THRESHOLDS: &str = "[thresholds]\nheld_s = [10, 13, 16]\nwaiting_s = [10, 13, 16]\n";
+const THRESHOLDS: &str =
+    "[thresholds]\nheld_s = [10, 13, 16]\nwaiting_s = [10, 13, 16]\noutage_s = [13, 16]\n";
 const PAST_THRESHOLDS: Duration = Duration::from_secs(20);
-/// Long enough for a deadlock to be reported, and far below the thresholds.
+/// Long enough for a cycle to be seen, and far below the thresholds.
 const LONG_HOLD: Duration = Duration::from_secs(4);
 const SHORT_HOLD_COUNT: usize = 12;
 const FLAPPING_TERM_COUNT: usize = 14;

@@ -40,6 +40,7 @@ pub(crate) struct Header {
 struct ShortThresholds {
     held_s: [u64; 3],
     waiting_s: [u64; 3],
+    outage_s: [u64; 2],
     queue_s: u64,
     abandoned_s: u64,
 }
@@ -201,6 +202,7 @@ impl ShortThresholds {
         Thresholds {
             held: levels(self.held_s),
             waiting: levels(self.waiting_s),
+            outage: self.outage_s,
             queue: self.queue_s,
             abandoned: self.abandoned_s,
             ..Thresholds::default()

@@ -1,6 +1,7 @@
 //! Checks every screen in two widths and two colour schemes.
 
 use harness::browser::{Browser, SCREEN_WIDTHS};
+use harness::waits::QUICK_DEADLOCKS;
 use harness::{Fixture, Peer, zookeeper};
 use serde_json::json;
 
@@ -44,7 +45,7 @@ const FIND_BACKTICKS: &str = "
 #[tokio::test]
 async fn every_screen_fits_and_is_accessible() {
     // Not shared with other tests, so that the screenshots are always the same.
-    let fixture = Fixture::start().await;
+    let fixture = Fixture::start_with(zookeeper::options(), QUICK_DEADLOCKS).await;
     let connect = fixture.zookeeper.connect();
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;

@@ -266,14 +266,15 @@ async fn run_command(browser: &Browser, query: &str, first_row: &str) {
 async fn wait_for_workload(console: &Console) -> String {
     eventually(
         "the demo has its locks, queues and deadlock",
-        Duration::from_secs(60),
+        Duration::from_secs(120),
         async || {
             let locks: Page<LockBody> = console.get_json("/clusters/demo/locks").await;
             let queues: Page<QueueBody> = console.get_json("/clusters/demo/queues").await;
             let deadlocks: Vec<Deadlock> = console.get_json("/clusters/demo/deadlocks").await;
             let is_single = |body: &&LockBody| body.lock.path.as_str().starts_with("/app/");
             let single_locks = locks.items.iter().filter(is_single).count();
-            let counts = (single_locks, queues.items.len(), deadlocks.len());
+            let confirmed = deadlocks.iter().filter(|deadlock| deadlock.confirmed);
+            let counts = (single_locks, queues.items.len(), confirmed.count());
 
             let session = locks
                 .items

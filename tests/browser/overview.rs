@@ -1,7 +1,8 @@
 //! The overview page.
 
 use harness::browser::Browser;
-use harness::{Fixture, zookeeper};
+use harness::waits::get_deadlocks;
+use harness::{Fixture, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
 
 use crate::helpers::open_screen;
@@ -57,6 +58,14 @@ async fn overview_shows_problems_first() {
     );
 
     kazoo.start_acquiring("bob/app/index").await;
+    eventually("the cycle has lasted", 4 * TIMEOUT, async || {
+        let deadlocks = get_deadlocks(&fixture).await;
+        deadlocks
+            .into_iter()
+            .find(|cycle| cycle.confirmed)
+            .ok_or(())
+    })
+    .await;
     browser
         .wait_for_texts(BANNER, &["Deadlock", "ann", "bob"])
         .await;
@@ -96,6 +105,7 @@ async fn overview_shows_problems_first() {
     browser.script("history.back()").await;
 
     kazoo.release("ann/app/index").await.unwrap();
+    kazoo.release("bob/app/mail").await.unwrap();
     browser.wait_until_gone(BANNER).await;
     browser.wait_for_text(SUMMARY, "No problems found").await;
     browser.close().await;

@@ -92,6 +92,9 @@ impl Alertmanager {
     }
 }
 
+/// The demo's cycle is a deadlock after five seconds.
+pub(crate) const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [5, 5, 60]\n";
+
 /// Follows the deadlock of the demo. It has its own console, because Prometheus would notice the restart.
 pub(crate) struct Pager {
     manager: Alertmanager,
@@ -102,7 +105,7 @@ impl Pager {
     pub(crate) async fn start(connect: &str) -> Self {
         let manager = Alertmanager::start("alertname=ZooKeeperProblem").await;
         let config = format!(
-            "[[alert]]\nurl = '{}'\nformat = 'alertmanager'\ntypes = ['deadlock']\n\
+            "{THRESHOLDS}[[alert]]\nurl = '{}'\nformat = 'alertmanager'\ntypes = ['deadlock']\n\
              [[link]]\nname = 'Logs'\nurl = 'https://logs.example/{{session}}'",
             manager.alerts_url()
         );

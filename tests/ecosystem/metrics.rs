@@ -23,7 +23,7 @@ use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::prometheus::Metric;
 use zooscope_protocol::view::Deadlock;
 
-use crate::alertmanager::{ALERT_TIMEOUT, Alertmanager, Pager};
+use crate::alertmanager::{ALERT_TIMEOUT, Alertmanager, Pager, THRESHOLDS};
 
 const RULES: &str = include_str!("../../server/packaging/prometheus/zooscope.rules.yml");
 const DASHBOARD: &str = include_str!("../../server/packaging/grafana/zooscope.json");
@@ -229,7 +229,9 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     let direct_port = unused_port();
     let direct = AlertReceiver::start(direct_port).await;
     let manager = Alertmanager::start("severity=critical").await;
-    let config = format!("[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ntypes = ['deadlock']");
+    let config = format!(
+        "{THRESHOLDS}[[alert]]\nurl = 'http://127.0.0.1:{direct_port}'\ntypes = ['deadlock']"
+    );
     let Fixture { console, zookeeper } = Fixture::start_with(options(), &config).await;
     let port = unused_port();
     let _prometheus = start_prometheus(console.address(), port, manager.port).await;
@@ -247,7 +249,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
     .await;
 
     let start = Instant::now();
-    direct.wait_for_messages(1, ALERT_TIMEOUT / 3).await;
+    direct.wait_for_messages(1, ALERT_TIMEOUT / 2).await;
     let by_webhook = start.elapsed();
     let by_rule = async {
         (

@@ -9,9 +9,12 @@ use zooscope_protocol::{Finding, FindingCode};
 use crate::Console;
 use crate::{Fixture, Peer, TIMEOUT, eventually, zookeeper};
 
+/// A configuration with which a cycle is a deadlock after two seconds.
+pub const QUICK_DEADLOCKS: &str = "[thresholds]\nwaiting_s = [2, 2, 3600]\n";
+
 /// Not shared, because the wait graph covers the whole cluster.
 pub async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Peer) {
-    let fixture = Fixture::start().await;
+    let fixture = Fixture::start_with(zookeeper::options(), QUICK_DEADLOCKS).await;
     let peer = peer(&fixture.zookeeper.connect()).await;
     (fixture, peer)
 }

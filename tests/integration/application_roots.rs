@@ -11,7 +11,7 @@ use zooscope_protocol::view::FindingList;
 use zooscope_protocol::znode::AclEntry;
 use zooscope_protocol::{Action, Bytes, FindingCode, RefusalCode, Target};
 
-const CONFIG: &str = "[thresholds]\nwaiting_s = [1, 1, 3600]\nqueue_s = 1\n";
+const CONFIG: &str = "[thresholds]\noutage_s = [1, 3600]\nqueue_s = 1\n";
 const LATCH: &str = "_c_129fe62a-2e13-4a62-aa42-cdf1a4d5a9f5-latch-0000000000";
 const QUERY: &[u8] = b"version: 1\nquery: TRUNCATE TABLE t\nhosts: ['a:9000']\n";
 

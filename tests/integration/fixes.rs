@@ -126,11 +126,11 @@ async fn stuck_locks_without_a_queue_are_found() {
             tokio::time::sleep(Duration::from_millis(100)).await;
         }
     };
-    let contenders_give_up = tokio::select! {
-        finding = wait_for_finding(console, FindingCode::ContendersGiveUp, "/wanted") => finding,
+    let turned_away = tokio::select! {
+        finding = wait_for_finding(console, FindingCode::HeldLong, "/wanted") => finding,
         () = try_lock => unreachable!("the attempts never end"),
     };
-    assert_eq!(contenders_give_up.severity, Severity::Warn);
+    assert_eq!(turned_away.severity, Severity::Warn);
     assert_eq!(console.lock("/quiet").await.unwrap().lock.findings, []);
 
     let blocked = wait_for_finding(console, FindingCode::BlockedSemaphore, "/slots").await;

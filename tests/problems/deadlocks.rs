@@ -131,8 +131,8 @@ async fn first_findings_reply_includes_old_deadlock() {
         acquire_in(&fixture, &peer, object, path, 2).await;
     }
 
-    // Nothing may ask the console or change the tree meanwhile. The confirmation takes two seconds on a quiet machine.
-    tokio::time::sleep(Duration::from_secs(6)).await;
+    // Nothing may ask the console or change the tree meanwhile. The confirmation takes three seconds on a quiet machine.
+    tokio::time::sleep(Duration::from_secs(7)).await;
     let findings: FindingList = fixture.console.get_json("/clusters/test/findings").await;
     let deadlocks = findings
         .rows

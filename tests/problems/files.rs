@@ -7,8 +7,8 @@ use harness::waits::{acquire_in, create_object, start_fixture};
 use harness::{ObjectState, Peer, count_up, zookeeper};
 use serde_json::json;
 
-/// Shorter problems are not recorded. The limit is 10 seconds.
-const DEADLOCK_DURATION: Duration = Duration::from_secs(16);
+/// Shorter problems are not recorded. A cycle is a deadlock after 30 seconds, and an incident after ten more.
+const DEADLOCK_DURATION: Duration = Duration::from_secs(46);
 
 #[tokio::test]
 async fn deadlock_long_before_the_end_is_listed() {
@@ -50,5 +50,5 @@ async fn deadlock_long_before_the_end_is_listed() {
     let data = fixture.zookeeper.directory().join("data");
     let (_, output) = run_command(&["problems", "--all", "--from", data.to_str().unwrap()]).await;
     assert!(output.contains("Deadlock: /cycle/a, /cycle/b"), "{output}");
-    assert!(!output.contains("/chain"), "{output}");
+    assert!(!output.contains("Deadlock: /chain"), "{output}");
 }

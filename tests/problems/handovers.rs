@@ -81,15 +81,16 @@ async fn handwritten_locks_are_found_and_released() {
     let holder = join(ann, NUMBERED).await;
     join(bob, NUMBERED).await;
 
+    // Neither has the name of a lock, so both are guesses.
     let expected = [
         (
             "lock:/billing/invoice",
             FindingCode::HeldLong,
-            Severity::Critical,
+            Severity::Warn,
         ),
         (
             "lock:/billing/export",
-            FindingCode::OverdueHold,
+            FindingCode::HeldLong,
             Severity::Warn,
         ),
     ];

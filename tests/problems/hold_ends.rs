@@ -12,7 +12,8 @@ use zooscope_protocol::view::FindingList;
 
 use crate::incidents::INCIDENT_TIMEOUT;
 
-const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\n";
+const THRESHOLDS: &str =
+    "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\noutage_s = [1, 3600]\n";
 /// Covers a session timeout and the next report.
 const END_TIMEOUT: Duration = Duration::from_secs(60);
 const NOTE: &str = "may still be working";

@@ -1,6 +1,7 @@
 //! Badges for findings, recipes and environments.
 
 use leptos::prelude::*;
+use zooscope_protocol::limit::TimeLimit;
 use zooscope_protocol::{
     Confidence, Environment, Finding, FindingCode, RecipeNames, TeamNote, ZnodePath,
 };
@@ -181,4 +182,20 @@ pub(crate) fn frame_class(cluster: ClusterState) -> String {
     }
 
     class
+}
+
+/// Says when a hold, a claim or a pause would be a problem, and why.
+pub(crate) fn limit_note(subject: &'static str, limit: Memo<Option<TimeLimit>>) -> AnyView {
+    let note = move || {
+        let sentences = limit.get()?.explanation(subject);
+
+        // A duration such as `1m 00s` stays on one line.
+        let join_number = |word: &str| match word.starts_with(|c: char| c.is_ascii_digit()) {
+            true => word.replace(' ', "\u{a0}"),
+            false => word.to_owned(),
+        };
+        let text: String = sentences.split_inclusive(' ').map(join_number).collect();
+        Some(view! { <p class="quiet footnote" data-testid="time-limit">{text}</p> })
+    };
+    dynamic(note).into_any()
 }

@@ -21,10 +21,6 @@ pub(crate) fn deadlock_list(deadlocks: Memo<Vec<Deadlock>>) -> impl IntoView {
 }
 
 fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
-    let unconfirmed = (!deadlock.confirmed).then(|| {
-        view! { <span class="chip" title="Deadlocks are confirmed after one second.">"not confirmed yet"</span> }
-    });
-
     let mut clauses = Vec::new();
     for (index, member) in deadlock.members.iter().enumerate() {
         let is_last = index + 1 == deadlock.members.len();
@@ -62,12 +58,11 @@ fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
     });
 
     view! {
-        <li class="deadlock" data-testid="deadlock" data-confirmed=deadlock.confirmed.to_string()>
+        <li class="deadlock" data-testid="deadlock">
             {level_mark(Level::Critical)}
             <div class="grow">
                 <p class="deadlock-head">
                     <span class="strong">{with_age(&text::deadlock_title(deadlock.members.len()), deadlock.since)}</span>
-                    {unconfirmed}
                 </p>
                 {short_cycle}
                 {details}

@@ -13,7 +13,7 @@ use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
 
 use crate::components::{
     DetailState, Icon, absence_note, absence_state, blind_spots, button, command_line_copies,
-    detection_note, dynamic, error_state, loading_state, protection_note, team_note,
+    detection_note, dynamic, error_state, limit_note, loading_state, protection_note, team_note,
     unless_lock_left_out, when,
 };
 use crate::memo::memo;
@@ -116,7 +116,13 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
             .collect::<Vec<_>>()
     });
 
+    let doubt = move || {
+        let sentence = state.blame.read().doubt?.sentence();
+        Some(view! { <p class="quiet footnote" data-testid="hold-doubt">{sentence}</p> })
+    };
+
     view! {
+        {dynamic(doubt)}
         {dynamic(move || note.read().as_deref().map(team_note))}
         {dynamic(move || protection.get().map(protection_note))}
         {holds::expired_holder_note(state)}
@@ -205,6 +211,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
     });
 
     view! {
+        {limit_note("A hold", memo(move |_| lock.read().as_ref()?.hold_limit))}
         {events::recent_events("Recent events", path.clone(), 12)}
         {when(move || lock.read().is_some(), blind_spots)}
         {when(move || !is_kind_in_question(state), move || mark::mark_buttons(lock))}

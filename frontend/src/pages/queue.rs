@@ -16,7 +16,7 @@ use zooscope_protocol::{DeadLetterOrigin, Finding, FindingCode, Severity, ZnodeP
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
-    finding_list, loading_state, local_seconds, protection_note, tab_bar, team_note,
+    finding_list, limit_note, loading_state, local_seconds, protection_note, tab_bar, team_note,
     unless_left_out, when,
 };
 use crate::format::format_number;
@@ -316,6 +316,8 @@ fn background(sampled: SampledQueue) -> AnyView {
 
     view! {
         {findings(sampled, |finding| !is_warning(finding))}
+        {limit_note("A claim", sampled.select(|detail| detail.queue.as_ref()?.claim_limit))}
+        {limit_note("A pause", sampled.select(|detail| detail.queue.as_ref()?.pause_limit))}
         {dynamic(move || explanation.get().map(detection_note))}
         {declaration_link(declaration)}
     }

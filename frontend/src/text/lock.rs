@@ -1,12 +1,12 @@
 //! The words of a lock's page.
 
 use zooscope_protocol::duration::format_usual_hold;
+use zooscope_protocol::lock::Blame;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Timestamp};
 
 use crate::format::{format_number, member_name};
 use crate::text::{holders, many};
-use crate::timeline::Blame;
 
 pub const LANES_NOT_RECORDED: &str =
     "Nothing is recorded. The bars begin when their znodes were created.";
@@ -44,7 +44,12 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         (None, None) => None,
     };
 
-    let others = lock.held_by.saturating_sub(1);
+    // The other holders of a shared directory have other resources.
+    let others = match blocker.is_some() && lock.kind == LockKind::Mutex && lock.capacity.is_none()
+    {
+        true => 0,
+        false => lock.held_by.saturating_sub(1),
+    };
     let subject = |one: &str, several: &str| match others {
         0 => words(one),
         _ => words(&format!(
@@ -238,6 +243,7 @@ mod tests {
             holders: vec![lock().holders[0].path.clone()],
             severity: Some(Severity::Warn),
             are_waiters_blocked: true,
+            doubt: None,
         };
         assert_eq!(headline(&lock(), &blame), "[ann] is blocking 19 clients");
 

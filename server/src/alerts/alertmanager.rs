@@ -402,7 +402,7 @@ mod tests {
             ..receiver()
         };
         let other_team = Receiver {
-            types: [FindingCode::Deadlock].into(),
+            types: [("deadlock".to_owned(), FindingCode::Deadlock)].into(),
             ..receiver()
         };
         for receiver in [pager, other_team] {

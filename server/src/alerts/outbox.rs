@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, VecDeque};
 
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
-use zooscope_cluster::Alert;
+use zooscope_cluster::{Alert, upgrade_findings};
 use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::sha256;
 use zooscope_protocol::redact::Reader;
@@ -21,6 +21,7 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         add_optional_fields,
         add_optional_fields,
         add_open_alerts,
+        merge_types,
     ],
 };
 /// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.
@@ -216,6 +217,12 @@ fn add_open_alerts(mut state: Value) -> Value {
     json!({"pending": pending, "open": open})
 }
 
+/// Version 5 has types of findings that no longer exist.
+fn merge_types(mut state: Value) -> Value {
+    upgrade_findings(&mut state);
+    state
+}
+
 /// Depends on the receiver's settings: after a change of the configuration, saved alerts must not reach another receiver.
 pub(super) fn file_name(receiver: &Receiver) -> String {
     let Receiver {
@@ -229,6 +236,7 @@ pub(super) fn file_name(receiver: &Receiver) -> String {
     } = receiver;
 
     let path = path.as_ref().map(ToString::to_string);
+    let types: Vec<&String> = types.keys().collect();
     let identity = json!([url.expose(), format, types, min_severity, path, role]);
     let hash = sha256(identity.to_string().as_bytes());
     FILES.replace('*', &hex::encode(&hash[..8]))

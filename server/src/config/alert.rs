@@ -5,8 +5,9 @@ use std::path::PathBuf;
 
 use axum::http::Uri;
 use serde::Deserialize;
+use zooscope_cluster::MERGED_TYPES;
 use zooscope_host::secret::Secret;
-use zooscope_protocol::{PathPattern, Role, Severity};
+use zooscope_protocol::{FindingCode, PathPattern, Role, Severity};
 
 use super::{Error, invalid, parse_pattern, read_secret};
 use crate::alerts::{ALERTS_PATH, Format, Receiver};
@@ -53,8 +54,12 @@ pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
     }
 
     let parse_type = |name: &String| {
-        name.parse().map_err(|_| {
-            let problem = format!("`{name}` is not a problem type, such as waiting_long");
+        let code = match MERGED_TYPES.contains(&name.as_str()) {
+            true => Ok(FindingCode::HeldLong),
+            false => name.parse(),
+        };
+        code.map(|code| (name.clone(), code)).map_err(|_| {
+            let problem = format!("`{name}` is not a problem type, such as held_long");
             Error::value("alert.types", problem)
         })
     };

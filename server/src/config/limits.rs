@@ -128,6 +128,7 @@ pub(super) fn check_range<T: PartialOrd + Display + Copy>(
 pub(super) struct ThresholdsTable {
     held_s: Option<[u64; 3]>,
     waiting_s: Option<[u64; 3]>,
+    outage_s: Option<[u64; 2]>,
     queue_s: Option<u64>,
     growing_s: Option<u64>,
     taken_s: Option<u64>,
@@ -147,7 +148,16 @@ impl ThresholdsTable {
         let leader_changes = self.leader_changes.unwrap_or(default.leader_changes);
         check_range("thresholds.leader_changes", leader_changes, 2..=1_000)?;
 
+        let [warn, critical] = self.outage_s.unwrap_or(default.outage);
+        if warn > critical {
+            return invalid(
+                "thresholds.outage_s",
+                "the two numbers must not decrease: warning, critical",
+            );
+        }
+
         Ok(Thresholds {
+            outage: [seconds("outage_s", warn)?, seconds("outage_s", critical)?],
             held: self
                 .held_s
                 .map_or(Ok(default.held), |held| levels("held_s", held))?,

@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::{ZnodePath, Zxid};
 
-use super::script::{Form, Group, SECOND, Script, Verb};
+use super::script::{Form, Group, MINUTE, SECOND, Script, Verb};
 use super::server::Server;
 
 const NEVER: i64 = i64::MAX;
@@ -211,8 +211,8 @@ impl Thread {
 
     fn join(&mut self, shared: &mut Shared) {
         shared.turn_count += 1;
-        let path =
-            self.group.paths[self.directories.len()].replace("{}", &shared.turn_count.to_string());
+        let minute = (shared.server.now / MINUTE).to_string();
+        let path = self.group.paths[self.directories.len()].replace("{}", &minute);
         let mut directory = ZnodePath::parse(&path).unwrap();
 
         self.directories.push(directory.clone());
@@ -354,14 +354,14 @@ impl Thread {
     }
 
     fn leave(&mut self, shared: &mut Shared, next: i64) {
-        let directories = self.directories.drain(..).zip(&self.group.paths);
-        let short_lived = directories.filter(|(_, path)| path.contains("{}"));
-        for znode in self
-            .znodes
-            .drain(..)
-            .chain(short_lived.map(|(directory, _)| directory))
-        {
+        for znode in self.znodes.drain(..) {
             shared.server.delete(&znode);
+        }
+        for (directory, path) in self.directories.drain(..).zip(&self.group.paths) {
+            let znode = shared.server.tree.get(&directory);
+            if path.contains("{}") && znode.is_some_and(|znode| znode.child_count() == 0) {
+                shared.server.delete(&directory);
+            }
         }
 
         self.item = None;

@@ -56,7 +56,7 @@ impl Receivers {
             url: Secret::new(format!("https://{host}/secret")),
             host: host.to_owned(),
             format,
-            types: BTreeSet::new(),
+            types: BTreeMap::new(),
             min_severity: Severity::Warn,
             path: None,
             role: Role::Operator,

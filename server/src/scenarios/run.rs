@@ -318,6 +318,7 @@ impl Run {
             } => {
                 for (znode, czxid) in self.clients.obey(*verb, name, options) {
                     self.cluster().monitor.record_release(&znode, czxid, None);
+                    self.cluster().mirror.record_forced_ends([czxid]);
                     self.cluster().monitor.record_action(&znode);
                 }
             }

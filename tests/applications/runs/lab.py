@@ -40,7 +40,7 @@ CONSOLE = "http://127.0.0.1:9180/api/v1/clusters/default"
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx400m"]
 
 # The replay reads them from the recording.
-THRESHOLDS = {"held_s": [5, 10, 20], "waiting_s": [5, 15, 20], "queue_s": 20, "abandoned_s": 20}
+THRESHOLDS = {"held_s": [5, 10, 20], "waiting_s": [5, 15, 20], "outage_s": [15, 20], "queue_s": 20, "abandoned_s": 20}
 # Longer than each of the thresholds.
 OBSERVATION_SECONDS = 25
 # The console mirrors no more than this of a value.

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::lock::Blame;
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
 
@@ -9,7 +10,7 @@ use crate::memo::memo;
 use crate::pages::lanes::recording::{Recording, sample};
 use crate::state::{Clock, Stream, ViewHandle, use_view};
 use crate::text::{self, LockWords};
-use crate::timeline::{Blame, Span, TimeRange, auto_range, has_holds, unrecorded_failures};
+use crate::timeline::{Span, TimeRange, auto_range, has_holds, unrecorded_failures};
 
 /// The members that [`LockState::lock`] has of each kind.
 const FIRST_MEMBERS: usize = 20;
@@ -45,8 +46,7 @@ impl LockState {
         let lock = memo(move |_| with_first_members(line.read().as_ref()?));
 
         let blame = memo(move |_| {
-            let now = Timestamp(clock.now());
-            let blame = lock.read().as_ref().map(|lock| Blame::of(lock, now));
+            let blame = lock.read().as_ref().map(|lock| lock.blame.clone());
             blame.unwrap_or_default()
         });
         let kind = memo(move |before: Option<&LockKind>| {

@@ -22,8 +22,6 @@ use crate::timeline::is_long_wait;
 struct ProblemPill {
     label: &'static str,
     level: Level,
-    /// Whether it is about waits that the present holder has not caused.
-    is_inherited: bool,
 }
 
 /// The worst first. Reactive.
@@ -33,18 +31,16 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
         return Vec::new();
     };
 
-    let blame = state.blame.read();
     let pill = |finding: &Finding| {
-        Some(ProblemPill {
+        let is_explained = is_long_wait(finding) && lock.blame.severity.is_some();
+        (!is_explained).then(|| ProblemPill {
             label: finding.code().names().label,
-            level: level_of(blame.shown_severity(finding)?),
-            is_inherited: is_long_wait(finding),
+            level: level_of(finding.severity),
         })
     };
     let deadlock = lock.deadlocked.then_some(ProblemPill {
         label: "deadlock",
-        level: Level::Critical,
-        is_inherited: false,
+        level: lock.blame.severity.map_or(Level::Critical, level_of),
     });
 
     // A busy lock has infos now and then. They are no problems.
@@ -131,13 +127,8 @@ pub(super) fn headline(state: LockState) -> AnyView {
         lock, blame, kind, ..
     } = state;
 
-    // The emblem stands beside the holder's name, so the waits of a predecessor don't turn it red.
     let level = memo(move |_| {
-        let level = |pill: ProblemPill| match pill.is_inherited {
-            true => pill.level.min(Level::Warn),
-            false => pill.level,
-        };
-        let levels = problem_pills(state).into_iter().map(level);
+        let levels = problem_pills(state).into_iter().map(|pill| pill.level);
         levels.max().unwrap_or(Level::Ok)
     });
     let blocker_level = memo(move |_| blame.read().severity.map_or(Level::Ok, level_of));

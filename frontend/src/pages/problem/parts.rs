@@ -73,7 +73,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
 
 /// At most six words, without the path.
 pub(crate) fn problem_name(problem: ProblemMemo) -> Signal<String> {
-    text_of(problem, |problem| problem.finding.code().title())
+    text_of(problem, |problem| problem.finding.name())
 }
 
 /// The lock, queue or directory. A server is the blocker instead.

@@ -28,8 +28,8 @@ pub use mirror::{
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{
-    Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, Monitor,
-    ProblemHistory, Problems,
+    Alert, AlertListener, AlertRecord, AlertState, AuditStatus, IncidentRecord, MERGED_TYPES,
+    Monitor, ProblemHistory, Problems, upgrade_findings,
 };
 pub use recorder::{
     ChangesQuery, ContentionQuery, ItemsQuery, LockRecords, PathFilter, Recorder, Summary,

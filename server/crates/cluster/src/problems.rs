@@ -3,6 +3,7 @@
 mod alerts;
 mod incident_record;
 mod incidents;
+mod merged_types;
 mod monitor;
 mod rows;
 mod storage;
@@ -10,6 +11,7 @@ mod store;
 
 pub use alerts::{Alert, AlertRecord, AlertState};
 pub use incident_record::IncidentRecord;
+pub use merged_types::{MERGED_TYPES, upgrade_findings};
 pub use monitor::{AlertListener, Monitor};
 pub use rows::{ProblemHistory, Problems};
 pub use storage::AuditStatus;

@@ -16,6 +16,7 @@ mod file;
 mod fortnight;
 mod item_rows;
 mod items;
+mod lessons;
 mod lock_filter;
 mod marks;
 mod periods;
@@ -32,7 +33,6 @@ mod tests;
 mod thinned_copy;
 mod thinning;
 mod timeline;
-mod usual_holds;
 mod writer;
 
 use std::collections::VecDeque;
@@ -296,16 +296,13 @@ impl Recorder {
         };
 
         let thresholds = *newest.thresholds;
-        let usual_holds = newest.usual_holds().clone();
+        let lessons = newest.lessons().clone();
         let revision = self.read(move |periods| {
             let read = thinning::read_moment(&file.path, at, || periods.lock().kept_in(&file.path));
             Ok(
                 unless_damaged(periods, &file, read)?.map(|(moment, thinned)| {
                     let info = ClusterInfo { thinned, ..info };
-                    let moment = RecordedMoment {
-                        usual_holds,
-                        ..moment
-                    };
+                    let moment = RecordedMoment { lessons, ..moment };
                     Revision::recorded(info, at, moment).with_thresholds(thresholds)
                 }),
             )

@@ -8,7 +8,7 @@ use zooscope_protocol::fact::Client;
 use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath, Zxid};
 
 use crate::learn::families::Families;
-use crate::learn::usual_holds::UsualHolds;
+use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::{DetectedLock, DetectedQueue, Symptom, outer_directory, within};
@@ -16,10 +16,13 @@ use crate::set_entry;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, DifferenceKind, Tree};
 
+pub(crate) mod baseline;
 mod change_counts;
+pub(crate) mod endings;
 pub(crate) mod estimated_holds;
 pub(crate) mod families;
 mod handovers;
+pub(crate) mod lessons;
 mod lock;
 mod missing_sessions;
 mod queue;
@@ -27,16 +30,16 @@ mod queue_roles;
 pub(crate) mod rate_meter;
 mod recent;
 pub(crate) mod released_holders;
-pub(crate) mod usual_holds;
 pub(crate) mod watch_analysis;
 mod zxid_ages;
 
 pub(crate) use change_counts::ChangeCounts;
+use endings::Endings;
 use handovers::Handovers;
 use lock::acquisitions::Acquisitions;
 pub(crate) use lock::failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
 pub(crate) use lock::holds::ShortTerms;
-pub(crate) use lock::{LockTrack, StalledWaiter, Tenure};
+pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure};
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use queue::backlog::BacklogTrend;
 pub(crate) use queue::returning_items::{ReturningItem, ReturningItems, ZnodeId};
@@ -53,7 +56,8 @@ pub(crate) struct Observations {
     unusual_locks: OrdSet<ZnodePath>,
     /// One for each queue, empty or not.
     pub(crate) queues: OrdMap<ZnodePath, Arc<QueueTrack>>,
-    pub(crate) usual_holds: UsualHolds,
+    pub(crate) lessons: Lessons,
+    pub(crate) endings: Endings,
     pub(crate) handovers: Handovers,
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
@@ -163,8 +167,10 @@ impl Observations {
             }
         }
 
-        self.handovers.update(change, &mut self.usual_holds);
-        self.queue_roles.update(change, &mut self.usual_holds);
+        self.endings
+            .observe_cycles(change.tree, &mut self.lessons, change.at);
+        self.handovers.update(change, &mut self.lessons);
+        self.queue_roles.update(change, &mut self.lessons);
         self.observe_missed_holds(change);
         self.observe_items(change);
         self.observe_dead_letters(change);
@@ -371,7 +377,7 @@ impl Observations {
                 .attempts(path)
                 .filter(|attempts| attempts.have_stopped(at))
             {
-                let rest = attempts.after_pause(at).map(Box::new);
+                let rest = attempts.after_pause().map(Box::new);
                 self.change_lock(path, |track| track.attempts = rest);
             }
         }

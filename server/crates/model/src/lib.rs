@@ -10,8 +10,8 @@ mod tree;
 pub mod views;
 
 pub use judge::findings::left_over_locks;
+pub use learn::lessons::{Lessons, PathLessons};
 pub use learn::released_holders::ReleasedHolder;
-pub use learn::usual_holds::{RecentHolds, UsualHolds};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_reserved, checked_data_warning, deletable_tree, enclosing_lock,

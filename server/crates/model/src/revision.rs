@@ -9,14 +9,14 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{
-    ClusterInfo, ClusterStatus, LockKind, Member, RevisionId, SessionId, Timestamp, ZnodePath,
+    ClusterInfo, ClusterStatus, LockKind, Member, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::judge::findings::Findings;
 use crate::judge::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 use crate::learn::Change;
+use crate::learn::lessons::Lessons;
 use crate::learn::released_holders::ReleasedHolder;
-use crate::learn::usual_holds::UsualHolds;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::lock_candidates::new_evidence;
@@ -30,6 +30,7 @@ use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, LeaveOut, Tree, TreeRules, Znode, diff};
 use crate::{saturating_u32, set_entry};
 
+mod blame;
 mod causes;
 mod departures;
 mod followed_holds;
@@ -111,7 +112,7 @@ impl Revision {
     }
 
     /// The next revision, as before the first scan. Unlike [`Self::next`] with an empty tree, it takes no memory for the deleted znodes.
-    /// It keeps the settings, the usual holds and the released holders.
+    /// It keeps the settings, the lessons and the released holders.
     pub fn without_tree(&self, info: ClusterInfo, at: Timestamp) -> Self {
         let revision = RevisionId(self.id.0 + 1);
         let mut next = Self::first(ClusterInfo { revision, ..info }, at);
@@ -120,7 +121,7 @@ impl Revision {
         state.catalog.declarations = self.declarations().clone();
         state.thresholds = self.thresholds.clone();
         state.leave_out = self.leave_out.clone();
-        state.observations.usual_holds = self.usual_holds().clone();
+        state.observations.lessons = self.lessons().clone();
         state.released_holders = self.released_holders.clone();
         state.locations = self.locations.clone();
         next
@@ -185,7 +186,7 @@ impl Revision {
 
     /// Recognises the paths whose roles have been learned or withdrawn.
     fn apply_roles(&mut self) {
-        if self.catalog.roles.ptr_eq(self.usual_holds().roles()) {
+        if self.catalog.roles.ptr_eq(self.lessons().roles()) {
             return;
         }
 
@@ -193,7 +194,7 @@ impl Revision {
         let changed = self
             .state
             .catalog
-            .set_roles(&old.tree, old.usual_holds().roles());
+            .set_roles(&old.tree, old.lessons().roles());
         self.observe_recognition(&old, changed);
     }
 
@@ -315,12 +316,25 @@ impl Revision {
         next
     }
 
-    /// The next revision, with the holds that an earlier run has learned in place of its own.
-    pub fn with_usual_holds(&self, holds: UsualHolds, at: Timestamp) -> Self {
+    /// The next revision, with what an earlier run has learned in place of its own lessons.
+    pub fn with_lessons(&self, holds: Lessons, at: Timestamp) -> Self {
         let mut next = self.successor(at);
-        next.state.observations.usual_holds = holds;
+        next.state.observations.lessons = holds;
         next.apply_roles();
         next.wait_analysis.take();
+        next
+    }
+
+    /// The next revision, which knows that an action or an expiry has ended the holds, claims or items with these czxids. Their
+    /// durations do not become ordinary. The tree may show their end before or after this.
+    pub fn with_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>, at: Timestamp) -> Self {
+        let mut next = self.successor(at);
+        let observations = &mut next.state.observations;
+        for czxid in czxids {
+            observations
+                .endings
+                .force(czxid, &mut observations.lessons, at);
+        }
         next
     }
 
@@ -373,6 +387,15 @@ impl Revision {
             ..self.state.clone()
         };
         state.info.revision = state.id;
+
+        for cycle in self
+            .wait_analysis
+            .get()
+            .into_iter()
+            .flat_map(|analysis| analysis.confirmed_cycles())
+        {
+            state.observations.endings.note_deadlock(cycle);
+        }
 
         let known = self
             .wait_analysis

@@ -16,9 +16,9 @@ use zooscope_protocol::{
 };
 
 use crate::learn::estimated_holds::{estimated_hold_ms, may_have_estimate};
+use crate::learn::lessons::Lessons;
 use crate::learn::rate_meter::RateMeter;
 use crate::learn::released_holders::ReleasedHolder;
-use crate::learn::usual_holds::{QueueLimit, QueueTime, UsualHold, UsualHolds};
 use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
 use crate::learn::{LockTrack, Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
 use crate::recognize::catalog::Catalog;
@@ -73,13 +73,21 @@ pub struct RecordedName {
     pub sources: NameSources,
 }
 
+/// How long a lock is typically held.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct UsualHold {
+    pub(crate) ms: u32,
+    /// Whether it is an upper bound from the counters of the lock's directory.
+    pub(crate) is_estimate: bool,
+}
+
 impl ClusterState {
     pub fn declarations(&self) -> &Arc<Declarations> {
         &self.catalog.declarations
     }
 
-    pub fn usual_holds(&self) -> &UsualHolds {
-        &self.observations.usual_holds
+    pub fn lessons(&self) -> &Lessons {
+        &self.observations.lessons
     }
 
     /// The pattern of a lock's family, if lists show the family as one row. Takes logarithmic time.
@@ -172,17 +180,18 @@ impl ClusterState {
             lock.kind_evidence,
             KindEvidence::HolderWrites | KindEvidence::Missing
         );
-
-        let short_ms = self.thresholds.short_hold_ms();
+        if !is_weak {
+            return (lock.kind, lock.kind_evidence);
+        }
 
         // The waiters of a possible election pass through quickly after its release. Until then, the console did not know.
-        let is_hindsight = self.is_recorded && self.usual_holds().is_hindsight(path, self.at);
+        let holds = self.lessons().holds(path);
+        let known = holds.filter(|holds| !self.is_recorded || holds.known_since <= Some(self.at));
 
-        if is_weak && !is_hindsight && self.usual_holds().are_short(path, short_ms) {
+        if known.is_some_and(|holds| holds.are_short(self.thresholds.short_hold_ms())) {
             (LockKind::Mutex, KindEvidence::ShortHolds)
-        } else if is_weak
-            && (self.estimated_hold_ms(path, lock).is_some()
-                || self.had_estimate_before_timeout(path))
+        } else if self.estimated_hold_ms(path, lock).is_some()
+            || self.had_estimate_before_timeout(path)
         {
             (LockKind::Mutex, KindEvidence::Counters)
         } else {
@@ -201,13 +210,15 @@ impl ClusterState {
         })
     }
 
-    /// The clients that have waited for the present holder and given up. In a possible election they may be standbys, and do not count.
+    /// The clients that have waited for the present holder and given up, while attempts recur or a client is in line again. In a
+    /// possible election they may be standbys, and do not count.
     pub(crate) fn timeouts(&self, lock: &ZnodePath) -> Option<&Timeouts> {
         let attempts = self.observations.attempts(lock)?;
-        attempts
-            .timeouts
-            .as_ref()
-            .filter(|_| !self.may_be_election(lock))
+        let timeouts = match self.lock(lock)?.counts.waiter_count > 0 {
+            true => attempts.timeouts.as_ref(),
+            false => attempts.recurring_timeouts(),
+        };
+        timeouts.filter(|_| !self.may_be_election(lock))
     }
 
     pub(crate) fn timed_out_count(&self, lock: &ZnodePath) -> u32 {
@@ -217,7 +228,7 @@ impl ClusterState {
 
     /// The median of the holds that the console has seen, or else an estimate from the tree.
     pub(crate) fn usual_hold(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<UsualHold> {
-        let seen_ms = self.usual_holds().usual_ms(path);
+        let seen_ms = self.lessons().usual_ms(path);
 
         Some(UsualHold {
             ms: seen_ms.or_else(|| self.estimated_hold_ms(path, lock))?,
@@ -244,7 +255,7 @@ impl ClusterState {
             self.at,
         )?;
 
-        let seen_ms = self.usual_holds().usual_ms(path);
+        let seen_ms = self.lessons().usual_ms(path);
         let are_long = seen_ms.is_some_and(|ms| u64::from(ms) >= self.thresholds.short_hold_ms());
         (!are_long).then_some(estimate_ms)
     }
@@ -274,6 +285,15 @@ impl ClusterState {
     pub(crate) fn may_be_election(&self, path: &ZnodePath) -> bool {
         let evidence = self.lock(path).map(|lock| self.kind_of(path, lock).1);
         evidence == Some(KindEvidence::Missing)
+    }
+
+    /// Whether a waiter of this lock is blocked, unlike a candidate in an election.
+    pub(crate) fn changes_hands(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
+        match lock.kind {
+            LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore => true,
+            LockKind::Election => !self.is_election(path, lock),
+            LockKind::Lease | LockKind::Barrier | LockKind::Group => false,
+        }
     }
 
     /// Whether the lock at a path is a group of members, who hold nothing.
@@ -451,11 +471,6 @@ impl ClusterState {
     /// `None` if the queue is empty.
     pub(crate) fn items<'a>(&'a self, queue: &'a DetectedQueue) -> Option<QueueItems<'a>> {
         QueueItems::of(&self.tree, &self.catalog.member_indexes, queue)
-    }
-
-    pub(crate) fn queue_limit(&self, queue: &ZnodePath, time: QueueTime) -> QueueLimit {
-        self.usual_holds()
-            .queue_limit(queue, time, &self.thresholds)
     }
 
     pub(crate) fn seconds_since(&self, time: Timestamp) -> u64 {

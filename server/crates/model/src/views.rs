@@ -138,8 +138,7 @@ pub fn blocked_waiters(revision: &Revision) -> impl Iterator<Item = (&ZnodePath,
 pub fn blocked_waiter(revision: &Revision, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
     let (lock_path, lock, member) = revision.contender(path)?;
     let waits = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-    (waits && crate::judge::findings::changes_hands(revision, &lock_path, lock))
-        .then_some((lock_path, member))
+    (waits && revision.changes_hands(&lock_path, lock)).then_some((lock_path, member))
 }
 
 /// All findings, the worst first.

@@ -28,6 +28,7 @@ pub mod invitation;
 pub mod item_history;
 pub mod job;
 pub mod kind;
+pub mod limit;
 pub mod link;
 pub mod location;
 pub mod lock;

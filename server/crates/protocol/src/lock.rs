@@ -4,11 +4,14 @@ use std::cmp::Ordering;
 
 use serde::{Deserialize, Serialize};
 
+use crate::Severity;
 use crate::duration::{Bound, Elapsed};
 use crate::fact::{Client, NameSources, Statement};
+use crate::finding::holds::HoldDoubt;
 use crate::finding::holds::HoldStart;
 use crate::finding::{Harm, HarmLevel};
 use crate::kind::{Confidence, LockKind, RecipeNames};
+use crate::limit::TimeLimit;
 use crate::location::Location;
 use crate::protection::Protection;
 use crate::redact::nothing_to_redact;
@@ -50,7 +53,7 @@ pub struct Lock {
     /// The level of the problem that it has, or behind which its holder waits.
     pub harm_level: HarmLevel,
     /// When the first holder acquired the lock, if the console saw it. Otherwise when it queued, which is all that ZooKeeper stores.
-    /// In a read/write lock or a semaphore it is when that holder became the first, which may be later.
+    /// With more than 16 holders it may be later than the acquisition.
     pub held_since: Option<Timestamp>,
     /// Whether the console saw the first holder acquire.
     pub held_seen: bool,
@@ -59,6 +62,9 @@ pub struct Lock {
     pub usual_hold_ms: Option<u32>,
     /// Whether `usual_hold_ms` is instead an upper bound for the mean hold, from the age and the counters of the directory.
     pub usual_hold_estimated: bool,
+    /// For the present hold, or for one that begins now. `None` if no hold is too long, as in an election.
+    pub hold_limit: Option<TimeLimit>,
+    pub blame: Blame,
     /// When the first waiter queued. `None` in an election, whose standbys are not blocked.
     pub waiting_since: Option<Timestamp>,
     /// Acquisitions per second over the last 30 seconds, each counted when its hold ends. Includes holds that were too short to be
@@ -250,6 +256,27 @@ impl Client {
         Self::new(&member.path, member.identity.as_deref(), member.session)
             .with_name_sources(member.name_sources.clone())
             .with_address(member.client.as_deref())
+    }
+}
+
+/// The holders that cause the problem of a lock. A new holder does not inherit the waits that its predecessor caused.
+#[derive(Clone, Debug, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Blame {
+    /// Their znodes, the worst first.
+    pub holders: Vec<ZnodePath>,
+    /// At least a warning. `None` if no holder is to blame.
+    pub severity: Option<Severity>,
+    /// Whether the waiters are known to be blocked by them. Those of a possible election may be standbys.
+    pub are_waiters_blocked: bool,
+    /// Why they may block nobody after all.
+    pub doubt: Option<HoldDoubt>,
+}
+
+impl Blame {
+    /// `None` unless this holder is to blame.
+    pub fn severity_of(&self, holder: &ZnodePath) -> Option<Severity> {
+        self.severity.filter(|_| self.holders.contains(holder))
     }
 }
 

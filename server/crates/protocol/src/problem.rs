@@ -9,7 +9,7 @@ use crate::action::{Action, DeadLetter, GiveBack, ReturnPosition};
 use crate::duration::{Bound, Elapsed};
 use crate::fact::NameSources;
 use crate::finding::deadlocks::DeadlockWait;
-use crate::finding::holds::HoldStart;
+use crate::finding::holds::{HoldStart, LongHold};
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
 use crate::location::Location;
@@ -419,6 +419,15 @@ impl Finding {
                 | FindingCode::ReceiverFailing
                 | FindingCode::RecordingFailed
         )
+    }
+
+    /// `None` unless it is about the length of a hold, and has its fact.
+    pub fn long_hold(&self) -> Option<&LongHold> {
+        match self.statement.fact()? {
+            FindingFact::HeldLong(fact) => Some(&fact.hold),
+            FindingFact::HeldLongOrElection(fact) => Some(&fact.hold),
+            _ => None,
+        }
     }
 
     /// The locks in the cycle of a deadlock, sorted. Empty for other findings.

@@ -9,6 +9,7 @@ use crate::duration::{format_duration_seconds, format_usual_claim};
 use crate::fact::{Statement, counted};
 use crate::finding::HarmLevel;
 use crate::kind::QueueKind;
+use crate::limit::TimeLimit;
 use crate::location::Location;
 use crate::path_pattern::DEAD_LETTER_SUFFIX;
 use crate::protection::Protection;
@@ -49,6 +50,10 @@ pub struct Queue {
     pub out_rate: Option<f64>,
     /// Since when no item has left although one is due. `None` for the first ten seconds (by default), and for dead letters.
     pub stalled_since: Option<Timestamp>,
+    /// For the oldest claim, or for one that begins now. `None` if claims are not visible or not judged.
+    pub claim_limit: Option<TimeLimit>,
+    /// For a time in which no item leaves although one is due. `None` if that is never a warning.
+    pub pause_limit: Option<TimeLimit>,
     /// The number of sessions that have taken items. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
     /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to four.

@@ -667,6 +667,17 @@ async fn record_result(
             cluster.record_removal(znode, action.clone());
         }
 
+        let revoked = match &plan.work.action {
+            Action::Revoke(target) => Some(target.czxid),
+            _ => None,
+        };
+        cluster.record_forced_ends(
+            plan.work
+                .deleted_znodes()
+                .map(|znode| znode.czxid)
+                .chain(revoked),
+        );
+
         // The action on a taken item deletes its claim.
         let is_return = matches!(plan.work.action, Action::GiveBack(_));
         let deleted = plan.work.deleted_znodes();

@@ -20,8 +20,8 @@ use zooscope_replay::{
 
 use super::timeline::{Timeline, is_gap, time_of, to_record};
 
-/// Without transactions, the next tick comes after this fraction of the idle time. So an idle month has about 60.
-const IDLE_TICK_DIVISOR: u64 = 4;
+/// Without transactions, the next tick comes after this fraction of the idle time. So an idle month has about 115.
+const IDLE_TICK_DIVISOR: u64 = 8;
 /// After so many revisions since a tick, those of known locks leave the rest of the tree to the next tick.
 const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
 const MAX_DEFERRED: usize = 5_000;
@@ -400,10 +400,16 @@ impl<'a> Replay<'a> {
             .iter()
             .filter(|(_, end)| **end == ContenderEnd::Expired)
             .filter_map(|(path, _)| Some((path, before.get(path)?.stat().czxid)));
-        let with_expiries = revision.with_expired_znodes(expired, at);
+        let with_expiries = expired.clone().next().map(|_| {
+            let czxids = expired.clone().map(|(_, czxid)| czxid);
+            revision.with_forced_ends(czxids, at)
+        });
+        let with_vacancies = with_expiries
+            .as_ref()
+            .and_then(|revision| revision.with_expired_znodes(expired, at));
 
         self.set_revision(revision, ends);
-        if let Some(revision) = with_expiries {
+        for revision in with_expiries.into_iter().chain(with_vacancies) {
             self.set_revision(revision, Ends::new());
         }
     }

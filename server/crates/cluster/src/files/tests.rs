@@ -144,7 +144,7 @@ async fn each_hold_has_its_client_and_its_end() {
 
         let deadlocks = views::deadlocks(&fixture.cluster.mirror().current());
         assert_eq!(deadlocks.len(), 1, "{name}");
-        assert!(deadlocks[0].confirmed, "{name}");
+        assert!(!deadlocks[0].confirmed, "{name} ends soon after it");
     }
 }
 

@@ -9,8 +9,8 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
-    Declarations, Difference, DifferenceKind, Record, ReleasedHolder, Revision, SessionReport,
-    Tree, UsualHolds, Znode, diff,
+    Declarations, Difference, DifferenceKind, Lessons, Record, ReleasedHolder, Revision,
+    SessionReport, Tree, Znode, diff,
 };
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::event::EventNote;
@@ -444,10 +444,9 @@ impl Mirror {
     }
 
     /// Continues with the holds that an earlier run has learned.
-    pub(crate) fn restore_usual_holds(&self, holds: UsualHolds) {
+    pub(crate) fn restore_lessons(&self, holds: Lessons) {
         self.publish(|newest| {
-            (*newest.usual_holds() != holds)
-                .then(|| newest.with_usual_holds(holds, self.clock().now()))
+            (*newest.lessons() != holds).then(|| newest.with_lessons(holds, self.clock().now()))
         });
     }
 
@@ -470,7 +469,13 @@ impl Mirror {
 
     /// Notes that a znode was deleted because its session expired, which may have left an election without a leader.
     pub(crate) fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
+        self.record_forced_ends([czxid]);
         self.publish(|newest| newest.with_expired_znodes([(znode, czxid)], self.clock().now()));
+    }
+
+    /// Notes that the znodes with these czxids did not end by themselves, so that their durations do not become ordinary.
+    pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
+        self.publish(|newest| Some(newest.with_forced_ends(czxids, self.clock().now())));
     }
 
     /// Names these sessions by their pods or hosts from now on. `None` removes a location.

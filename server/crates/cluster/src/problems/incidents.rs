@@ -8,6 +8,7 @@ use zooscope_host::clock::ClockReading;
 use zooscope_model::Thresholds;
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::Threshold;
+use zooscope_protocol::finding::holds::Demand;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
 
@@ -301,7 +302,8 @@ impl Incidents {
     fn observe(&mut self, id: u64, cause: &Cause) {
         // A brief wait has the same key as the failed attempts that it belongs to, but does not show them.
         let is_seen_again = |finding: &Finding| {
-            matches!(finding.profile().evidence, Evidence::Changes(_))
+            (matches!(finding.profile().evidence, Evidence::Changes(_))
+                || finding.long_hold().is_some())
                 && finding.severity >= Severity::Warn
         };
         if cause.findings().any(is_seen_again)
@@ -602,25 +604,23 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
 /// `None` if none of its findings rests on changes that a restarted console must see again.
 fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
     let time = |finding: &Finding| {
-        if let Some(FindingFact::HeldLong(fact)) = finding.statement.fact()
-            && fact.hold.has_timeouts
-        {
-            return Some(thresholds.time_to_detect(Threshold::Held));
+        if let Evidence::Changes(threshold) = finding.profile().evidence {
+            return Some(thresholds.time_to_detect(threshold));
         }
 
-        let Evidence::Changes(threshold) = finding.profile().evidence else {
-            return None;
-        };
+        let hold = finding.long_hold()?;
+        if hold.has_timeouts || hold.demand == Demand::Attempts {
+            // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
+            let first_time = Duration::from_millis(hold.since.millis_until(record.since));
+            return Some(
+                thresholds
+                    .time_to_detect(Threshold::Held)
+                    .max(first_time.saturating_mul(2)),
+            );
+        }
 
-        // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
-        let first_time_ms =
-            if let Some(FindingFact::ContendersGiveUp(attempts)) = finding.statement.fact() {
-                attempts.since.millis_until(record.since)
-            } else {
-                0
-            };
-        let again = Duration::from_millis(first_time_ms).saturating_mul(2);
-        Some(thresholds.time_to_detect(threshold).max(again))
+        // The model no longer knows when the hold began, and allows for a wait in line.
+        Some(Duration::from_millis(hold.usual_ms?.into()).saturating_mul(hold.waiter_count))
     };
 
     record.findings().filter_map(time).max()
@@ -630,7 +630,7 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
 mod tests {
     use zooscope_protocol::fact::{Client, NameSources, Statement};
     use zooscope_protocol::finding::ensemble::{EnsembleDown, OutageDoubt};
-    use zooscope_protocol::finding::holds::ContendersGiveUp;
+    use zooscope_protocol::finding::holds::HeldLong;
     use zooscope_protocol::finding::holds::HoldStart;
     use zooscope_protocol::finding::watches::Herd;
     use zooscope_protocol::problem::ProblemClient;
@@ -1123,7 +1123,6 @@ mod tests {
         };
 
         for (code, seconds) in [
-            (FindingCode::ContendersGiveUp, 420),
             (FindingCode::QueueGrows, 840),
             (FindingCode::LeaderFlapping, 600),
             (FindingCode::PublishedLeaderDiffers, 30),
@@ -1148,9 +1147,11 @@ mod tests {
     fn restart_keeps_rare_attempts_while_their_holder_stays() {
         let path = ZnodePath::parse("/l").unwrap();
         let znode = path.child("holder").unwrap();
-        let fact = ContendersGiveUp {
-            holder: Client::new(&znode, None, None),
-            since: Timestamp(0),
+        let hold = serde_json::json!({
+            "lock": path, "holder": Client::new(&znode, None, None), "since": Timestamp(0), "waiter_count": 0, "demand": "attempts",
+        });
+        let fact = HeldLong {
+            hold: serde_json::from_value(hold).unwrap(),
         };
         let mut cause = Cause::alone(Finding::new(
             fact,

@@ -465,7 +465,8 @@ fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::{Client, NameSources};
-    use zooscope_protocol::finding::holds::{ContendersGiveUp, WaitingLong};
+    use zooscope_protocol::finding::holders::HolderDisconnected;
+    use zooscope_protocol::finding::holds::WaitingLong;
     use zooscope_protocol::{FindingScope, Severity, ZnodePath};
 
     use super::*;
@@ -548,9 +549,9 @@ mod tests {
             is_waiter: false,
         };
         let holder = client("b");
-        let fact = ContendersGiveUp {
+        let fact = HolderDisconnected {
             holder: Client::new(&holder.znode, Some("worker"), None),
-            since: Timestamp(0),
+            expires: None,
         };
 
         let about = FindingScope::Lock(lock.clone());

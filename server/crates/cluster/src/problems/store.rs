@@ -8,6 +8,7 @@ use zooscope_protocol::redact::Masks;
 use super::alerts::{AlertRecord, Alerts};
 use super::incident_record::IncidentRecord;
 use super::incidents::Incidents;
+use super::merged_types::upgrade_findings;
 
 /// Records by their number. `None` stands for a removed one.
 #[derive(Debug)]
@@ -90,13 +91,21 @@ fn read_table<T: DeserializeOwned>(
     let records = statement.query_map([], |row| row.get::<_, String>(0))?;
 
     let parse = |text: String| {
-        serde_json::from_str(&text)
+        parse_record(&text)
             .inspect_err(|error| tracing::warn!(%error, "an {table} cannot be read"))
             .ok()
     };
     records
         .filter_map(|text| text.map(parse).transpose())
         .collect()
+}
+
+fn parse_record<T: DeserializeOwned>(text: &str) -> serde_json::Result<T> {
+    serde_json::from_str(text).or_else(|_| {
+        let mut json = serde_json::from_str(text)?;
+        upgrade_findings(&mut json);
+        serde_json::from_value(json)
+    })
 }
 
 #[cfg(test)]

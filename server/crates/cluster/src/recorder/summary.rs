@@ -8,7 +8,7 @@ use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
-use zooscope_model::{ReleasedHolder, Revision, UsualHolds};
+use zooscope_model::{Lessons, ReleasedHolder, Revision};
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
 use zooscope_protocol::history::{ContentionMap, FamilyStatistics};
 use zooscope_protocol::redact::Masks;
@@ -16,7 +16,7 @@ use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
 use super::contention::{self, ContentionQuery, PathFilter, contention_map};
 use super::summary_database::SummaryDatabase;
-use super::{Recorder, families, marks, released_holders, servers, usual_holds};
+use super::{Recorder, families, lessons, marks, released_holders, servers};
 use crate::ensemble::EnsembleWatcher;
 use crate::mirror::Mirror;
 use crate::options::Options;
@@ -26,7 +26,7 @@ const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 /// A reader of the contention map saves the newest waits first, but not more often than this.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Blocked time, usual holds, released holders, elections, outages and the states of the servers. They are kept for 14 days.
+/// Blocked time, lessons, released holders, elections, outages and the states of the servers. Most are kept for 14 days.
 #[derive(Debug)]
 pub struct Summary {
     cluster: String,
@@ -47,12 +47,12 @@ pub struct Summary {
 #[derive(Debug, Default)]
 struct Saved {
     at: Option<Instant>,
-    holds: UsualHolds,
+    lessons: Lessons,
     released: Arc<Vec<ReleasedHolder>>,
 }
 
 impl Summary {
-    /// Also gives the mirror the usual holds and the released holders of earlier runs.
+    /// Also gives the mirror the lessons and the released holders of earlier runs.
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
@@ -71,14 +71,14 @@ impl Summary {
             waits_saved_at: Mutex::default(),
         };
 
-        let holds = summary.read_or_log("holds", usual_holds::read);
+        let lessons = summary.read_or_log("lessons", lessons::read);
         let released = Arc::new(summary.read_or_log("releases", released_holders::read));
-        mirror.restore_usual_holds(holds.clone());
+        mirror.restore_lessons(lessons.clone());
         mirror.add_released_holders(&released);
 
         *summary.saved.lock() = Saved {
             at: None,
-            holds,
+            lessons,
             released,
         };
         Ok(Arc::new(summary))
@@ -118,7 +118,7 @@ impl Summary {
         self.save_waits(&revision, Duration::ZERO);
 
         let mut saved = self.saved.lock();
-        self.save_holds(&revision, &mut saved);
+        self.save_lessons(&revision, &mut saved);
         self.save_released_holders(&revision, &mut saved);
     }
 
@@ -137,7 +137,7 @@ impl Summary {
         if revision.info.status == ClusterStatus::Live && is_due(&mut saved.at, SAVE_INTERVAL, now)
         {
             self.save_waits(revision, Duration::ZERO);
-            self.save_holds(revision, &mut saved);
+            self.save_lessons(revision, &mut saved);
         }
     }
 
@@ -158,18 +158,18 @@ impl Summary {
         }
     }
 
-    fn save_holds(&self, revision: &Revision, saved: &mut Saved) {
-        let holds = revision.usual_holds();
-        if holds.changes_since(&saved.holds).next().is_none() {
+    fn save_lessons(&self, revision: &Revision, saved: &mut Saved) {
+        let lessons = revision.lessons();
+        if lessons.changes_since(&saved.lessons).next().is_none() {
             return;
         }
 
         let retention_time = self.recorder.retention_time();
         let save = |transaction: &Transaction<'_>| {
-            usual_holds::save(transaction, holds, &saved.holds, retention_time)
+            lessons::save(transaction, lessons, &saved.lessons, retention_time)
         };
         if self.database.write(save) {
-            saved.holds = holds.clone();
+            saved.lessons = lessons.clone();
         }
     }
 

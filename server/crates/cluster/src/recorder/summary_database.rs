@@ -32,6 +32,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         KNOWN_SINCE,
         PAUSED,
         ALERTS,
+        LESSONS,
     ],
 };
 
@@ -132,6 +133,41 @@ END ORDER BY id;
 UPDATE incident SET record = json_remove(
     record, '$.announced', '$.announced_as', '$.announced_findings', '$.is_flapping', '$.is_resolution_withheld'
 ) WHERE json_valid(record);
+";
+
+/// `lesson.record` is JSON. Earlier versions kept the times of a queue under invented paths. Their longest duration becomes three peaks
+/// at different times of day, so that it stays ordinary. The longest hold of a lock may have been a hang, and counts once.
+/// Incidents also lose three types, see `upgrade_findings`.
+const LESSONS: &str = "
+CREATE TABLE lesson (path TEXT PRIMARY KEY, used_at INTEGER NOT NULL, record TEXT NOT NULL) STRICT, WITHOUT ROWID;
+WITH RECURSIVE number (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM number WHERE n < 14),
+old AS (
+    SELECT *, max(coalesce(longest_ms, 0), earlier_longest_ms) AS ms,
+        CASE substr(family, -9) WHEN '/(claims)' THEN 'claim' WHEN '/(pauses)' THEN 'pause' ELSE 'hold' END AS measure
+    FROM hold
+),
+baseline AS (
+    SELECT iif(measure = 'hold', family, substr(family, 1, length(family) - 9)) AS path, measure, at, role, json_object(
+        'known_since', strftime('%Y-%m-%dT%H:%M:%fZ', known_since / 1000.0, 'unixepoch'),
+        'recent_ms', json((
+            SELECT json_group_array((
+                SELECT sum(instr('123456789ABCDEF', substr(hex(durations), 8 * word.n + digit.n + 1, 1)) << (28 - 4 * digit.n))
+                FROM number AS digit WHERE digit.n < 8
+            )) FROM number AS word WHERE 4 * word.n < length(durations)
+        )),
+        'peaks', json((
+            SELECT json_group_array(json_object(
+                'ms', ms, 'since', strftime('%Y-%m-%dT%H:%M:%fZ', (at - ms) / 1000 - n * 8 * 3600, 'unixepoch')
+            )) FROM number WHERE n < iif(measure = 'hold', 1, 3) AND ms >= 10000
+        ))
+    ) AS record FROM old
+)
+INSERT INTO lesson SELECT path, max(at), json_set(
+    json_group_object(measure, json(record)),
+    '$.used_at', strftime('%Y-%m-%dT%H:%M:%fZ', max(at) / 1000, 'unixepoch'),
+    '$.role', json(max(iif(json_valid(role), role, NULL)))
+) FROM baseline GROUP BY path;
+DROP TABLE hold;
 ";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.

@@ -7,7 +7,7 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use zooscope_protocol::finding::deadlocks::{LeakedContender, SelfWait};
+use zooscope_protocol::finding::deadlocks::LeakedContender;
 use zooscope_protocol::finding::directories::{LeftOverDirectories, SequenceEnd};
 use zooscope_protocol::finding::ensemble::ZxidWentBack;
 use zooscope_protocol::finding::{FindingCode, FindingCount, FindingFact};
@@ -25,12 +25,12 @@ mod leaders;
 mod libraries;
 mod locks;
 mod queues;
-mod semaphores;
 mod sizes;
 mod two_holders;
 mod watches;
 
-pub(crate) use locks::{changes_hands, contended_locks};
+pub(crate) use locks::contended_locks;
+pub(crate) use queues::{claim_limit, pause_limit, pause_stall};
 
 /// Adds the findings that it detects. Their order does not matter, because they are sorted afterwards.
 type Check = fn(&ClusterState, &mut Vec<Finding>);
@@ -41,7 +41,6 @@ const CHECKS: &[&[Check]] = &[
     libraries::CHECKS,
     locks::CHECKS,
     queues::CHECKS,
-    semaphores::CHECKS,
     sizes::CHECKS,
     two_holders::CHECKS,
     watches::CHECKS,
@@ -56,10 +55,6 @@ fn name_client(state: &ClusterState, finding: &mut Finding) {
     };
 
     let fact = match finding.statement.fact() {
-        Some(FindingFact::SelfWait(fact)) => FindingFact::from(SelfWait {
-            client: client(),
-            ..fact.clone()
-        }),
         Some(FindingFact::LeakedContender(fact)) => FindingFact::from(LeakedContender {
             client: client(),
             ..fact.clone()
@@ -121,8 +116,12 @@ impl Findings {
     }
 
     pub(crate) fn at(&self, path: &ZnodePath) -> Vec<Finding> {
+        self.about(path).cloned().collect()
+    }
+
+    pub(crate) fn about(&self, path: &ZnodePath) -> impl Iterator<Item = &Finding> {
         let indexes = self.by_path.get(path).into_iter().flatten();
-        indexes.map(|index| self.all[*index].clone()).collect()
+        indexes.map(|index| &self.all[*index])
     }
 }
 

@@ -14,6 +14,7 @@ use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
+use crate::learn::endings::Cycle;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
@@ -88,6 +89,14 @@ impl WaitAnalysis {
             .map(|tracked| tracked.finding(state, &self.waits.input))
     }
 
+    pub(crate) fn confirmed_cycles(&self) -> impl Iterator<Item = &Cycle> {
+        let confirmed = self
+            .deadlocks
+            .iter()
+            .filter(|tracked| tracked.deadlock.confirmed);
+        confirmed.map(|tracked| &tracked.znodes)
+    }
+
     pub(crate) fn known_deadlocks(&self) -> KnownDeadlocks {
         self.deadlocks
             .iter()
@@ -99,11 +108,14 @@ impl WaitAnalysis {
     pub(crate) fn graph(&self, shown: &impl Shown, waits: &Waits) -> WaitGraph {
         let deadlocked = self
             .visible_deadlocks(shown)
+            .filter(|tracked| tracked.deadlock.confirmed)
             .flat_map(|tracked| &tracked.sessions)
             .map(|index| self.waits.input.sessions[*index].id);
 
+        let mut deadlocks = self.deadlocks(shown, waits);
+        deadlocks.retain(|deadlock| deadlock.confirmed);
         WaitGraph {
-            deadlocks: self.deadlocks(shown, waits),
+            deadlocks,
             ..waits.graph(shown, deadlocked)
         }
     }
@@ -122,10 +134,8 @@ impl Waits {
     }
 
     pub(crate) fn waiter_count(&self, lock: &ZnodePath) -> u32 {
-        let index = self.input.lock_index(lock);
-        index.map_or(0, |index| {
-            saturating_u32(self.input.locks[index].waiters.len())
-        })
+        let locks = &self.input.locks[self.input.lock_indexes(lock)];
+        saturating_u32(locks.iter().map(|lock| lock.waiters.len()).sum())
     }
 
     /// The number of waiters whose client also waits for another lock, and is counted there.
@@ -145,9 +155,8 @@ impl Waits {
 
     /// The number of clients that wait for a lock, directly or through other locks.
     pub(crate) fn blocked_by_lock(&self, path: &ZnodePath) -> u32 {
-        self.input
-            .lock_index(path)
-            .map_or(0, |index| self.blocked_by_lock[index])
+        let counts = self.blocked_by_lock[self.input.lock_indexes(path)].iter();
+        counts.fold(0, |sum, count| sum.saturating_add(*count))
     }
 
     /// The number of clients that wait for a session, directly or through other sessions.
@@ -166,7 +175,9 @@ impl Waits {
         const MAX_HOLDERS: usize = 100;
 
         let input = &self.input;
-        let lock = &input.locks[input.lock_index(path)?];
+        let [lock] = &input.locks[input.lock_indexes(path)] else {
+            return None;
+        };
         let mut awaited = lock.holders.iter().take(MAX_HOLDERS).map(|holder| {
             let waits = input.sessions[holder.session?].waits.iter();
             let mut others = waits.map(|(other, _)| &input.locks[*other].path);

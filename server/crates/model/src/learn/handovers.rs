@@ -4,11 +4,12 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::{LockMode, SessionId, Stat, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{LockKind, LockMode, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::Change;
+use super::baseline::{Baseline, Peak};
 use super::recent::RecentMap;
-use crate::learn::usual_holds::{RecentHolds, UsualHolds};
+use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::members::sequence;
@@ -25,6 +26,11 @@ const MAX_SCORE: u32 = 60;
 /// What a turn costs during which other clients seemed to work, too.
 const PENALTY: u32 = 3;
 
+/// One session must take so many turns in one run. In a rolling deployment, each member of a registry seems to take one.
+const MIN_OWN_TURNS: u32 = 3;
+/// A turn of so many times the median ends a run, unless it is too short to matter.
+const PAUSE_FACTOR: u64 = 10;
+
 /// A longer turn is the term of a leader. Those come back with the same session after a lost connection.
 const MAX_TURN_MS: u64 = 3_600_000;
 
@@ -32,8 +38,8 @@ const MAX_TURN_MS: u64 = 3_600_000;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Handovers {
     places: RecentMap<ZnodePath, Place, 5_000>,
-    /// When the last turn of a session in a family ended.
-    last_turns: RecentMap<(SessionId, ZnodePath), Timestamp, 5_000>,
+    /// When the last turn of a session in a family ended, and how many it has had in that run.
+    last_turns: RecentMap<(SessionId, ZnodePath), (Timestamp, u32), 5_000>,
     families: RecentMap<ZnodePath, Candidate, 2_000>,
 }
 
@@ -63,15 +69,19 @@ struct Holder {
     is_reader: bool,
 }
 
+/// The present run of turns in a family.
 #[derive(Debug, Clone, Default)]
 struct Candidate {
     score: u32,
-    holds: RecentHolds,
+    since: Timestamp,
+    /// The most turns of one session.
+    own_turns: u32,
+    holds: Baseline,
 }
 
 impl Handovers {
     /// Gives a family its role in `usual`, or withdraws it. Takes logarithmic time for each difference.
-    pub(super) fn update(&mut self, change: &Change<'_>, usual: &mut UsualHolds) {
+    pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             if !change.differences.is_empty() {
                 self.places = RecentMap::default();
@@ -80,7 +90,7 @@ impl Handovers {
         }
 
         for (path, deleted) in changed_places(change) {
-            self.follow(path, &deleted, change, usual);
+            self.follow(path, &deleted, change, lessons);
         }
     }
 
@@ -89,7 +99,7 @@ impl Handovers {
         path: ZnodePath,
         deleted: &[&Stat],
         change: &Change<'_>,
-        usual: &mut UsualHolds,
+        lessons: &mut Lessons,
     ) {
         if is_settled(change.old_catalog, &path) || is_settled(change.catalog, &path) {
             self.places.remove(&path);
@@ -106,7 +116,7 @@ impl Handovers {
         if let Some(ended) = place.turn.take_if(|turn| Some(turn.holder.czxid) != czxid)
             && ended.holder.has_left(change)
         {
-            self.end_turn(&path, &ended, place.previous_session, change, usual);
+            self.end_turn(&path, &ended, place.previous_session, change, lessons);
             place.previous_session = ended.holder.session;
         }
 
@@ -140,17 +150,49 @@ impl Handovers {
         turn: &Turn,
         previous_session: Option<SessionId>,
         change: &Change<'_>,
-        usual: &mut UsualHolds,
+        lessons: &mut Lessons,
     ) {
         let family = family_pattern(path);
         let duration_ms = turn.since.millis_until(change.at);
         let session = turn.holder.session;
 
+        let is_confirmed = lessons.roles().get(&family) == Some(&turn.holder.role);
+        let mut candidate = self.families.get(&family).cloned().unwrap_or(Candidate {
+            score: if is_confirmed { MAX_SCORE } else { 0 },
+            ..Candidate::default()
+        });
+
+        let peak = Peak::new(duration_ms, change.at, turn.holder.czxid, change.thresholds);
+        let is_pause =
+            |median_ms| peak.is_some() && duration_ms > PAUSE_FACTOR * u64::from(median_ms);
+        if !is_confirmed && candidate.holds.median_ms().is_some_and(is_pause) {
+            self.families.insert(
+                family,
+                Candidate {
+                    since: change.at,
+                    ..Candidate::default()
+                },
+            );
+            return;
+        }
+
+        candidate.holds.add(duration_ms, change.at);
+        if let Some(peak) = peak {
+            candidate.holds.add_peak(peak);
+        }
+
         let last_turn = session.and_then(|session| {
             let key = (session, family.clone());
-            let last_turn = self.last_turns.get(&key).copied();
-            self.last_turns.insert(key, change.at);
-            last_turn
+            let last = self
+                .last_turns
+                .get(&key)
+                .copied()
+                .filter(|(ended, _)| *ended > candidate.since);
+            let count = last.map_or(1, |(_, count)| count.saturating_add(1));
+
+            candidate.own_turns = candidate.own_turns.max(count);
+            self.last_turns.insert(key, (change.at, count));
+            last.map(|(ended, _)| ended)
         });
 
         // Locks such as `/locks/order-17` may be taken only once each. Without that name, they may only mark work in progress.
@@ -163,31 +205,29 @@ impl Handovers {
         let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
         let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
 
-        let is_confirmed = usual.roles().get(&family) == Some(&turn.holder.role);
-        let mut candidate = self.families.get(&family).cloned().unwrap_or(Candidate {
-            score: if is_confirmed { MAX_SCORE } else { 0 },
-            ..Candidate::default()
-        });
-
-        // No hold is an incident before the lock is known.
-        candidate.holds.add_ordinary(duration_ms, change.at);
-
         if has_shared_work || owns_siblings && !is_named {
             candidate.score = candidate.score.saturating_sub(PENALTY);
         } else if is_handover && !owns_siblings && duration_ms < MAX_TURN_MS {
             candidate.score = MAX_SCORE.min(candidate.score + 1);
         }
 
-        if !is_confirmed && candidate.score >= MIN_SCORE {
-            let role = Some(turn.holder.role.clone());
-            usual.update(family.clone(), |recent| {
-                *recent = RecentHolds {
-                    role,
-                    ..candidate.holds.clone()
+        let has_regular = session.is_none() || candidate.own_turns >= MIN_OWN_TURNS;
+        if !is_confirmed && candidate.score >= MIN_SCORE && has_regular {
+            lessons.update(&family, change.at, |known| {
+                known.role = Some(turn.holder.role.clone());
+
+                // The holds of a listed lock were learned already, with how they ended.
+                if change
+                    .old_catalog
+                    .locks
+                    .get(path)
+                    .is_none_or(|lock| lock.kind == LockKind::Group)
+                {
+                    known.hold = candidate.holds.clone();
                 }
             });
         } else if is_confirmed && candidate.score == 0 {
-            usual.update(family.clone(), |recent| recent.role = None);
+            lessons.update(&family, change.at, |known| known.role = None);
         }
         self.families.insert(family, candidate);
     }
@@ -255,7 +295,10 @@ fn changed_places<'a>(change: &Change<'a>) -> BTreeMap<ZnodePath, Vec<&'a Stat>>
 /// Whether the tree already tells what a directory is, or what it is a part of.
 fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
     let is_known = |path: &ZnodePath| {
-        catalog.locks.get(path).is_some_and(|lock| !lock.is_guess())
+        catalog
+            .locks
+            .get(path)
+            .is_some_and(|lock| !lock.is_unsettled())
             || catalog.queues.contains_key(path)
     };
     is_known(path)

@@ -9,7 +9,9 @@ use zooscope_protocol::{
 
 use self::acquisitions::LockMeter;
 use self::downgrades::possible_downgrades;
+pub(crate) use self::labels::Labels;
 use super::{Change, FailedAttempts, Observations};
+use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
@@ -20,9 +22,10 @@ pub(super) mod acquisitions;
 pub(super) mod downgrades;
 pub(super) mod failed_attempts;
 pub(super) mod holds;
+mod labels;
 
 /// Further holders of a shared lock are followed from when they move up.
-const MAX_TENURES: usize = 16;
+pub(crate) const MAX_TENURES: usize = 16;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockTrack {
@@ -40,6 +43,8 @@ pub(crate) struct LockTrack {
     pub(crate) stalled_waiter: Option<Box<StalledWaiter>>,
     /// The readers that may hold it behind a writer.
     pub(crate) possible_downgrades: Option<OrdSet<Name>>,
+    /// Only for a hand-written lock.
+    pub(crate) labels: Option<Box<Labels>>,
     /// `None` if its acquisitions cannot be counted, or may include hidden ones.
     pub(crate) meter: Option<LockMeter>,
 }
@@ -51,6 +56,7 @@ pub(crate) struct Tenure {
     pub(crate) czxid: Zxid,
     pub(crate) session: Option<SessionId>,
     pub(crate) mode: LockMode,
+    queued: Timestamp,
     /// When it acquired the lock, or when it queued if `seen` is false.
     pub(crate) since: Timestamp,
     pub(crate) seen: bool,
@@ -102,11 +108,19 @@ impl Tenure {
         Self {
             since: seen_at.unwrap_or(holder.created),
             seen: seen_at.is_some(),
+            queued: holder.created,
             holder: holder.path,
             czxid: holder.czxid,
             session: holder.session,
             mode: holder.mode,
         }
+    }
+
+    /// The path under which its holds are learned. Each resource of a shared directory has its own.
+    pub(crate) fn family(&self, path: &ZnodePath, lock: &DetectedLock) -> ZnodePath {
+        let resource = Some(lock.rule.resource(&self.holder)).filter(|label| !label.is_empty());
+        let resource = resource.and_then(|label| path.child(label).ok());
+        family_pattern(resource.as_ref().unwrap_or(path))
     }
 
     fn is_of(&self, holder: &Member) -> bool {
@@ -133,13 +147,8 @@ impl<'a> LockStep<'a> {
                 .holders(&directory, if is_group { 1 } else { MAX_TENURES })
         });
 
-        let tenure = |(index, holder): (usize, Member)| {
-            let earlier = if index == 0 {
-                &before[..before.len().min(1)]
-            } else {
-                before
-            };
-            if let Some(same) = earlier.iter().find(|tenure| tenure.is_of(&holder)) {
+        let tenure = |holder: Member| {
+            if let Some(same) = before.iter().find(|tenure| tenure.is_of(&holder)) {
                 return Tenure {
                     since: same.since,
                     seen: same.seen,
@@ -152,12 +161,7 @@ impl<'a> LockStep<'a> {
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
             Tenure::new(holder, is_seen.then_some(change.at))
         };
-        let after: Vec<Tenure> = holders
-            .into_iter()
-            .flatten()
-            .enumerate()
-            .map(tenure)
-            .collect();
+        let after: Vec<Tenure> = holders.into_iter().flatten().map(tenure).collect();
 
         let has_left = |tenure: &&Tenure| {
             !after.iter().any(|other| other.is_same(tenure))
@@ -236,6 +240,7 @@ impl Observations {
             possible_downgrades: step.directory.and_then(|directory| {
                 possible_downgrades(old.possible_downgrades.as_ref(), &directory, change)
             }),
+            labels: Labels::after(old.labels.as_deref(), &step, &mut self.lessons).map(Box::new),
             tenures: step.after,
         };
 
@@ -300,7 +305,7 @@ fn stalled_waiter(
     };
 
     let first = lock.rule.waiters(directory, 1).pop()?;
-    if !first.has_stat() {
+    if !first.has_stat() || first.mode != LockMode::Lease {
         return None;
     }
 

@@ -7,6 +7,7 @@ use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, Timestamp, ZnodePath,
 
 use self::growth::QueueGrowth;
 use self::rhythm::{QueueRhythm, QueueTick};
+use super::baseline::Measure;
 use super::{Change, Observations, ReturningItems};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::queue_items::QueueItems;
@@ -328,9 +329,13 @@ impl Observations {
                 thresholds,
                 at,
                 due_since,
+                head: flow.head.map(|head| head.id.0).unwrap_or_default(),
                 departures,
             };
-            flow.rhythm.update(&tick, &mut self.usual_holds);
+            if let Some(peak) = flow.rhythm.update(&tick, &mut self.lessons) {
+                self.endings
+                    .learn(path, Measure::Pause, peak, &mut self.lessons);
+            }
         }
     }
 }

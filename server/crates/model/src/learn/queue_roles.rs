@@ -8,7 +8,7 @@ use zooscope_protocol::{Confidence, Timestamp, ZnodePath, Zxid};
 
 use super::Change;
 use super::recent::RecentMap;
-use crate::learn::usual_holds::UsualHolds;
+use crate::learn::lessons::Lessons;
 use crate::recognize::members::{MemberKind, sequence};
 use crate::recognize::roles::Role;
 use crate::tree::{DifferenceKind, Name};
@@ -66,7 +66,7 @@ struct Candidate {
 
 impl QueueRoles {
     /// Stores its conclusions in `usual`. Takes logarithmic time for each difference.
-    pub(super) fn update(&mut self, change: &Change<'_>, usual: &mut UsualHolds) {
+    pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             return;
         }
@@ -100,17 +100,17 @@ impl QueueRoles {
         }
 
         for (name, departures) in by_name {
-            self.pair(Name::from(name), departures, change, usual);
+            self.pair(Name::from(name), departures, change, lessons);
         }
 
         for (queue, names) in by_queue {
-            let (claims, was_confirmed) = queue_role(usual, &queue);
+            let (claims, was_confirmed) = queue_role(lessons, &queue);
             let is_confirmed = self
                 .judge_order(&queue, &names, change)
                 .unwrap_or(was_confirmed);
             if claims.is_some() || was_confirmed || is_confirmed {
                 set_role(
-                    usual,
+                    lessons,
                     &queue,
                     Role::Queue {
                         claims,
@@ -139,7 +139,7 @@ impl QueueRoles {
         name: Name,
         mut departures: Vec<Departure>,
         change: &Change<'_>,
-        usual: &mut UsualHolds,
+        lessons: &mut Lessons,
     ) {
         for claim in departures.iter().filter(|departure| departure.is_claim) {
             if let Some(mut place) = self.places.get(&claim.directory).cloned() {
@@ -166,7 +166,7 @@ impl QueueRoles {
 
         for claim in claims {
             if oldest_item.is_some_and(|czxid| czxid <= claim.czxid) {
-                self.count_match(&claim.directory, &name, queue, change, usual);
+                self.count_match(&claim.directory, &name, queue, change, lessons);
             }
         }
 
@@ -185,7 +185,7 @@ impl QueueRoles {
         name: &Name,
         queue: Option<&ZnodePath>,
         change: &Change<'_>,
-        usual: &mut UsualHolds,
+        lessons: &mut Lessons,
     ) {
         let known = self
             .places
@@ -200,7 +200,7 @@ impl QueueRoles {
         place.alone = 0;
         place.matches = place.matches.saturating_add(1);
         if place.matches >= MIN_PAIRS {
-            set_role(usual, directory, Role::Claims, change.at);
+            set_role(lessons, directory, Role::Claims, change.at);
         }
 
         if let Some(queue) = queue {
@@ -213,10 +213,10 @@ impl QueueRoles {
             place.queue = Some(queue.clone());
 
             if place.pairs >= MIN_PAIRS {
-                let (_, is_confirmed) = queue_role(usual, queue);
+                let (_, is_confirmed) = queue_role(lessons, queue);
                 let claims = Some(directory.clone());
                 set_role(
-                    usual,
+                    lessons,
                     queue,
                     Role::Queue {
                         claims,
@@ -326,8 +326,8 @@ impl Departure {
 }
 
 /// The fields of [`Role::Queue`].
-fn queue_role(usual: &UsualHolds, queue: &ZnodePath) -> (Option<ZnodePath>, bool) {
-    match usual.roles().get(queue) {
+fn queue_role(lessons: &Lessons, queue: &ZnodePath) -> (Option<ZnodePath>, bool) {
+    match lessons.roles().get(queue) {
         Some(Role::Queue {
             claims,
             is_confirmed,
@@ -336,14 +336,6 @@ fn queue_role(usual: &UsualHolds, queue: &ZnodePath) -> (Option<ZnodePath>, bool
     }
 }
 
-/// Also renews the date once a day, because the recorder deletes old entries.
-fn set_role(usual: &mut UsualHolds, path: &ZnodePath, role: Role, now: Timestamp) {
-    const DAY_MS: u64 = 24 * 3_600_000;
-
-    usual.update(path.clone(), |recent| {
-        recent.role = Some(role);
-        if recent.at.millis_until(now) >= DAY_MS {
-            recent.at = now;
-        }
-    });
+fn set_role(lessons: &mut Lessons, path: &ZnodePath, role: Role, now: Timestamp) {
+    lessons.update(path, now, |lessons| lessons.role = Some(role));
 }

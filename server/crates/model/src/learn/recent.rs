@@ -32,6 +32,16 @@ impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
         self.current.insert(key, value);
     }
 
+    /// Inserts an entry unless the same was written lately. That saves copying a shared map.
+    pub(super) fn renew(&mut self, key: K, value: V)
+    where
+        V: PartialEq,
+    {
+        if self.current.get(&key) != Some(&value) {
+            self.insert(key, value);
+        }
+    }
+
     pub(super) fn remove(&mut self, key: &K) {
         set_entry(&mut self.current, key, None);
         set_entry(&mut self.earlier, key, None);

@@ -5,7 +5,7 @@ use zooscope_protocol::fact::RecipeText;
 use zooscope_protocol::{LockKind, LockMode, Member};
 
 use crate::plan::holder::LockMember;
-use crate::recognize::holders::blocks;
+use crate::recognize::holders::{HolderRule, blocks};
 use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -16,7 +16,7 @@ pub(super) fn lock_effects(
     released: &[&LockMember<'_>],
     named_lock: Option<NamedLock>,
 ) -> Vec<Effect> {
-    const MAX_WAITERS: usize = 100;
+    const MAX_WAITERS: usize = 1_000;
     const MAX_HOLDERS: usize = 1_000;
 
     let Some(LockMember {
@@ -29,7 +29,13 @@ pub(super) fn lock_effects(
         return Vec::new();
     };
 
-    let waiters = lock.rule.waiters(&directory, MAX_WAITERS);
+    let resources: Vec<&str> = released
+        .iter()
+        .map(|holder| lock.rule.resource(&holder.member.path))
+        .collect();
+    let mut waiters = lock.rule.waiters(&directory, MAX_WAITERS);
+    waiters.retain(|waiter| resources.contains(&lock.rule.resource(&waiter.path)));
+
     let mut remaining = match lock.kind {
         LockKind::ReadWrite => lock.rule.holders(&directory, MAX_HOLDERS),
         _ => Vec::new(),
@@ -103,10 +109,11 @@ fn next_holders(
         LockKind::Semaphore => released.min(waiters.len()),
         _ => 1,
     };
-    let mut still_waiting = lock
-        .counts
-        .waiter_count
-        .saturating_sub(saturating_u32(next_count));
+    let waiter_count = match lock.rule {
+        HolderRule::FirstOfLabel => saturating_u32(waiters.len()),
+        _ => lock.counts.waiter_count,
+    };
+    let mut still_waiting = waiter_count.saturating_sub(saturating_u32(next_count));
 
     let mut effects = Vec::new();
     if next_count == 0 && blockers.iter().all(|holder| holder.mode == LockMode::Read) {

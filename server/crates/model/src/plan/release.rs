@@ -68,7 +68,7 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
     let observed =
         (holder.lock.recipe.confidence == Confidence::Observed).then(|| Warning::ObservedLock {
             lock: (&holder.lock_path).into(),
-            usual_ms: state.usual_holds().usual_ms(&holder.lock_path),
+            usual_ms: state.lessons().usual_ms(&holder.lock_path),
         });
 
     // A recipe that was tried says itself what a late release does.

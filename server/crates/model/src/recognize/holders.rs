@@ -7,6 +7,7 @@ use crate::recognize::members::{
 };
 use crate::saturating_u32;
 
+mod labels;
 mod lease;
 mod libraries;
 mod list;
@@ -14,11 +15,13 @@ mod read_write;
 mod registrations;
 mod semaphore;
 
+use labels::Resources;
 use list::HolderList;
 use read_write::ReadWrite;
 use registrations::Registrations;
 use semaphore::Semaphore;
 
+pub(crate) use labels::label_of;
 pub(crate) use lease::lease_end;
 pub(crate) use libraries::{SeveralLibraries, library_kinds};
 pub(crate) use list::is_holder_list;
@@ -30,6 +33,8 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
+    /// The first member of each [label](label_of) holds. Each other one waits for its predecessor with that label.
+    FirstOfLabel,
     /// Several libraries share the directory. The first contender of each holds, unless it is known to wait for another library.
     SeveralLibraries,
     /// The readers before the first writer hold, or that writer alone.
@@ -93,6 +98,7 @@ impl HolderRule {
             | Self::All(members)
             | Self::Group(members) => directory.members(members).is_some(),
             Self::Barrier(members) => directory.all_are(members),
+            Self::FirstOfLabel => directory.members(MemberKind::Sequential).is_some(),
             Self::Registrations => {
                 let mut kinds = MemberKind::REGISTRATIONS.into_iter();
                 kinds.any(|kind| directory.members(kind).is_some())
@@ -158,6 +164,7 @@ impl HolderRule {
             | Self::Group(_)
             | Self::Registrations
             | Self::Barrier(_)
+            | Self::FirstOfLabel
             | Self::Listed => None,
         }
     }
@@ -180,6 +187,7 @@ impl HolderRule {
             | Self::Group(members)
             | Self::Barrier(members) => Some(members).filter(|kind| *kind != MemberKind::Ephemeral),
             Self::KazooSemaphore => Some(MemberKind::KazooLease),
+            Self::FirstOfLabel => Some(MemberKind::Sequential),
             Self::SeveralLibraries
             | Self::Registrations
             | Self::CuratorSemaphore
@@ -227,6 +235,15 @@ impl HolderRule {
         Some((path, lease_end(znode.data())?))
     }
 
+    /// The resource for which a znode contends. Empty unless several share the directory.
+    pub(crate) fn resource<'a>(&self, contender: &'a ZnodePath) -> &'a str {
+        if *self == Self::FirstOfLabel {
+            label_of(contender.name())
+        } else {
+            ""
+        }
+    }
+
     /// Whether each waiter waits for one other member.
     pub(crate) fn has_queue(&self) -> bool {
         matches!(
@@ -262,6 +279,10 @@ impl HolderRule {
                 mode: Some(mode),
                 ..ordered(members, 1)
             }),
+            Self::FirstOfLabel => Box::new(Resources::new(MemberDirectory::of(
+                directory,
+                MemberKind::Sequential,
+            )?)),
             Self::SeveralLibraries => Box::new(SeveralLibraries::new(directory)),
             Self::FirstFew { members, capacity } => {
                 // Any holder that leaves makes room.
@@ -296,6 +317,12 @@ impl HolderRule {
                 readers,
             }),
             Self::KazooSemaphore => Box::new(Semaphore::kazoo(directory)),
+            Self::CuratorSemaphore if directory.members(MemberKind::CuratorLock).is_some() => {
+                Box::new(SideBySide([
+                    Box::new(ordered(MemberKind::CuratorLock, 1)),
+                    Box::new(Semaphore::curator(directory)),
+                ]))
+            }
             Self::CuratorSemaphore => Box::new(Semaphore::curator(directory)),
             Self::Listed => Box::new(HolderList::of(directory)),
             Self::Znode { mode } => Box::new(SingleZnode(single_holder(
@@ -318,6 +345,40 @@ fn all_hold_at_last_number(directory: &Directory<'_>, members: MemberKind) -> bo
 
     matches!(members, MemberKind::KazooLock | MemberKind::GoLock)
         && first().is_some_and(|first| first.sequence == i32::MAX)
+}
+
+/// Curator's mutex and its semaphore at one path, which ignore each other (observed with 5.9.0).
+struct SideBySide<'a>([Box<dyn Contenders + 'a>; 2]);
+
+impl Contenders for SideBySide<'_> {
+    fn counts(&self) -> LockCounts {
+        let [first, second] = self.0.each_ref().map(|lock| lock.counts());
+        LockCounts {
+            held_by: first.held_by.saturating_add(second.held_by),
+            waiter_count: first.waiter_count.saturating_add(second.waiter_count),
+            waiting_since: None,
+        }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        self.0
+            .iter()
+            .flat_map(|lock| lock.holders(limit))
+            .take(limit)
+            .collect()
+    }
+
+    fn waiters(&self, limit: usize) -> Vec<Member> {
+        self.0
+            .iter()
+            .flat_map(|lock| lock.waiters(limit))
+            .take(limit)
+            .collect()
+    }
+
+    fn member(&self, path: &ZnodePath) -> Option<Member> {
+        self.0.iter().find_map(|lock| lock.member(path))
+    }
 }
 
 /// A lock that consists of one znode.

@@ -13,6 +13,8 @@ pub(crate) type Roles = OrdMap<ZnodePath, Role>;
 pub enum Role {
     /// A directory whose lowest number holds.
     NumberedLock,
+    /// A directory in which the lowest number of each label holds.
+    ResourceLocks,
     /// An ephemeral znode whose creator holds.
     EphemeralLock,
     /// The same with a persistent znode.

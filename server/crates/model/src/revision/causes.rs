@@ -5,7 +5,7 @@
 //! of one family that one session keeps.
 
 use std::cmp::Reverse;
-use std::collections::{BTreeMap, BTreeSet};
+use std::collections::BTreeMap;
 use std::iter::successors;
 
 use zooscope_protocol::finding::holders::Exclusion;
@@ -16,7 +16,6 @@ use zooscope_protocol::{
 };
 
 use super::Revision;
-use crate::judge::findings::changes_hands;
 use crate::learn::ObservedSymptom;
 use crate::recognize::family_patterns::family_pattern;
 
@@ -26,7 +25,8 @@ pub(crate) struct Causes {
     pub(crate) groups: Vec<Group>,
     /// For each lock and queue that is part of a problem.
     levels: BTreeMap<ZnodePath, HarmLevel>,
-    deadlocked: BTreeSet<ZnodePath>,
+    /// For each lock in a deadlock, the index of that finding.
+    deadlocks: BTreeMap<ZnodePath, usize>,
 }
 
 /// A cause and its symptoms, as indexes into the findings of the revision.
@@ -85,7 +85,11 @@ impl Causes {
         Self {
             groups,
             levels,
-            deadlocked: subjects.deadlocks.into_keys().cloned().collect(),
+            deadlocks: subjects
+                .deadlocks
+                .iter()
+                .map(|(lock, key)| ((*lock).clone(), subjects.by_key[key][0]))
+                .collect(),
         }
     }
 
@@ -94,7 +98,11 @@ impl Causes {
     }
 
     pub(crate) fn is_deadlocked(&self, lock: &ZnodePath) -> bool {
-        self.deadlocked.contains(lock)
+        self.deadlocks.contains_key(lock)
+    }
+
+    pub(super) fn deadlock_of(&self, lock: &ZnodePath) -> Option<usize> {
+        self.deadlocks.get(lock).copied()
     }
 
     /// The locks and queues that are part of a problem.
@@ -150,14 +158,6 @@ impl<'a> Subjects<'a> {
         for indexes in by_key.values_mut() {
             indexes.sort_by_key(|index| precedence(&findings[*index]));
             put_oddities_last(revision, indexes);
-
-            // A long hold explains the wait even while it is less severe.
-            let role = |index: &usize| findings[*index].profile().role;
-            if role(&indexes[0]) == FindingRole::Wait {
-                let mut roles = indexes.iter().map(role);
-                let hold = roles.position(|role| role == FindingRole::Hold);
-                indexes[..=hold.unwrap_or(0)].rotate_right(1);
-            }
         }
 
         Self {
@@ -179,6 +179,14 @@ impl<'a> Subjects<'a> {
 
         // It was a warning, and says why it no longer is.
         if finding.code() == FindingCode::ReleasedHolderAlive {
+            return false;
+        }
+
+        // Its waiters may wonder who keeps them.
+        if finding
+            .long_hold()
+            .is_some_and(|hold| hold.ordinary_ms.is_some())
+        {
             return false;
         }
 
@@ -241,7 +249,7 @@ impl<'a> Subjects<'a> {
         let revision = self.revision;
         let blocks = |other: &ZnodePath| {
             let lock = revision.lock(other);
-            lock.is_some_and(|lock| changes_hands(revision, other, lock))
+            lock.is_some_and(|lock| revision.changes_hands(other, lock))
         };
         revision.waits().awaited_by_holders(lock, blocks)
     }
@@ -409,7 +417,7 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
     );
     let is_explanation = is_serious && (role == FindingRole::ExplainsStall || stops_queue);
 
-    // The holder explains the wait, although a wait becomes critical sooner.
+    // A stuck holder goes before the other warnings of its lock.
     let is_hold = role == FindingRole::Hold;
     let severity = if is_hold && is_serious {
         Severity::Critical
@@ -432,8 +440,7 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
 fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
     let findings = &revision.findings().all;
     let has = |test: fn(&Finding) -> bool| indexes.iter().any(|index| test(&findings[*index]));
-    let is_gone = has(is_holder_gone);
-    if !is_gone && !has(is_holder_stuck) {
+    if !has(is_holder_gone) && !has(is_holder_stuck) {
         return;
     }
 
@@ -445,8 +452,6 @@ fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
         _ if is_wait(finding) || is_holder_gone(finding) => false,
         (Severity::Critical, _) => false,
         (Severity::Info, _) | (_, Some(FindingFact::Herd(_))) => true,
-        // While its client is there, it may be the reason for the long hold.
-        (_, Some(FindingFact::SelfWait(_))) => is_gone,
         (_, Some(FindingFact::TwoLibraries(fact))) => fact.exclusion == Exclusion::Waits,
         _ => finding.members.first().is_some_and(is_waiter),
     };
@@ -463,9 +468,7 @@ fn is_holder_gone(finding: &Finding) -> bool {
 
 /// The first member of such a finding is the holder.
 fn is_holder_stuck(finding: &Finding) -> bool {
-    let names_holder = finding.profile().role == FindingRole::Hold
-        || finding.code() == FindingCode::ContendersGiveUp;
-    names_holder && finding.severity >= Severity::Warn
+    finding.profile().role == FindingRole::Hold && finding.severity >= Severity::Warn
 }
 
 /// Whether a finding says that a lock does not move, but not why.

@@ -15,8 +15,10 @@ use zooscope_protocol::{
 };
 
 use super::Revision;
-use crate::learn::usual_holds::UsualHolds;
-use crate::learn::{FailedAttempts, LockTrack, Observations, StalledWaiter, Tenure};
+use crate::learn::lessons::Lessons;
+use crate::learn::{
+    FailedAttempts, Labels, LockTrack, MAX_TENURES, Observations, StalledWaiter, Tenure,
+};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Declarations;
@@ -36,7 +38,7 @@ pub struct RecordedZnode {
     pub lock: Option<ZnodePath>,
     /// The queue whose item it claims. It then has no lock.
     pub queue: Option<ZnodePath>,
-    /// When it became the first holder of its lock, if the console saw that. For a holder out of turn: when it was created.
+    /// When it acquired its lock, if the console saw that. For a holder out of turn: when it was created.
     pub held_since: Option<Timestamp>,
     /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
     pub stalled_since: Option<Timestamp>,
@@ -79,7 +81,7 @@ pub struct RecordedMoment {
     pub clients: BTreeMap<SessionId, String>,
     pub locations: BTreeMap<SessionId, Arc<Location>>,
     /// Not recorded for each moment. Like the thresholds, they are those of the present.
-    pub usual_holds: UsualHolds,
+    pub lessons: Lessons,
 }
 
 impl RecordedMoment {
@@ -150,21 +152,20 @@ impl RecordedChanges {
                     .holders_out_of_turn(path)
                     .chain(after.holders_out_of_turn(path)),
             );
+
+            // An earlier timeout counts again when a client is in line.
+            let tried = new.attempts(path).and(new.tenure(path));
+            paths.extend(tried.map(|tenure| tenure.holder.clone()));
         }
 
         for (_, [old, new]) in changed_entries(&old.locks, &new.locks) {
             let parts = [old, new].map(|track| {
-                track.map(|track| {
-                    (
-                        track.tenures.first(),
-                        &track.attempts,
-                        &track.stalled_waiter,
-                    )
-                })
+                track.map(|track| (&track.tenures, &track.attempts, &track.stalled_waiter))
             });
-            for (tenure, _, stalled) in parts.into_iter().flatten().filter(|_| parts[0] != parts[1])
+            for (tenures, _, stalled) in
+                parts.into_iter().flatten().filter(|_| parts[0] != parts[1])
             {
-                paths.extend(tenure.map(|tenure| tenure.holder.clone()));
+                paths.extend(tenures.iter().map(|tenure| tenure.holder.clone()));
                 paths.extend(stalled.as_ref().map(|stalled| stalled.znode.clone()));
             }
         }
@@ -214,7 +215,12 @@ impl RecordedZnode {
         let first = track
             .and_then(|track| track.tenures.first())
             .filter(|tenure| tenure.holder == *path);
-        let tenure = first.filter(|tenure| tenure.seen);
+        let tenure = track.and_then(|track| {
+            track
+                .tenures
+                .iter()
+                .find(|tenure| tenure.seen && tenure.holder == *path)
+        });
         let is_out_of_turn = lock.is_some_and(|lock| {
             state
                 .holders_out_of_turn(lock)
@@ -256,7 +262,7 @@ impl Revision {
             queues,
             clients,
             locations,
-            usual_holds,
+            lessons,
         } = moment;
 
         let mut tree = Tree::default();
@@ -304,7 +310,7 @@ impl Revision {
             ..SessionReport::default()
         };
         let mut observations = recorded_observations(&tree, &catalog, &znodes);
-        observations.usual_holds = usual_holds;
+        observations.lessons = lessons;
 
         let state = ClusterState {
             at,
@@ -398,19 +404,25 @@ fn recorded_observations(
             contended_since: lock.counts.waiting_since,
             ..LockTrack::default()
         };
-        if let Some(holder) = lock.rule.holders(&directory, 1).pop() {
-            let znode = znodes.get(&holder.path);
-            track.attempts = znode.and_then(|znode| {
-                Some(Box::new(FailedAttempts::recorded(
-                    znode.stalled_since?,
-                    znode.timed_out,
-                )))
-            });
-            track.tenures.push(Tenure::new(
-                holder,
-                znode.and_then(|znode| znode.held_since),
-            ));
+        for holder in lock.rule.holders(&directory, MAX_TENURES) {
+            let held_since = znodes.get(&holder.path).and_then(|znode| znode.held_since);
+            track.tenures.push(Tenure::new(holder, held_since));
         }
+
+        let holder = track
+            .tenures
+            .first()
+            .and_then(|first| znodes.get(&first.holder));
+        let attempts = holder.and_then(|znode| {
+            Some(FailedAttempts::recorded(
+                znode.stalled_since?,
+                znode.timed_out,
+            ))
+        });
+        track.attempts = attempts.map(Box::new);
+        track.labels = lock
+            .may_have_resources()
+            .then(|| Box::new(Labels::of(directory)));
 
         let first = lock.rule.waiters(&directory, 1).pop();
         let first = first.and_then(|first| Some((znodes.get(&first.path)?.stalled_since?, first)));

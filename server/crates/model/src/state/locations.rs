@@ -65,7 +65,7 @@ impl ClusterState {
             .filter(|(_, lock)| lock.counts.waiter_count > 0)
             .collect();
         contended.sort_by_cached_key(|(path, _)| {
-            let tenure = self.observations.tenure(*path);
+            let tenure = self.observations.tenure(path);
             tenure.map_or(self.at, |tenure| tenure.since)
         });
 

@@ -20,6 +20,8 @@ pub struct Thresholds {
     pub held: SeverityLevels,
     /// How long a contender waits.
     pub waiting: SeverityLevels,
+    /// How long an application or an election has no leader or lacks a member, until that is a warning and until it is critical.
+    pub outage: [u64; 2],
     /// How long no item leaves a queue, or its first item stays while others leave.
     pub queue: u64,
     /// How long a queue grows steadily although items leave it.
@@ -64,6 +66,7 @@ impl Default for Thresholds {
                 warn: 30,
                 critical: 60,
             },
+            outage: [30, 60],
             queue: 300,
             growing: 600,
             taken: 300,
@@ -98,10 +101,21 @@ impl Thresholds {
             }
             Threshold::Queue => self.queue,
             Threshold::Returns => RETURN_WINDOW_MS / 1_000,
-            Threshold::Waiting => self.waiting.warn.max(LEAD_IN_S),
+            Threshold::Outage => self.outage[0].max(LEAD_IN_S),
             Threshold::Wedged => self.wedged,
         };
         Duration::from_secs(seconds.min(MAX_S))
+    }
+
+    /// `None` while a failover or a restart may explain it.
+    pub(crate) fn outage_severity(&self, seconds: u64) -> Option<Severity> {
+        let [warn, critical] = self.outage;
+        SeverityLevels {
+            info: warn,
+            warn,
+            critical,
+        }
+        .severity(seconds)
     }
 
     pub(crate) fn max_packet_bytes(&self) -> usize {
@@ -111,12 +125,12 @@ impl Thresholds {
         configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
     }
 
-    /// No claim and no pause is overdue sooner, however quick its queue usually is.
+    /// Nothing is overdue sooner, however quick it usually is.
     pub(crate) fn min_overdue_ms(&self) -> u64 {
         self.waiting.warn.saturating_mul(1_000)
     }
 
-    /// A shorter pause of a queue is only the time between two items.
+    /// A shorter pause of a queue is only the time between two items. No shorter duration raises a limit.
     pub(crate) fn long_pause_ms(&self) -> u64 {
         self.min_overdue_ms() / 3
     }
@@ -159,14 +173,14 @@ mod tests {
             (FindingCode::Backlog, minutes(default.queue)),
             (FindingCode::BlockedQueue, minutes(default.queue)),
             (FindingCode::BlockedSemaphore, minutes(default.wedged)),
-            (FindingCode::ContendersGiveUp, minutes(default.held.info)),
-            (FindingCode::FailedMember, seconds(default.waiting.warn)),
-            (FindingCode::FailedTakeover, seconds(default.waiting.warn)),
-            (FindingCode::HeldLong, minutes(default.held.info)),
+            (FindingCode::FailedMember, seconds(default.outage[0])),
+            (FindingCode::FailedTakeover, seconds(default.outage[0])),
+            (FindingCode::HeldLong, minutes(default.waiting.critical)),
+            (FindingCode::Deadlock, seconds(default.waiting.warn)),
             (FindingCode::HeldLong, seconds(default.waiting.warn)),
             (FindingCode::InactiveMember, minutes(default.abandoned)),
             (FindingCode::JobBlocked, minutes(default.queue)),
-            (FindingCode::LeaderExpired, seconds(default.waiting.warn)),
+            (FindingCode::LeaderExpired, seconds(default.outage[0])),
             (
                 FindingCode::LeaderFlapping,
                 format!("{} or more", default.leader_changes),
@@ -175,9 +189,7 @@ mod tests {
             (FindingCode::NeverPurged, days(default.unpurged)),
             (FindingCode::NoConsumer, minutes(default.queue)),
             (FindingCode::NoConsumer, seconds(default.waiting.warn)),
-            (FindingCode::OverdueHold, seconds(default.waiting.warn)),
-            (FindingCode::OverdueHold, minutes(default.held.warn)),
-            (FindingCode::NoLeader, seconds(default.waiting.warn)),
+            (FindingCode::NoLeader, seconds(default.outage[0])),
             (
                 FindingCode::PoisonLoop,
                 format!("{} times", default.returns),
@@ -185,10 +197,9 @@ mod tests {
             (FindingCode::PossiblyAbandoned, minutes(default.abandoned)),
             (
                 FindingCode::PublishedLeaderDiffers,
-                seconds(default.waiting.warn),
+                seconds(default.outage[0]),
             ),
             (FindingCode::QueueGrows, minutes(default.growing)),
-            (FindingCode::SelfWait, seconds(default.waiting.warn)),
             (FindingCode::StuckHead, minutes(default.queue)),
             (FindingCode::TakenLong, minutes(default.taken)),
             (FindingCode::TakenLong, seconds(default.waiting.warn)),

@@ -11,7 +11,8 @@ use zooscope_protocol::{
     Action, Bytes, Finding, FindingCode, FindingScope, Member, Target, ZnodePath,
 };
 
-use super::{Query, deadlocks, protection};
+use super::{Query, deadlocks, lock_member, protection};
+use crate::judge::holds::JudgedLock;
 use crate::learn::released_holders::ReleasedHolder;
 use crate::plan::{assess, fixes, is_item_away, plan_following, target};
 use crate::recognize::queue_items::item_data;
@@ -107,13 +108,21 @@ fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
 fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let contenders = |path: &ZnodePath, is_waiter: bool| {
         let found = revision.lock(path).zip(revision.full().directory(path));
-        let members = match found {
+        let mut members = match found {
             Some((lock, directory)) if is_waiter => {
                 lock.rule.waiters(&directory, Cause::MAX_CLIENTS)
             }
             Some((lock, directory)) => lock.rule.holders(&directory, MAX_HOLDERS),
             None => Vec::new(),
         };
+
+        // The clients of other resources in the directory are bystanders.
+        if let Some(((lock, _), holder)) =
+            found.zip(cause.finding.long_hold().and(cause.finding.members.first()))
+            && holder.is_within(path)
+        {
+            members.retain(|member| lock.rule.resource(&member.path) == lock.rule.resource(holder));
+        }
 
         let members = revision.visible_members(members).into_iter();
         members.map(move |member| contender(member, is_waiter))
@@ -151,49 +160,14 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
 /// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no blocker.
 fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
     let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
-    let is_in_cycle = |holder: &Member| match (&cause.finding.about, holder.session) {
-        (FindingScope::Sessions(cycle), Some(session)) => is_deadlock && cycle.contains(&session),
-        _ => false,
-    };
 
     let blocker = |path: &ZnodePath| {
         let state = revision.full();
-        let holders = revision
-            .lock(path)?
-            .rule
-            .holders(&state.directory(path)?, MAX_HOLDERS);
-        let first = holders.first()?.path.clone();
-        let tenure = state.observations.tenure(path)?;
+        let (tenure, _) = *revision.blockers(path).first()?;
+        let holder = lock_member(revision, path, &tenure.holder)?;
 
-        // Some findings of a busy lock name whichever client holds it at the moment.
-        let thresholds = &state.thresholds;
-        let seconds = state.seconds_since(tenure.since);
-        if !is_deadlock && seconds < thresholds.held.info.min(thresholds.waiting.info) {
-            return None;
-        }
-        let is_stuck =
-            revision.waits().waiter_count(path) > 0 && seconds >= thresholds.waiting.warn;
-
-        let is_blamed = |holder: &Member| {
-            let mut evidence = cause.findings().flat_map(|finding| &finding.members);
-            evidence.any(|member| *member == holder.path)
-                || is_in_cycle(holder)
-                || is_stuck && holder.path == first
-        };
-        let holder = revision
-            .visible_members(holders)
-            .into_iter()
-            .find(is_blamed)?;
-
-        // The tenure is that of the first holder.
-        let is_first = holder.path == first;
-        let since = if is_first {
-            tenure.since
-        } else {
-            holder.created
-        };
-        let kind = revision.lock(path)?.kind;
-        let start = HoldStart::of_first(kind, is_first && tenure.seen, holder.has_stat());
+        let since = tenure.since;
+        let start = HoldStart::of_first(revision.lock(path)?.kind, tenure.seen, holder.has_stat());
         let blocked = match holder.session {
             Some(session) if is_deadlock => revision.waits().blocked_by_session(session),
             _ => revision.blocked_by_lock(path),
@@ -374,14 +348,21 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
     }
 
     match finding.profile().fix? {
-        FixKind::Release
-            if finding.profile().role == FindingRole::Wait && state.may_be_election(path) =>
-        {
-            None
-        }
+        FixKind::Release if !is_release_advisable(state, path, finding) => None,
         FixKind::Release => release(revision, path, finding.members.first()?),
         FixKind::Fix | FixKind::DeadLetter | FixKind::GiveBack | FixKind::Dismiss => None,
     }
+}
+
+/// Not for an ordinary hold, a possible leader or a guess.
+fn is_release_advisable(state: &Revision, path: &ZnodePath, finding: &Finding) -> bool {
+    let may_be_healthy = finding
+        .long_hold()
+        .is_some_and(|hold| hold.ordinary_ms.is_some() || state.may_be_election(path));
+    !may_be_healthy
+        && JudgedLock::at(state, path)
+            .and_then(JudgedLock::doubt)
+            .is_none()
 }
 
 fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Fix> {

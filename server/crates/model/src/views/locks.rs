@@ -15,7 +15,7 @@ use zooscope_protocol::{
 
 use super::list::{ListPosition, page};
 use super::{Query, protection, remedies};
-use crate::judge::findings::changes_hands;
+use crate::judge::holds::JudgedLock;
 use crate::recognize::directory_findings::lock_finding;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Directory;
@@ -122,7 +122,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         .and_then(|track| track.meter.as_ref());
     let usual = revision
         .usual_hold(path, lock)
-        .filter(|_| changes_hands(revision, path, lock));
+        .filter(|_| revision.changes_hands(path, lock));
     Some(Lock {
         family: revision.family_of(path),
         kind,
@@ -131,6 +131,8 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         rate: revision.rate(meter.map(|lock| &lock.meter)),
         usual_hold_ms: usual.map(|usual| usual.ms),
         usual_hold_estimated: usual.is_some_and(|usual| usual.is_estimate),
+        hold_limit: JudgedLock::at(revision.full(), path).map(|lock| lock.limit(None)),
+        blame: revision.blame(path),
         recipe: lock.recipe.libraries(),
         application: lock.recipe.application.map(str::to_owned),
         protection: protection(revision, path, &lock.recipe),

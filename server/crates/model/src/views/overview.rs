@@ -107,7 +107,10 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         top_families: top_families(revision),
         top_queues: queues.iter().take(MAX_ROWS).cloned().collect(),
         queue_totals: queue_totals(queues, reader),
-        deadlocks: deadlocks(revision),
+        deadlocks: deadlocks(revision)
+            .into_iter()
+            .filter(|deadlock| deadlock.confirmed)
+            .collect(),
     }
 }
 

@@ -1,10 +1,11 @@
 //! The one state of a queue: from its findings, or else from the way its items have moved.
 
+use zooscope_protocol::limit::LimitBasis;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, QueueKind, QueueState, Severity, ZnodePath,
 };
 
-use crate::learn::usual_holds::QueueTime;
+use crate::judge::findings::pause_stall;
 use crate::learn::{BacklogTrend, QueueFlow};
 use crate::recognize::members::MemberKind;
 use crate::recognize::recipes::DetectedQueue;
@@ -120,10 +121,10 @@ fn movement(
 ) -> Option<QueueVerdict> {
     let thresholds = &revision.thresholds;
     let rhythm = &flow.rhythm;
-    let limit = revision.queue_limit(path, QueueTime::Pause);
+    let limit = pause_stall(revision, path, queue).limit(thresholds);
 
     let is_quiet = rhythm.last_departure?.millis_until(revision.at) >= thresholds.min_overdue_ms();
-    if (is_quiet && queue.depth == 0) || rhythm.pause_ms() >= limit.ms {
+    if (is_quiet && queue.depth == 0) || rhythm.pause_ms() >= limit.warn_ms {
         return None;
     }
     if flow.has_rising_lows(thresholds) {
@@ -131,7 +132,7 @@ fn movement(
     }
 
     // Slow consumers that finish together are no batch.
-    let usual_claim_ms = revision.usual_holds().usual_claim_ms(path).map(u64::from);
+    let usual_claim_ms = revision.lessons().usual_claim_ms(path).map(u64::from);
     let batch_interval_ms = rhythm.batch_interval_ms(revision.at);
     if batch_interval_ms.is_some() && usual_claim_ms < Some(thresholds.long_pause_ms()) {
         return Some(QueueVerdict {
@@ -139,7 +140,7 @@ fn movement(
             ..QueueVerdict::from(QueueState::DrainingInBatches)
         });
     }
-    if !limit.is_learned && rhythm.pause_ms() >= thresholds.long_pause_ms() {
+    if limit.basis == LimitBasis::Default && rhythm.pause_ms() >= thresholds.long_pause_ms() {
         return None;
     }
 

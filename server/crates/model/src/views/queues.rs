@@ -13,6 +13,7 @@ use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
 use super::list::{ListPosition, page};
 use super::queue_state::verdict;
 use super::remedies::claim_remedies;
+use crate::judge::findings::{claim_limit, pause_limit};
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
@@ -101,7 +102,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         .claims
         .as_ref()
         .is_some_and(|claims| revision.hides_znodes_below(claims));
-    let usual_claim_ms = revision.usual_holds().usual_claim_ms(path);
+    let usual_claim_ms = revision.lessons().usual_claim_ms(path);
     let findings = revision.findings().at(path);
     let verdict = verdict(revision, path, queue, &findings);
 
@@ -120,6 +121,10 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
         in_rate: flow.and_then(|flow| flow.in_rate),
         out_rate: flow.and_then(|flow| flow.out_rate),
         stalled_since,
+        claim_limit: claim_limit(revision.full(), path, queue)
+            .filter(|_| !has_hidden && !hides_claims),
+        pause_limit: pause_limit(revision.full(), path, queue)
+            .filter(|_| !has_hidden && !hides_claims),
         consumers,
         application: queue.recipe.application.map(str::to_owned),
         protection: super::protection(revision, path, &queue.recipe),

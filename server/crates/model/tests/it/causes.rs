@@ -198,7 +198,7 @@ fn stuck_holder_outranks_a_duplicate_waiter() {
 }
 
 #[test]
-fn disconnected_holder_outranks_its_waiting_thread() {
+fn disconnected_holder_is_reported_for_its_own_waiting_thread() {
     let mut zk = TestTree::default();
     zk.curator("/l", &[1, 1]);
     zk.advance(8);
@@ -209,10 +209,10 @@ fn disconnected_holder_outranks_its_waiting_thread() {
             ..ClientInfo::default()
         };
         let revision = with_report(&zk.revision(), client_report(zk.now(), 1, client));
-        causes(&revision)[0].finding.code()
+        causes(&revision).first().map(|cause| cause.finding.code())
     };
-    assert_eq!(code(true), FindingCode::SelfWait);
-    assert_eq!(code(false), FindingCode::HolderDisconnected);
+    assert_eq!(code(true), None);
+    assert_eq!(code(false), Some(FindingCode::HolderDisconnected));
 }
 
 #[test]
@@ -223,20 +223,6 @@ fn short_wait_is_no_problem() {
     let revision = after(&zk, 15);
     assert_eq!(findings(&revision).len(), 1);
     assert_eq!(causes(&revision), []);
-}
-
-#[test]
-fn moving_line_is_a_long_wait_without_a_fix() {
-    let mut zk = TestTree::default();
-    zk.go("/l", &[1, 2, 3, 4]);
-    let before = zk.revision();
-
-    zk.advance(70);
-    zk.delete(&zk.nth_child("/l", 0));
-    let cause = causes(&zk.after(&before)).remove(0);
-
-    assert_eq!(cause.finding.title(), "Long wait: /l");
-    assert_eq!((cause.harm.level, cause.fix), (HarmLevel::Critical, None));
 }
 
 #[test]
@@ -313,7 +299,5 @@ fn lock_that_changes_hands_has_no_blocker() {
 
     // The others still wait too long, but not because of the new holder.
     zk.delete(&zk.nth_child("/l", 0));
-    let moving = causes(&zk.after(&stuck)).remove(0);
-    assert_eq!(moving.finding.code(), FindingCode::WaitingLong);
-    assert_eq!(moving.blockers, []);
+    assert_eq!(causes(&zk.after(&stuck)), []);
 }

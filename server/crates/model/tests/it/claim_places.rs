@@ -89,8 +89,8 @@ fn three_items_show_the_place_which_outlasts_a_restart() {
             scene.create("/a/b", count, 7);
             assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
 
-            let saved = scene.now.usual_holds().clone();
-            scene.now = scene.zk.revision().with_usual_holds(saved, scene.zk.now());
+            let saved = scene.now.lessons().clone();
+            scene.now = scene.zk.revision().with_lessons(saved, scene.zk.now());
             assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
         }
     }

@@ -19,16 +19,11 @@ use crate::test_tree::{TestTree, guid, hex};
 
 #[test]
 fn recorded_trees_have_no_false_findings() {
-    // These recordings show a problem.
-    let expected = [
-        ("curator-5.7-mutex-deadlock", FindingCode::Deadlock),
-        ("curator-5.7-mutex-same-session", FindingCode::SelfWait),
-        (
-            "kazoo-2.11-lock-nonephemeral",
-            FindingCode::PersistentContender,
-        ),
-        ("kazoo-2.11-lock-self-deadlock", FindingCode::SelfWait),
-    ];
+    // A recorded cycle or self-wait is too young to be a problem.
+    let expected = [(
+        "kazoo-2.11-lock-nonephemeral",
+        FindingCode::PersistentContender,
+    )];
 
     for file in Fixture::files() {
         let revision = one_second_later(fixture(&file));
@@ -158,11 +153,7 @@ fn long_wait_is_reported_except_in_elections() {
 fn leaked_kazoo_contender_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/two", &[1, 1]);
-    assert_eq!(
-        expect_finding(&zk.revision(), FindingCode::SelfWait).severity,
-        Severity::Warn
-    );
-    assert_eq!(find(&zk.revision(), FindingCode::LeakedContender), None);
+    assert_eq!(findings(&zk.revision()), []);
 
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/leak/{}__lock__0000000000", hex(5)), 1);
@@ -171,7 +162,6 @@ fn leaked_kazoo_contender_is_reported() {
         expect_finding(&zk.revision(), FindingCode::LeakedContender).severity,
         Severity::Critical
     );
-    assert_eq!(find(&zk.revision(), FindingCode::SelfWait), None);
 
     let mut zk = TestTree::default();
     zk.ephemeral(&format!("/wait/{}__lock__0000000000", hex(1)), 1);
@@ -700,8 +690,9 @@ fn working_semaphore_is_not_wedged() {
 #[test]
 fn counts_include_findings_of_all_codes() {
     let mut zk = TestTree::default();
-    zk.kazoo("/a", &[1, 1]);
-    zk.kazoo("/b", &[2, 2]);
+    for (lock, number) in [("a", 0), ("a", 1), ("b", 0), ("b", 1)] {
+        zk.ephemeral(&format!("/{lock}/{}__lock__{number:010}", hex(5)), 1);
+    }
 
     let list = finding_list(&zk.revision(), Some(FindingCode::ZxidWentBack), 9);
     assert_eq!(

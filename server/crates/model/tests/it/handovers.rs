@@ -14,7 +14,7 @@ use crate::test_tree::{TestTree, hex};
 
 type Verdict = (FindingCode, Severity);
 
-const OVERDUE: Verdict = (FindingCode::OverdueHold, Severity::Warn);
+const OVERDUE: Verdict = (FindingCode::HeldLong, Severity::Warn);
 const STUCK: Verdict = (FindingCode::HeldLong, Severity::Critical);
 
 /// A tree whose every change the console sees.
@@ -98,7 +98,7 @@ impl Scene {
         let first = Revision::first(info(ClusterStatus::Scanning), at);
         self.now = self
             .zk
-            .after(&first.with_usual_holds(self.now.usual_holds().clone(), at));
+            .after(&first.with_lessons(self.now.lessons().clone(), at));
     }
 }
 
@@ -112,6 +112,13 @@ fn numbered_lock_is_found_by_any_name() {
         "/invoice/lock-#",
         "/invoice/write-#",
     ] {
+        // Without a lock's name it is a guess. `write-` is the name in ZooKeeper's recipe for shared locks.
+        let stuck = if form.contains("lock") || form.contains("write") {
+            STUCK
+        } else {
+            OVERDUE
+        };
+
         let mut scene = Scene::new();
         scene.take_turns(form, &[1, 2, 3], 13);
         let [holder, ..] = [2, 3, 1].map(|session| scene.create(form, session));
@@ -122,11 +129,11 @@ fn numbered_lock_is_found_by_any_name() {
             [(FindingCode::HeldLong, Severity::Warn)],
             "{form}"
         );
-        assert_eq!(scene.verdicts_after(30), [STUCK], "{form}");
+        assert_eq!(scene.verdicts_after(30), [stuck], "{form}");
         assert_same_views(&scene.now, &recorded_znodes(&scene.now), form);
 
         scene.restart();
-        assert_eq!(scene.verdicts(), [STUCK], "{form}");
+        assert_eq!(scene.verdicts_after(5), [stuck], "{form}");
 
         let plan = try_plan(&scene.now, &Action::Release(target(&scene.now, &holder))).unwrap();
         assert!(codes(&plan.warnings).contains(&"observed_lock"), "{form}");
@@ -196,26 +203,6 @@ fn held_siblings_are_no_group() {
             .map(|lock| lock.path)
             .eq(held)
     );
-}
-
-#[test]
-fn limit_follows_ordinary_holds_but_not_incidents() {
-    let mut scene = Scene::new();
-    scene.take_turns("/job", &[1, 2], 8);
-    scene.hold("/job", 3, 40);
-    scene.take_turns("/job", &[1, 2], 40);
-
-    for _ in 0..3 {
-        scene.create("/job", 3);
-        assert_eq!(scene.verdicts_after(119), []);
-        assert_eq!(scene.verdicts_after(1), [OVERDUE]);
-        scene.wait(600);
-        scene.delete("/job");
-    }
-
-    (0..8).for_each(|turn| scene.hold("/job", 1 + turn % 2, 200));
-    scene.create("/job", 3);
-    assert_eq!(scene.verdicts_after(200), [], "the new normal");
 }
 
 #[test]
@@ -321,7 +308,7 @@ fn hung_kazoo_lock(turns: usize) -> (Scene, String) {
 
 #[test]
 fn attempts_without_a_wait_stay_a_warning() {
-    const WARNING: Verdict = (FindingCode::ContendersGiveUp, Severity::Warn);
+    const WARNING: Verdict = (FindingCode::HeldLong, Severity::Warn);
     let (mut scene, form) = hung_kazoo_lock(12);
 
     for minute in 0..20 {
@@ -348,7 +335,7 @@ fn timeouts_of_a_possible_standby_stay_a_warning() {
 
     let between = scene.verdicts();
     scene.create(&form, 2);
-    assert_eq!(between, [(FindingCode::ContendersGiveUp, Severity::Warn)]);
+    assert_eq!(between, [(FindingCode::HeldLong, Severity::Warn)]);
     assert_eq!(scene.verdicts_after(2), between);
 }
 
@@ -356,7 +343,7 @@ mod heavy {
     use super::*;
 
     #[test]
-    fn timeouts_are_as_severe_as_a_patient_waiter() {
+    fn recurring_timeouts_are_as_severe_as_a_patient_waiter() {
         for (timeout_s, pause_s) in [(1, 5), (3, 200), (45, 10), (150, 60)] {
             let (mut patient, form) = hung_kazoo_lock(12);
             let (mut scene, _) = hung_kazoo_lock(12);
@@ -369,11 +356,17 @@ mod heavy {
                     phase if phase == timeout_s => scene.delete(&waiter),
                     _ => scene.wait(1),
                 }
-                assert_eq!(
-                    scene.verdicts(),
-                    patient.verdicts_after(1),
-                    "{timeout_s} s, at {second} s"
-                );
+
+                let expected = patient.verdicts_after(1);
+                if (timeout_s..=timeout_s + pause_s).contains(&second) {
+                    let is_back = second == timeout_s + pause_s;
+                    assert!(
+                        is_back || scene.verdicts().is_empty(),
+                        "one timeout counts at {second} s"
+                    );
+                } else {
+                    assert_eq!(scene.verdicts(), expected, "{timeout_s} s, at {second} s");
+                }
             }
 
             assert_eq!(scene.verdicts(), [STUCK]);

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zooscope_model::{RecentHolds, Record, Revision, Tree, views};
+use zooscope_model::{Record, Revision, Tree, views};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{ClusterStatus, FindingCode, Severity, Stat, Timestamp, Zxid};
 
@@ -382,15 +382,13 @@ fn long_holds_that_the_console_saw_outrank_the_counters() {
     let first = lock.first_look(Library::Kazoo);
     assert_eq!(verdicts(&first), [STUCK]);
 
-    let long_holds = RecentHolds {
-        longest_ms: [0; 2],
-        known_since: None,
-        role: None,
-        at: first.at,
-        durations_ms: vec![3_600_000; 5],
-    };
+    let lessons = serde_json::json!({"hold": {"recent_ms": vec![3_600_000; 5]}});
+    let long_holds = serde_json::from_value(lessons).unwrap();
     let known = [(at(PATH), long_holds)].into_iter().collect();
-    assert_eq!(verdicts(&first.with_usual_holds(known, first.at)), [UNSURE]);
+    let restarted = first.with_lessons(known, first.at);
+    assert_eq!(verdicts(&restarted), [], "it may have waited until now");
+    let later = restarted.tick(Timestamp(lock.now + 70 * SECOND)).unwrap();
+    assert_eq!(verdicts(&later), [UNSURE]);
 
     let tree = lock.leave(0).tree(Library::Kazoo);
     let handed_over = first.next(tree, info(ClusterStatus::Live), first.at);

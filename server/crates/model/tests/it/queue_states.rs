@@ -132,8 +132,9 @@ impl Run {
     }
 
     fn restart_console(&mut self) {
-        let saved = self.now.usual_holds().clone();
-        self.now = self.zk.revision().with_usual_holds(saved, self.zk.now());
+        let saved = self.now.lessons().clone();
+        self.now = self.zk.revision().with_lessons(saved, self.zk.now());
+        self.had_finding = false;
     }
 
     fn queue(&self) -> Queue {
@@ -190,18 +191,6 @@ fn hung_claim_stays_a_warning_while_others_keep_up() {
 }
 
 #[test]
-fn slow_claim_is_overdue_after_three_times_the_longest() {
-    let mut run = Run::new(LOCKING);
-    run.work(1, 120);
-    run.work(20, 2);
-    run.claim();
-    run.wait(359);
-    run.assert_always_healthy();
-    run.wait(1);
-    run.assert(Stuck, Some(Warn));
-}
-
-#[test]
 fn end_of_a_hung_claim_is_no_stop() {
     let mut run = Run::new(LOCKING);
     run.work(40, 2);
@@ -225,16 +214,18 @@ fn return_of_a_hung_item_is_critical_only_if_nobody_takes_it() {
 }
 
 #[test]
-fn usual_claim_ignores_incidents_and_outlasts_a_restart() {
+fn ordinary_claim_outlasts_a_restart() {
     let mut run = Run::new(LOCKING);
-    for incident_s in [400, 100] {
-        run.work(1, incident_s);
+    for claim_s in [400, 100] {
+        run.work(1, claim_s);
         run.work(10, 2);
     }
 
     run.restart_console();
     run.claim();
-    run.wait(30);
+    run.wait(199);
+    assert!(!run.had_finding);
+    run.wait(1);
     run.assert(Stuck, Some(Warn));
 }
 
@@ -272,15 +263,17 @@ fn stop_of_a_busy_queue_warns_and_becomes_critical() {
 }
 
 #[test]
-fn usual_pause_ignores_incidents_and_outlasts_a_restart() {
+fn ordinary_pause_outlasts_a_restart() {
     let mut run = Run::busy(PLAIN);
-    for incident_s in [100, 400, 60] {
-        run.wait(incident_s);
+    for pause_s in [100, 400, 60] {
+        run.wait(pause_s);
         run.flow(20, 1, 1);
     }
 
     run.restart_console();
-    run.wait(31);
+    run.wait(195);
+    assert!(!run.had_finding);
+    run.wait(10);
     run.assert(Stopped, Some(Warn));
 }
 
@@ -340,11 +333,11 @@ fn purged_log_stays_an_info() {
 
 #[test]
 fn pause_on_a_timer_becomes_usual() {
-    for (mut run, pause_s) in [(Run::busy(PLAIN), 90), (Run::new(PLAIN), 900)] {
+    for (mut run, pause_s, alarms) in [(Run::busy(PLAIN), 90, 2), (Run::new(PLAIN), 900, 3)] {
         for round in 0..5 {
             run.flow(20, 1, 1);
             run.wait(pause_s);
-            if round < 3 {
+            if round < alarms {
                 run.assert(Stopped, Some(Warn));
             } else {
                 run.assert(DrainingInBatches, None);

@@ -224,7 +224,7 @@ fn kazoo_self_wait_is_not_a_deadlock() {
         "kazoo.Lock",
     );
     let [lock] = all_locks(&recorded.revision).try_into().unwrap();
-    assert_eq!(lock.findings[0].code(), FindingCode::SelfWait);
+    assert_eq!(lock.findings, []);
     assert_eq!(views::deadlocks(&recorded.revision), []);
 }
 

@@ -49,7 +49,7 @@ pub(crate) fn rebuild(live: &Revision, znodes: &Znodes) -> Revision {
     let moment = RecordedMoment {
         declarations,
         znodes: znodes.clone(),
-        usual_holds: live.usual_holds().clone(),
+        lessons: live.lessons().clone(),
         ..RecordedMoment::default()
     };
     Revision::recorded(live.info.clone(), live.at, moment)

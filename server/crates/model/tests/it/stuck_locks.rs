@@ -33,8 +33,7 @@ fn lock_that_turns_clients_away_is_reported() {
     let mut zk = TestTree::default();
     zk.kazoo("/wanted", &[1]);
     zk.kazoo("/quiet", &[1]);
-    let severity =
-        |now: &Revision| find(now, FindingCode::ContendersGiveUp).map(|found| found.severity);
+    let severity = |now: &Revision| find(now, FindingCode::HeldLong).map(|found| found.severity);
 
     let now = zk.revision();
     let now = try_lock(&mut zk, now, "/wanted", 50);
@@ -46,7 +45,7 @@ fn lock_that_turns_clients_away_is_reported() {
     assert_eq!(severity(&now), Some(Severity::Warn));
     let holder = zk.nth_child("/wanted", 0);
     assert_eq!(
-        expect_finding(&now, FindingCode::ContendersGiveUp).members,
+        expect_finding(&now, FindingCode::HeldLong).members,
         [at(&holder)]
     );
     assert_same_views(&now, &recorded_znodes(&now), "turned away");
@@ -73,15 +72,11 @@ fn short_turns_are_not_failed_attempts() {
     let mut now = zk.revision();
     for directory in ["/readers", "/free-__lock__"] {
         now = try_lock(&mut zk, now, directory, 100);
-        assert_eq!(
-            find(&now, FindingCode::ContendersGiveUp),
-            None,
-            "{directory}"
-        );
+        assert_eq!(find(&now, FindingCode::HeldLong), None, "{directory}");
     }
 
     let now = try_lock(&mut zk, now, "/full-__lock__", 100);
-    let finding = expect_finding(&now, FindingCode::ContendersGiveUp);
+    let finding = expect_finding(&now, FindingCode::HeldLong);
     assert_eq!(finding.about.path(), Some(&at("/full")));
 }
 

@@ -240,9 +240,9 @@ fn holder_that_takes_the_usual_time_is_not_blamed() {
     run.join("/locks/report", KAZOO, 1);
     run.join("/locks/report", KAZOO, 2);
     run.wait(35);
-    assert_eq!(run.verdicts(), [(FindingCode::WaitingLong, Severity::Warn)]);
+    assert_eq!(run.verdicts(), [(FindingCode::HeldLong, Severity::Info)]);
 
-    run.wait(60);
+    run.wait(80);
     assert_eq!(run.verdicts(), [STUCK]);
 }
 
@@ -454,7 +454,7 @@ fn first_deadlock_is_critical_and_offers_marks() {
     for (path, session) in [("/a", 1), ("/b", 2), ("/a", 2), ("/b", 1)] {
         run.join(path, KAZOO, session);
     }
-    run.wait(2);
+    run.wait(30);
 
     assert_eq!(
         run.verdicts(),
@@ -528,7 +528,7 @@ fn fix_of_a_deadlock_prefers_a_certain_lock() {
         for (path, session) in [("/a", 1), ("/b", 2), ("/a", 2), ("/b", 1), ("/a", 3)] {
             run.join(path, KAZOO, session);
         }
-        run.wait(2);
+        run.wait(30);
 
         assert_eq!(run.causes().remove(0).fix.unwrap().path, at(victim));
         assert_contains(&run.sentence(), reason);
@@ -579,57 +579,26 @@ fn waiter_may_have_the_limit_from_before_an_edit() {
     }
 }
 
-const SELF_WAIT: (FindingCode, Severity) = (FindingCode::SelfWait, Severity::Warn);
-
 #[test]
-fn semaphore_waits_for_itself_only_if_all_holders_wait() {
+fn semaphore_whose_holders_wait_for_more_leases_is_held_too_long() {
     const LEASE: Prefix = |object| format!("_c_{}-lease-", guid(object));
 
-    for (waiters, is_stuck) in [([1, 2], true), ([1, 3], false)] {
-        let mut kazoo = Run::new();
-        kazoo.change(|zk| zk.semaphore("/s", &[1, 2], &waiters));
+    let mut kazoo = Run::new();
+    kazoo.change(|zk| zk.semaphore("/s", &[1, 2], &[1, 2]));
 
-        let mut curator = Run::new();
-        curator.join("/s/leases", LEASE, 1);
-        curator.join("/s/leases", LEASE, 2);
-        curator.change(|zk| zk.curator("/s/locks", &waiters));
-        curator.join("/s/leases", LEASE, 1);
+    let mut curator = Run::new();
+    curator.join("/s/leases", LEASE, 1);
+    curator.join("/s/leases", LEASE, 2);
+    curator.change(|zk| zk.curator("/s/locks", &[1, 2]));
+    curator.join("/s/leases", LEASE, 1);
 
-        for mut run in [kazoo, curator] {
-            run.wait(29);
-            assert_eq!(find(&run.now, FindingCode::SelfWait), None);
-            run.wait(1);
-            assert_eq!(run.verdicts() == [SELF_WAIT], is_stuck);
-        }
-    }
-}
-
-#[test]
-fn threads_that_pass_leases_on_are_no_self_wait() {
-    let waits = |run: &Run| find(&run.now, FindingCode::SelfWait).is_some();
-    let replace_lease = |run: &mut Run, index: usize, object: u32| {
-        run.leave(&run.zk.nth_child("/s", index));
-        run.put(&format!("/s/{}", hex(object)), 1, "");
-    };
-
-    // The first lease stays, and the second changes hands.
-    let mut run = Run::new();
-    run.change(|zk| zk.semaphore("/s", &[1, 1], &[1]));
-    for object in 100..105 {
-        replace_lease(&mut run, 1, object);
+    for mut run in [kazoo, curator] {
         run.wait(20);
-        assert!(!waits(&run));
+        assert_eq!(run.verdicts(), []);
+        run.wait(10);
+        assert_eq!(run.verdicts(), [(FindingCode::HeldLong, Severity::Warn)]);
+        assert_contains(&run.sentence(), "own session");
     }
-
-    // A hold usually takes about 40 seconds.
-    for object in 105..112 {
-        replace_lease(&mut run, 0, object);
-        run.wait(40);
-    }
-    run.wait(35);
-    assert!(!waits(&run));
-    run.wait(15);
-    assert!(waits(&run));
 }
 
 const NO_LEADER: (FindingCode, Severity) = (FindingCode::LeaderExpired, Severity::Warn);

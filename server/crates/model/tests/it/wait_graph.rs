@@ -169,6 +169,7 @@ fn semaphore_with_all_holders_stuck_is_deadlock() {
     let mut zk = TestTree::default();
     zk.semaphore("/s", &[2, 3], &[1]);
     zk.kazoo("/a", &[1, 2, 3]);
+    zk.advance(30);
 
     let [deadlock] = deadlocks(&zk.revision()).try_into().unwrap();
     assert_eq!(sessions_of(&deadlock).len(), 2);
@@ -223,23 +224,12 @@ fn readers_waiting_to_write_are_deadlocked() {
 
     // If one reader is released, the other one still blocks the first writer.
     assert_eq!(deadlock.victim, None);
-    let finding = finding_list(&after_seconds(now, 1), Some(FindingCode::Deadlock), 9)
+    let finding = finding_list(&after_seconds(now, 30), Some(FindingCode::Deadlock), 9)
         .rows
         .remove(0);
     assert_contains(
         &finding.statement.to_string(),
         "Stop the process behind one of the sessions.",
-    );
-
-    let mut released = zk.clone();
-    released.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
-    let stuck = finding_list(&released.revision(), Some(FindingCode::SelfWait), 9)
-        .rows
-        .remove(0);
-    assert_contains(&stuck.statement.to_string(), "behind _c_0000000a");
-    assert_contains(
-        &stuck.statement.to_string(),
-        "of session 0x0000000000000001",
     );
 
     zk.delete(&format!("/l/_c_{}-__READ__0000000001", guid(1)));
@@ -273,7 +263,7 @@ fn semaphore_with_free_lease_blocks_nobody() {
 }
 
 #[test]
-fn deadlock_is_confirmed_after_one_second() {
+fn deadlock_is_confirmed_after_the_warning_time() {
     let mut zk = abba_deadlock();
     let first = zk.revision();
     assert!(!deadlocks(&first)[0].confirmed);
@@ -284,8 +274,8 @@ fn deadlock_is_confirmed_after_one_second() {
     assert!(!deadlocks(&second)[0].confirmed, "it exists for 20 ms");
 
     zk.dir("/elsewhere/too");
-    assert!(!deadlocks(&second.tick(after_millis(999)).unwrap())[0].confirmed);
-    let third = second.next(zk.tree.clone(), first.info.clone(), after_millis(1_000));
+    assert!(!deadlocks(&second.tick(after_millis(29_999)).unwrap())[0].confirmed);
+    let third = second.next(zk.tree.clone(), first.info.clone(), after_millis(30_000));
     assert!(deadlocks(&third)[0].confirmed);
 }
 
@@ -293,7 +283,7 @@ fn deadlock_is_confirmed_after_one_second() {
 fn old_deadlock_is_confirmed_at_once() {
     let mut zk = abba_deadlock();
     let since = zk.now();
-    zk.advance(15);
+    zk.advance(30);
     let first = zk.revision();
     let [deadlock] = deadlocks(&first).try_into().unwrap();
     assert_eq!((deadlock.confirmed, deadlock.since), (true, since));
@@ -310,7 +300,7 @@ fn deadlock_is_confirmed_with_server_clock_ahead() {
     let first = Revision::first(zk.revision().info.clone(), now);
     let first = first.next(zk.tree.clone(), zk.revision().info.clone(), now);
     assert!(!deadlocks(&first)[0].confirmed);
-    assert!(deadlocks(&after_seconds(first, 1))[0].confirmed);
+    assert!(deadlocks(&after_seconds(first, 30))[0].confirmed);
 }
 
 #[test]
@@ -373,9 +363,9 @@ fn deadlock_is_reported_with_victim() {
         "it is not confirmed"
     );
 
-    let second = after_seconds(first, 1);
+    let second = after_seconds(first, 30);
     let [deadlock] = deadlocks(&second).try_into().unwrap();
-    assert!(deadlock.confirmed, "nothing changed for a second");
+    assert!(deadlock.confirmed, "nothing changed for 30 seconds");
 
     let findings = finding_list(&second, Some(FindingCode::Deadlock), 9);
     assert_eq!(findings.rows[0].severity, Severity::Critical);
@@ -401,8 +391,9 @@ fn deadlock_is_reported_with_victim() {
 #[test]
 fn deadlock_of_new_znodes_is_new() {
     let mut zk = abba_deadlock();
+    zk.advance(30);
     let first = zk.revision();
-    assert_eq!(deadlocks(&first).len(), 1);
+    assert!(deadlocks(&first)[0].confirmed);
 
     zk.delete(&zk.nth_child("/l/b", 1));
     zk.ephemeral(&format!("/l/b/{}__lock__0000000009", hex(99)), 1);
@@ -411,8 +402,7 @@ fn deadlock_of_new_znodes_is_new() {
         !deadlocks(&second)[0].confirmed,
         "session 1 has a new contender"
     );
-    zk.dir("/elsewhere");
-    assert!(deadlocks(&zk.after(&second))[0].confirmed);
+    assert!(deadlocks(&after_seconds(second, 30))[0].confirmed);
 }
 
 #[test]

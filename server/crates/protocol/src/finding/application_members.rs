@@ -28,7 +28,7 @@ fact!(
 impl FindingType for NoLeader {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -40,7 +40,7 @@ impl FindingType for NoLeader {
     const MEANING: &str = "\
         An application has live members, but none of them has been the leader for at least 30 \
         seconds (by default). Check whether the work that needs a leader has stopped. To change \
-        the limit, set the second value of `thresholds.waiting_s`.";
+        the limit, set the first value of `thresholds.outage_s`.";
     const FIX: &str = "\
         Check the members' logs to see why none is taking over. The problem's description says what \
         is known about this application. Do not create or delete its znodes by hand.";
@@ -107,7 +107,7 @@ fact!(
 impl FindingType for PublishedLeaderDiffers {
     const PROFILE: Profile = Profile {
         role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -120,7 +120,7 @@ impl FindingType for PublishedLeaderDiffers {
         Applications such as Solr and Flink publish their leader in a znode. For at least 30 \
         seconds (by default), that znode has belonged to a session other than the election's \
         first candidate. The old leader may still be running, and the new one may be unable to \
-        take over. To change the limit, set the second value of `thresholds.waiting_s`.";
+        take over. To change the limit, set the first value of `thresholds.outage_s`.";
     const FIX: &str = "\
         Find the process behind the published session. The problem's description says what is known \
         about this application. Do not delete candidates: in our runs with Solr and Flink, that did \
@@ -286,7 +286,7 @@ fact!(
 impl FindingType for FailedTakeover {
     const PROFILE: Profile = Profile {
         role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -299,7 +299,7 @@ impl FindingType for FailedTakeover {
         In applications such as HDFS, the winner of the election writes its name into a znode \
         before it starts to lead. For at least 30 seconds (by default), that znode has still \
         named the previous leader, so the winner is not leading. To change the limit, set the \
-        second value of `thresholds.waiting_s`.";
+        first value of `thresholds.outage_s`.";
     const FIX: &str = "\
         Check the log of the candidate that wins the election, and follow the advice for this \
         application in the problem's description. Do not delete the znode that names the previous \
@@ -377,7 +377,7 @@ fact!(
 impl FindingType for PartWithoutLeader {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -542,7 +542,7 @@ fact!(
 impl FindingType for FailedMember {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -554,7 +554,7 @@ impl FindingType for FailedMember {
     const MEANING: &str = "\
         A member of an application such as Patroni has a session, but reports in its znode that \
         its server has failed. It has not recovered for at least 30 seconds (by default). To \
-        change the limit, set the second value of `thresholds.waiting_s`.";
+        change the limit, set the first value of `thresholds.outage_s`.";
     const FIX: &str = "\
         Check the member's log, and follow the advice for this application in the problem's \
         description.";
@@ -702,7 +702,7 @@ fact!(
 impl FindingType for NoProvider {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };

@@ -214,7 +214,7 @@ fact!(
 impl FindingType for DeadMemberHasWork {
     const PROFILE: Profile = Profile {
         role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };

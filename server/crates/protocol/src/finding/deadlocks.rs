@@ -2,9 +2,7 @@
 
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
-use super::examples::{
-    HOLDER, OTHER_SESSION, SINCE, WAITER, client, path, session, unnamed_client,
-};
+use super::examples::{HOLDER, SINCE, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, FixKind, Profile};
 use crate::fact::{Client, FactPath, Wording, counted, fact};
 use crate::summary::{Phrase, Summary};
@@ -35,8 +33,9 @@ impl FindingType for Deadlock {
     };
     const MEANING: &str = "\
         Each of these sessions holds a lock and is waiting for a lock that the next one holds. \
-        None of them can continue until one gives up or ends. The console sees sessions, not \
-        threads: if several threads share a session, the cycle may clear on its own.";
+        None of them can continue until one gives up or ends. Threads that share a session can \
+        look the same for a while, so the same znodes must stand still for longer than each \
+        lock's warning time: at least 30 seconds (by default).";
     const FIX: &str = "\
         Stop the process behind one of the sessions, or release the lock suggested in the wait \
         graph. To prevent deadlocks, make all clients acquire their locks in the same order, or \
@@ -241,120 +240,6 @@ impl Wording for DeadlockAdvice {
         }
     }
 }
-
-fact!(
-    /// A session holds a lock and waits for it.
-    pub struct SelfWait {
-        pub session: SessionId,
-        /// The client of that session, for its name or address.
-        #[serde(default)]
-        pub client: Option<Client>,
-        pub waiter: FactPath,
-        /// The contender of another session that is right before the waiter.
-        pub predecessor: Option<OwnedZnode>,
-        /// Only for a semaphore whose holders all wait for it: since when no lease has changed hands.
-        #[serde(default)]
-        pub leases_unchanged_since: Option<Timestamp>,
-    }
-);
-
-impl FindingType for SelfWait {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
-    const NAMES: Names = Names {
-        singular: "session waiting for itself",
-        plural: "sessions waiting for themselves",
-        label: "waiting for its own session",
-    };
-    const MEANING: &str = "\
-        A session holds a lock and is also waiting for it. This is harmless if two threads share \
-        the session. But a thread that acquires a non-reentrant lock twice will wait forever. A \
-        semaphore of kazoo or Curator is reported if all its holders wait for it, and no lease has \
-        changed hands for 30 seconds (by default) and twice the typical hold time.";
-    const FIX: &str = "\
-        Take a thread dump of the client. If the waiting thread is also the holder, restart the \
-        process and fix the application.";
-
-    fn sentence(&self) -> String {
-        if let Some(since) = self.leases_unchanged_since {
-            return format!(
-                "{} holds a lease and is waiting for another, like every holder of this semaphore. No \
-                 lease has changed hands since {since:#}. Unless another thread returns one, no \
-                 client can continue. Take a thread dump of a holder, and restart it if it is stuck.",
-                Client::text_or_session(self.client.as_ref(), self.session)
-            );
-        }
-
-        let consequence = match &self.predecessor {
-            Some(OwnedZnode { znode, session }) => format!(
-                "It is queued behind {} of session {session}, which is also waiting for this \
-                 lock. Unless another thread releases the lock, neither session can continue. \
-                 Stop one of the two processes.",
-                znode.name()
-            ),
-            None => "Either two threads share this session, or one thread will wait for itself \
-                forever."
-                .to_owned(),
-        };
-
-        format!(
-            "{} holds this lock and is also waiting for it, as {}. {consequence}",
-            Client::text_or_session(self.client.as_ref(), self.session),
-            self.waiter.name()
-        )
-    }
-
-    fn summary(&self) -> impl Into<Summary> {
-        let client = Client::label_or_session(self.client.as_ref(), self.session);
-        format!("{client} holds this lock and is also waiting for it.")
-    }
-
-    fn past(&self) -> Past {
-        let client = Client::label_or_session(self.client.as_ref(), self.session);
-        Past::brief(format!("{client} held this lock and also waited for it."))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        Some(Client::label_or_session(self.client.as_ref(), self.session))
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
-    }
-
-    #[cfg(test)]
-    fn examples() -> Vec<Self> {
-        let example = |predecessor| Self {
-            session: session(),
-            client: Some(client()),
-            waiter: path(WAITER),
-            predecessor,
-            leases_unchanged_since: None,
-        };
-        let predecessor = OwnedZnode {
-            znode: path("locks/pay/lock-0000000008"),
-            session: OTHER_SESSION,
-        };
-
-        let semaphore = Self {
-            leases_unchanged_since: Some(SINCE),
-            ..example(None)
-        };
-        vec![example(None), example(Some(predecessor)), semaphore]
-    }
-}
-
-fact!(
-    /// An ephemeral znode.
-    pub struct OwnedZnode {
-        pub znode: FactPath,
-        pub session: SessionId,
-    }
-);
 
 fact!(
     /// One `Lock` object of kazoo has created two contenders (kazoo#732).

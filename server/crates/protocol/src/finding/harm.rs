@@ -49,7 +49,7 @@ impl HarmLevel {
     pub fn at_severity(finding: &Finding, severity: Severity) -> Self {
         match (finding.profile().role, severity) {
             (FindingRole::Outage, Severity::Critical) => Self::EnsembleDown,
-            (FindingRole::Deadlock, _) => Self::Deadlock,
+            (FindingRole::Deadlock, Severity::Critical) => Self::Deadlock,
             (_, Severity::Critical) => Self::Critical,
             (_, Severity::Warn) => Self::Warn,
             (_, Severity::Info) => Self::Info,

@@ -537,9 +537,9 @@ impl FindingType for TwoLibraries {
         label: "two libraries",
     };
     const MEANING: &str = "\
-        Clients are using the same lock through two different libraries. One library may ignore \
-        the other's znodes, so two clients can hold the lock at once. The problem is critical if \
-        ZooKeeper's watches show that this is happening.";
+        Clients are using the same lock through two different libraries, or two recipes of one. \
+        One may ignore the other's znodes, so two clients can hold the lock at once. The problem \
+        is critical if ZooKeeper's watches or the znodes show that this is happening.";
     const FIX: &str = "\
         If both clients hold the lock, stop one of the applications, and do not delete either \
         znode. Then switch to a single library, or configure each to recognise the other's znodes \
@@ -556,6 +556,10 @@ impl FindingType for TwoLibraries {
             Exclusion::BothHold => format!(
                 "Both hold it: {first} queued first, but ZooKeeper's watches show that {second} \
                  is not waiting for anyone. Stop one of the two applications."
+            ),
+            Exclusion::MutexAndSemaphore => format!(
+                "Both hold it: {first} with Curator's mutex, and {second} with its semaphore. These \
+                 ignore each other. Stop one of the two applications."
             ),
             Exclusion::Unknown => format!(
                 "Both may hold it: {first} queued first, and no watch shows that {second} is \
@@ -604,6 +608,7 @@ impl FindingType for TwoLibraries {
         vec![
             example(Exclusion::Waits),
             example(Exclusion::BothHold),
+            example(Exclusion::MutexAndSemaphore),
             example(Exclusion::Unknown),
         ]
     }
@@ -625,6 +630,8 @@ fact!(
         Waits,
         /// Two successive reports of its server show that it watches no other contender.
         BothHold,
+        /// The first holds Curator's mutex, and the second a lease of its semaphore.
+        MutexAndSemaphore,
         Unknown,
     }
 );
@@ -640,7 +647,7 @@ fact!(
 impl FindingType for LeaderExpired {
     const PROFILE: Profile = Profile {
         role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Waiting),
+        evidence: Evidence::Changes(Threshold::Outage),
         fix: None,
         figure: None,
     };
@@ -652,8 +659,8 @@ impl FindingType for LeaderExpired {
     const MEANING: &str = "\
         The session of an election's last candidate expired at least 30 seconds ago (by default), \
         and no candidate has joined since. This is reported for at most an hour, because the \
-        application may be gone for good. To change the delay, set the second value of \
-        `thresholds.waiting_s`.";
+        application may be gone for good. To change the delay, set the first value of \
+        `thresholds.outage_s`.";
     const FIX: &str = "\
         Check the candidates' processes. Restart them even if they are running, because some \
         clients reconnect but never join the election again.";

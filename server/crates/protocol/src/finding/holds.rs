@@ -5,7 +5,7 @@ use serde::{Deserialize, Serialize};
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{SINCE, client, path};
-use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile, Threshold};
+use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile};
 use crate::Timestamp;
 use crate::duration::{Bound, Elapsed, format_duration, format_usual_hold};
 use crate::fact::{Client, FactPath, counted, fact};
@@ -14,7 +14,7 @@ use crate::redact::nothing_to_redact;
 use crate::summary::{Phrase, Summary};
 
 fact!(
-    /// A lock with waiters has had one holder for longer than the threshold.
+    /// A hold has lasted long, while other clients want the lock or may want it.
     pub struct HeldLong {
         pub hold: LongHold,
     }
@@ -33,36 +33,53 @@ impl FindingType for HeldLong {
         label: "held too long",
     };
     const MEANING: &str = "\
-        One client is holding a lock while others wait. It has held the lock for at least 1 \
-        minute or blocked another client for at least 30 seconds (by default). If the lock has a \
-        typical hold time, this hold is at least twice as long. The holder is hung or slow, or \
-        has forgotten to release the lock. The hold is at least as severe as the longest wait \
-        behind it. Clients that wait for a second or more and then give up count as waiters \
-        until the hold ends, or until none has tried for an hour. To change the limits, set `thresholds.held_s` and \
-        `thresholds.waiting_s`.";
+        A holder is hung or slow, or has forgotten to release its lock. This is a warning when \
+        the hold has taken twice its ordinary time and has blocked a client for 30 seconds (by \
+        default), and critical after three times and 1 minute. Before that it is an info. \
+        Clients that give up count while they keep trying. It is never critical if they do not \
+        wait or cannot be seen, or if the lock is a guess. The lock's page shows its limit. To \
+        change the minimum, set `thresholds.waiting_s` and `thresholds.held_s`.";
     const FIX: &str = "\
         Check the holder's process, and stop it if it is hung. Release the lock only if you cannot \
         stop it, because the holder may keep running.";
 
     fn sentence(&self) -> String {
         let hold = &self.hold;
+        let holders = format!("{} {}", hold.holders(), hold.verb());
+        let lock = hold.lock.text();
+
+        let first = match hold.demand {
+            _ if hold.is_blocking() => format!("{holders} blocking {} on {lock}.", hold.waiters()),
+            Demand::Waiters => {
+                format!("{holders} holding {lock}, with {} in line.", hold.waiters())
+            }
+            Demand::Attempts | Demand::Unknown => format!("{holders} holding {lock}."),
+        };
         let timeouts = match hold.has_timeouts {
             true => " Clients have waited and given up, so the line may be empty.",
             false => "",
         };
-
         format!(
-            "{} {} blocking {} on {}. {}{timeouts}",
-            hold.holders(),
-            hold.verb(),
-            hold.waiters(),
-            hold.lock.text(),
-            hold.start_sentences()
+            "{first} {}{timeouts}{}",
+            hold.start_sentences(),
+            hold.remarks()
         )
     }
 
     fn summary(&self) -> impl Into<Summary> {
         let hold = &self.hold;
+        let mut detail = hold.detail();
+        detail.extend(hold.short_remark().map(Phrase::from));
+
+        if !hold.is_blocking() {
+            let words = match hold.ordinary_ms {
+                Some(_) => " is holding a lock as usual",
+                None => " is holding a lock unusually long",
+            };
+            let headline = vec![Phrase::Blocker(hold.holder.label()), words.into()];
+            return Summary { headline, detail };
+        }
+
         let others = match hold.other_holders {
             0 => String::new(),
             count => format!(" and {}", counted(count, "other")),
@@ -79,11 +96,17 @@ impl FindingType for HeldLong {
             Phrase::WaiterCount(hold.waiter_count),
             clients.into(),
         ];
-        let detail = hold.detail();
         Summary { headline, detail }
     }
 
     fn past(&self) -> Past {
+        if !self.hold.is_blocking() {
+            return Past::brief(format!(
+                "{} held this lock for a long time.",
+                self.hold.holders()
+            ));
+        }
+
         Past::brief(format!(
             "{} held this lock and blocked {}.",
             self.hold.holders(),
@@ -113,6 +136,24 @@ impl FindingType for HeldLong {
                 other_holders: 2,
                 has_timeouts: true,
                 ..LongHold::example(HoldStart::Acquired, None, 19)
+            },
+            LongHold {
+                demand: Demand::Attempts,
+                doubt: Some(HoldDoubt::Labels),
+                ..LongHold::example(HoldStart::Acquired, None, 0)
+            },
+            LongHold {
+                demand: Demand::Unknown,
+                doubt: Some(HoldDoubt::Guess),
+                ..LongHold::example(HoldStart::Acquired, Some(400), 0)
+            },
+            LongHold {
+                has_own_waiters: true,
+                ..LongHold::example(HoldStart::Oldest, None, 1)
+            },
+            LongHold {
+                ordinary_ms: Some(90_000),
+                ..LongHold::example(HoldStart::Acquired, Some(400), 3)
             },
         ];
 
@@ -154,11 +195,12 @@ impl FindingType for HeldLongOrElection {
         let verb = if hold.waiter_count == 1 { "is" } else { "are" };
 
         format!(
-            "{} holds {}, and {} {verb} waiting. {}",
+            "{} holds {}, and {} {verb} waiting. {}{}",
             hold.holder.label(),
             hold.lock.text(),
             hold.waiters(),
-            hold.start_sentences()
+            hold.start_sentences(),
+            hold.remarks()
         )
     }
 
@@ -174,7 +216,11 @@ impl FindingType for HeldLongOrElection {
             Phrase::Blocker(hold.holder.label()),
             " holds ".into(),
             Phrase::Path(hold.lock.text().to_owned()),
-            ". It may be stuck, or it may be the elected leader.".into(),
+            format!(
+                ". It may be stuck, or it may be the elected leader.{}",
+                hold.short_remark().unwrap_or_default()
+            )
+            .into(),
         ];
         Summary { headline, detail }
     }
@@ -203,84 +249,37 @@ impl FindingType for HeldLongOrElection {
     }
 }
 
-fact!(
-    /// A lock whose waiters create no znodes has had one holder for much longer than usual.
-    pub struct OverdueHold {
-        pub hold: LongHold,
-        /// The longest ordinary hold. `null` if too few were recorded.
-        pub longest_ms: Option<u32>,
-    }
-);
+/// How the console knows that other clients want a lock.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Demand {
+    /// They wait in line, or have waited and given up.
+    #[default]
+    Waiters,
+    /// They try it and give up at once. Only the counters of its directory show them.
+    Attempts,
+    /// It does not: waiters of a lock of one znode leave no trace.
+    Unknown,
+}
 
-impl FindingType for OverdueHold {
-    const PROFILE: Profile = HeldLong::PROFILE;
+/// Why a long hold may block nobody. It is then at most a warning, and no release is proposed.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum HoldDoubt {
+    /// Only the behaviour of the clients suggests a lock: no library, name or declaration.
+    Guess,
+    /// The contenders have different labels, which may stand for different resources.
+    Labels,
+}
 
-    const NAMES: Names = Names {
-        singular: "lock held unusually long",
-        plural: "locks held unusually long",
-        label: "held unusually long",
-    };
-
-    const MEANING: &str = "\
-        A lock that is one znode has been held for at least 30 seconds (by default), and three \
-        times as long as its longest ordinary hold. If the console has seen too few holds of a \
-        declared lock, the limit is 5 minutes. Clients that wait for such a lock leave no trace, so \
-        nobody may be waiting, and this problem is never critical. To change the limits, set \
-        `thresholds.waiting_s` and `thresholds.held_s`.";
-
-    const FIX: &str = HeldLong::FIX;
-
-    fn sentence(&self) -> String {
-        let hold = &self.hold;
-        let longest = self.longest_ms.map(|ms| {
-            format!(
-                " The longest ordinary one took {}.",
-                format_duration(ms.into())
-            )
-        });
-
-        format!(
-            "{} is holding {} unusually long. {}{} Its waiters cannot be seen, so nobody may be waiting.",
-            hold.holder.label(),
-            hold.lock.text(),
-            hold.start_sentences(),
-            longest.unwrap_or_default()
-        )
-    }
-
-    fn summary(&self) -> impl Into<Summary> {
-        let headline = vec![
-            Phrase::Blocker(self.hold.holder.label()),
-            " is holding a lock unusually long".into(),
-        ];
-
-        let mut detail = self.hold.detail();
-        detail.push(" Nobody may be waiting.".into());
-        Summary { headline, detail }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} held this lock unusually long.",
-            self.hold.holder.label()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        Some(self.hold.holder.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        Some(self.hold.since)
-    }
-
-    #[cfg(test)]
-    fn examples() -> Vec<Self> {
-        let example = |longest_ms: Option<u32>| Self {
-            hold: LongHold::example(HoldStart::Acquired, longest_ms.and(Some(400)), 0),
-            longest_ms,
-        };
-        vec![example(Some(4_000)), example(None)]
+impl HoldDoubt {
+    pub fn sentence(self) -> &'static str {
+        match self {
+            Self::Guess => "That this is a lock is a guess from the behaviour of its clients.",
+            Self::Labels => "The znodes have different labels, so they may be different locks.",
+        }
     }
 }
 
@@ -295,7 +294,7 @@ pub enum HoldStart {
     Queued,
     /// The console found its private znode. It may have acquired the lock earlier.
     Found,
-    /// The holder became the oldest one of a lock that clients can share. It may have acquired the lock earlier.
+    /// The console began to follow this holder of a lock that clients can share. It may have acquired the lock earlier.
     Oldest,
 }
 
@@ -309,7 +308,7 @@ impl HoldStart {
         }
     }
 
-    /// For the first holder, whose hold is measured from when it became the first.
+    /// Of many holders, only the first ones are followed.
     pub fn of_first(kind: LockKind, is_seen: bool, has_stat: bool) -> Self {
         match is_seen && kind.has_shared_holds() {
             true => Self::Oldest,
@@ -328,7 +327,7 @@ impl HoldStart {
     }
 }
 
-nothing_to_redact!(HoldStart);
+nothing_to_redact!(Demand, HoldDoubt, HoldStart);
 
 fact!(
     /// A hold for which others wait.
@@ -352,10 +351,60 @@ fact!(
         /// Whether clients have waited for this holder and given up.
         #[serde(default)]
         pub has_timeouts: bool,
+        #[serde(default)]
+        pub demand: Demand,
+        /// Whether the holder's session is among the waiters.
+        #[serde(default)]
+        pub has_own_waiters: bool,
+        pub doubt: Option<HoldDoubt>,
+        /// The lock's ordinary time, while the hold is within twice that.
+        pub ordinary_ms: Option<u64>,
     }
 );
 
 impl LongHold {
+    fn is_blocking(&self) -> bool {
+        self.demand == Demand::Waiters && self.doubt.is_none() && self.ordinary_ms.is_none()
+    }
+
+    /// Each sentence begins with a space.
+    fn remarks(&self) -> String {
+        let ordinary = self
+            .ordinary_ms
+            .map(|ms| format!("Holds of {} are ordinary here.", format_duration(ms)));
+        let demand = match self.demand {
+            Demand::Waiters => None,
+            Demand::Attempts => Some("Other clients keep trying to acquire it and giving up."),
+            Demand::Unknown => Some("Its waiters cannot be seen, so nobody may be waiting."),
+        };
+        let own = "The holder's own session is waiting, too: another thread, or the holder itself.";
+
+        let remarks = [
+            ordinary.as_deref(),
+            demand,
+            self.has_own_waiters.then_some(own),
+            self.doubt.map(HoldDoubt::sentence),
+        ];
+        remarks
+            .into_iter()
+            .flatten()
+            .flat_map(|remark| [" ", remark])
+            .collect()
+    }
+
+    /// The most important of the remarks, for a summary.
+    fn short_remark(&self) -> Option<&'static str> {
+        match (self.doubt, self.demand) {
+            (Some(HoldDoubt::Guess), _) => Some(" This lock is only a guess."),
+            (Some(HoldDoubt::Labels), _) => Some(" These may be separate locks."),
+            (None, Demand::Attempts) => Some(" Others keep giving up."),
+            (None, Demand::Unknown) => Some(" Its waiters cannot be seen."),
+            (None, Demand::Waiters) => self
+                .has_own_waiters
+                .then_some(" Its own session waits, too."),
+        }
+    }
+
     fn detail(&self) -> Vec<Phrase> {
         let path = Phrase::Path(self.lock.text().to_owned());
         match self.start.time_held(self.since) {
@@ -382,7 +431,7 @@ impl LongHold {
             HoldStart::Acquired => format!("It acquired the lock at {since:#}."),
             HoldStart::Queued => format!("It requested the lock at {since:#}."),
             HoldStart::Found => format!("The console first saw it at {since:#}."),
-            HoldStart::Oldest => format!("It has been the oldest holder since {since:#}."),
+            HoldStart::Oldest => format!("It has held the lock since at least {since:#}."),
         };
 
         match self.usual() {
@@ -431,6 +480,10 @@ impl LongHold {
             is_usual_estimated: false,
             waiter_count,
             has_timeouts: false,
+            demand: Demand::Waiters,
+            has_own_waiters: false,
+            doubt: None,
+            ordinary_ms: None,
         }
     }
 }
@@ -460,8 +513,9 @@ impl FindingType for WaitingLong {
     };
     const MEANING: &str = "\
         The first client in line has been waiting for a lock for at least 10 seconds (by \
-        default). Either one holder is not releasing the lock, or many clients are taking turns \
-        too slowly. To change the limit, set `thresholds.waiting_s`.";
+        default). While the lock changes hands within its limit, this is only an info, however \
+        long the line is. Otherwise it is as severe as the hold that causes it. To change the \
+        limit, set `thresholds.waiting_s`.";
     const FIX: &str = "\
         Look at the lock's timeline. If one client has held it the whole time, check that process \
         and stop it if it is hung. If the lock keeps changing hands, do less work while holding \
@@ -513,79 +567,6 @@ impl FindingType for WaitingLong {
             waiter: client(),
             since: SINCE,
             is_private: false,
-        }]
-    }
-}
-
-fact!(
-    /// A lock keeps its holder while other clients try to acquire it and give up.
-    pub struct ContendersGiveUp {
-        pub holder: Client,
-        /// When the console saw the first of these attempts.
-        pub since: Timestamp,
-    }
-);
-
-impl FindingType for ContendersGiveUp {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Wait,
-        evidence: Evidence::Changes(Threshold::Held),
-        fix: Some(FixKind::Release),
-        figure: None,
-    };
-    const NAMES: Names = Names {
-        singular: "lock with failed attempts",
-        plural: "locks with failed attempts",
-        label: "others are giving up",
-    };
-    const MEANING: &str = "\
-        One client has held a lock for at least 1 minute (by default) while others tried to \
-        acquire it and gave up, so the lock shows no waiters. This is a warning after 5 minutes, \
-        or at once if the lock is usually held for much less time. It is never critical, because \
-        some applications elect their leader this way. To change the limit, set \
-        `thresholds.held_s`.";
-    const FIX: &str = "\
-        If the holder is hung or has forgotten to release the lock, restart it. If the other \
-        clients are standbys, mark the lock as an election.";
-
-    fn sentence(&self) -> String {
-        let since = self.since;
-        format!(
-            "{} is holding this lock, and other clients have been trying to acquire it and giving \
-             up since {since:#}. They do not stay in line, but their attempts show up in the \
-             directory's counters. If the holder is hung or has forgotten to release the lock, \
-             restart it.",
-            self.holder.label()
-        )
-    }
-
-    fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} is holding this lock. Other clients keep trying to acquire it and giving up.",
-            self.holder.label()
-        )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} held this lock while other clients tried to acquire it and gave up.",
-            self.holder.label()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        Some(self.holder.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        Some(self.since)
-    }
-
-    #[cfg(test)]
-    fn examples() -> Vec<Self> {
-        vec![Self {
-            holder: client(),
-            since: SINCE,
         }]
     }
 }

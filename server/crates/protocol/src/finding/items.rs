@@ -31,11 +31,11 @@ impl FindingType for TakenLong {
         label: "stuck item",
     };
     const MEANING: &str = "\
-        A consumer has had an item for 30 seconds (by default) and three times as long as the \
-        longest ordinary claim. It is slow or hung, or has forgotten the item. Meanwhile, other \
-        consumers skip it. This is critical after a minute if the backlog has grown. Until the \
-        usual time is known, the limit is 5 minutes. To change the limits, set \
-        `thresholds.waiting_s` and `thresholds.taken_s`.";
+        A consumer has had an item for twice the ordinary time, and at least 30 seconds (by \
+        default). It is slow or hung, or has forgotten the item. Meanwhile, other consumers skip \
+        it. If the backlog has grown, this is critical after three times the ordinary time, and \
+        at least a minute. Until five claims are known, it takes at least 5 minutes, and is only \
+        a warning. To change the limits, set `thresholds.waiting_s` and `thresholds.taken_s`.";
     const FIX: &str = "\
         Check the consumer, and stop it if it is hung. You can also return the item to the queue, \
         but if the consumer is still working on it, it will be processed twice. A kazoo consumer \

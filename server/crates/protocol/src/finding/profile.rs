@@ -86,9 +86,9 @@ pub enum Threshold {
     Growing,
     Held,
     LeaderChanges,
+    Outage,
     Queue,
     Returns,
-    Waiting,
     Wedged,
 }
 

@@ -33,11 +33,12 @@ impl FindingType for NoConsumer {
         label: "queue without consumers",
     };
     const MEANING: &str = "\
-        Items are due, but none has left for 30 seconds (by default) and three times the longest \
-        ordinary pause, and there is no sign of a consumer. This is critical after 5 minutes. If \
-        the usual pause is not known yet, it only becomes a warning then. It is informational if \
-        the queue belongs to a known application or was recognised by its shape alone. To change \
-        the limits, set `thresholds.waiting_s` and `thresholds.queue_s`.";
+        Items are due, but none has left for twice the ordinary pause, and at least 30 seconds \
+        (by default), and there is no sign of a consumer. This is critical after three times the \
+        ordinary pause, and at least 5 minutes. Until five pauses are known, it only becomes a \
+        warning then. It is informational if the queue belongs to a known application or was \
+        recognised by its shape alone. To change the limits, set `thresholds.waiting_s` and \
+        `thresholds.queue_s`.";
     const FIX: &str = "\
         Start a consumer, or check its log to see why it is not taking the first item. Restart \
         Curator consumers if the queue was deleted while they ran, or if one died with an item. If the \

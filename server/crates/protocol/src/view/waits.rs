@@ -79,7 +79,7 @@ pub struct Deadlock {
     pub since: crate::Timestamp,
     /// The cycle: each session holds the lock for which the previous one waits.
     pub members: Vec<DeadlockMember>,
-    /// Whether it has lasted a second. A newer one may have ended already, because the mirror lags slightly.
+    /// Whether its znodes have stood still beyond the warning time of each lock. Until then it may be threads that share sessions.
     pub confirmed: bool,
     /// The holder to release. `None` if the console may release none of them.
     pub victim: Option<Victim>,

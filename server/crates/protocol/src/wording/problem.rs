@@ -1,6 +1,8 @@
 //! The titles of problems, and the sentences about their blockers.
 
 use super::counted;
+use crate::FindingCode;
+use crate::Severity;
 use crate::address::host_of;
 use crate::finding::FindingRole;
 use crate::location::AddressSource;
@@ -18,11 +20,19 @@ impl Finding {
         }
     }
 
+    /// The title without its subject, such as `Poison item`.
+    pub fn name(&self) -> String {
+        match self.severity == Severity::Info && self.code() == FindingCode::HeldLong {
+            true => "Long hold".to_owned(),
+            false => self.code().title(),
+        }
+    }
+
     /// The title of the problem that it causes, such as `Poison item: /jobs/mail`. Redact the finding first.
     pub fn title(&self) -> String {
         const MAX_LOCKS: usize = 3;
 
-        let name = self.code().title();
+        let name = self.name();
         let subject = match &self.about {
             FindingScope::Sessions(_) => {
                 let locks = self.deadlocked_locks();

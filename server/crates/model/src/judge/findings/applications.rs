@@ -49,14 +49,11 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
 fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity> {
     let thresholds = &state.thresholds;
     let seconds = observed.first_seen.millis_until(observed.last_seen) / 1_000;
-    let outage = thresholds.waiting.severity(seconds);
-    let outage = outage.filter(|severity| *severity > Severity::Info);
+    let outage = thresholds.outage_severity(seconds);
 
     match observed.symptom.kind {
         // In a failover the old leader's znodes may stay for a moment.
-        SymptomKind::OtherLeader { .. } => {
-            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
-        }
+        SymptomKind::OtherLeader { .. } => outage.min(Some(Severity::Warn)),
         SymptomKind::SecondLeader { .. } => Some(Severity::Critical),
         SymptomKind::NoLeader { grace_seconds, .. } => outage.filter(|_| seconds >= grace_seconds),
         SymptomKind::FailedTakeover { .. }
@@ -78,9 +75,7 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
         SymptomKind::DeadMemberHasWork { .. }
         | SymptomKind::FailedMember { .. }
         | SymptomKind::NoProvider
-        | SymptomKind::PartWithoutLeader { .. } => {
-            (seconds >= thresholds.waiting.warn).then_some(Severity::Warn)
-        }
+        | SymptomKind::PartWithoutLeader { .. } => outage.min(Some(Severity::Warn)),
     }
 }
 

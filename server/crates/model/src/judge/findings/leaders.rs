@@ -12,7 +12,10 @@ pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_expired, lea
 
 fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, vacancy) in &state.observations.vacancies {
-        let is_due = state.seconds_since(vacancy.since) >= state.thresholds.waiting.warn;
+        let is_due = state
+            .thresholds
+            .outage_severity(state.seconds_since(vacancy.since))
+            .is_some();
         if !vacancy.has_expired || !is_due {
             continue;
         }

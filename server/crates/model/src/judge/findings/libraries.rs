@@ -5,10 +5,10 @@ use zooscope_protocol::{Finding, LockMode, Member, MemberState, Severity, ZnodeP
 
 use super::Check;
 use crate::recognize::directory_findings::lock_finding;
-use crate::recognize::holders::SeveralLibraries;
+use crate::recognize::holders::{HolderRule, SeveralLibraries};
 use crate::state::ClusterState;
 
-pub(super) const CHECKS: &[Check] = &[two_libraries];
+pub(super) const CHECKS: &[Check] = &[two_libraries, mutex_and_semaphore];
 
 fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     for path in state.locks_of_several_libraries() {
@@ -40,6 +40,30 @@ fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+fn mutex_and_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
+    let locks = state.catalog.locks.iter();
+    for (path, lock) in locks
+        .filter(|(_, lock)| lock.rule == HolderRule::CuratorSemaphore && lock.counts.held_by > 1)
+    {
+        let holders = state
+            .directory(path)
+            .map(|directory| lock.rule.holders(&directory, 2));
+
+        if let Some([first, second]) = holders.as_deref()
+            && first.mode != LockMode::Lease
+        {
+            let exclusion = Exclusion::MutexAndSemaphore;
+            let fact = TwoLibraries {
+                first: state.client(first),
+                second: state.client(second),
+                exclusion,
+            };
+            let members = vec![first.path.clone(), second.path.clone()];
+            found.push(lock_finding(path, fact, severity(exclusion), members));
+        }
+    }
+}
+
 fn exclusion(state: &ClusterState, lock: &ZnodePath, second: &Member) -> Exclusion {
     let mut unblocked = state.watch_analysis.unblocked_heads(lock);
 
@@ -56,6 +80,6 @@ fn severity(exclusion: Exclusion) -> Severity {
     match exclusion {
         Exclusion::Waits => Severity::Info,
         Exclusion::Unknown => Severity::Warn,
-        Exclusion::BothHold => Severity::Critical,
+        Exclusion::BothHold | Exclusion::MutexAndSemaphore => Severity::Critical,
     }
 }

@@ -6,13 +6,15 @@ use zooscope_protocol::finding::items::{
     TakenLong,
 };
 use zooscope_protocol::finding::queues::{NoConsumer, QueueGrows, StuckHead};
+use zooscope_protocol::limit::TimeLimit;
 use zooscope_protocol::{
     ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
     Timestamp, ZnodePath,
 };
 
 use super::Check;
-use crate::learn::usual_holds::QueueTime;
+use crate::judge::stall::{Past, Stall, Victims};
+use crate::learn::baseline::Measure;
 use crate::learn::{QueueFlow, ReturningItem};
 use crate::recognize::catalog::list_bytes;
 use crate::recognize::members::MemberKind;
@@ -93,7 +95,7 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
     // The entries of a purged log also leave in order, but without a rhythm.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
-        && state.queue_limit(path, QueueTime::Pause).is_learned;
+        && Past::of(state, path, Measure::Pause, state.at).is_known;
 
     match queue.recipe.protection() {
         // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
@@ -130,8 +132,12 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
 
 /// Whether its application is stopped, or has only just started. A Solr node can leave its last message behind (observed with 9.10.1).
 fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
-    let is_new =
-        |member: &&Znode| state.seconds_since(member.stat().ctime) < state.thresholds.waiting.warn;
+    let is_new = |member: &&Znode| {
+        state
+            .thresholds
+            .outage_severity(state.seconds_since(member.stat().ctime))
+            .is_none()
+    };
 
     let applications = &state.catalog.applications;
     let members = applications.possible_consumers(&state.tree, queue);
@@ -146,7 +152,7 @@ fn stopped_since(
 ) -> Option<Timestamp> {
     let flow = state.observations.flow(path)?;
     let since = flow.rhythm.pause?.since;
-    let is_overdue = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
+    let is_overdue = pause_stall(state, path, queue).is_overdue(&state.thresholds);
     if !is_overdue || flow.has_just_moved(queue, &state.tree) {
         return None;
     }
@@ -168,14 +174,64 @@ fn stopped_since(
     (!may_have_consumer).then_some(since)
 }
 
-/// Without a known rhythm, a long claim or pause may be normal for the queue.
-fn can_be_critical(
+fn ceiling(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
+    match stall_severity(state, path, queue) {
+        Severity::Info => Severity::Info,
+        Severity::Warn | Severity::Critical => Severity::Critical,
+    }
+}
+
+/// The present pause, or one that begins now.
+pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Stall {
+    let rhythm = state.observations.flow(path).map(|flow| &flow.rhythm);
+    let since = rhythm
+        .and_then(|rhythm| rhythm.pause)
+        .map_or(state.at, |pause| pause.since);
+
+    Stall {
+        blocker: None,
+        lasted_ms: rhythm.map_or(0, |rhythm| rhythm.pause_ms()),
+        victims: Victims::DueItems,
+        past: Past::of(state, path, Measure::Pause, since),
+        ceiling: ceiling(state, path, queue),
+    }
+}
+
+fn claim_stall(
     state: &ClusterState,
     path: &ZnodePath,
     queue: &DetectedQueue,
-    time: QueueTime,
-) -> bool {
-    stall_severity(state, path, queue) == Severity::Warn && state.queue_limit(path, time).is_learned
+    since: Timestamp,
+) -> Stall {
+    Stall {
+        blocker: None,
+        lasted_ms: since.millis_until(state.at),
+        victims: Victims::Backlog,
+        past: Past::of(state, path, Measure::Claim, since),
+        ceiling: ceiling(state, path, queue).max(Severity::Warn),
+    }
+}
+
+/// `None` if a pause is never a warning.
+pub(crate) fn pause_limit(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+) -> Option<TimeLimit> {
+    let stall = pause_stall(state, path, queue);
+    (queue.kind != QueueKind::DeadLetter && stall.ceiling > Severity::Info)
+        .then(|| stall.limit(&state.thresholds))
+}
+
+/// For the oldest claim, or one that begins now. `None` if the queue has no claims to judge.
+pub(crate) fn claim_limit(
+    state: &ClusterState,
+    path: &ZnodePath,
+    queue: &DetectedQueue,
+) -> Option<TimeLimit> {
+    let since = queue.taken_items.since.unwrap_or(state.at);
+    let has_claims = queue.claims.is_some() && queue.item_kind.item_locks().is_none();
+    has_claims.then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
 }
 
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
@@ -199,21 +255,23 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             .rhythm
             .last_claim
             .is_some_and(|at| at.millis_until(state.at) < state.thresholds.min_overdue_ms());
-        let has_lasted =
-            flow.rhythm.pause_ms() / 1_000 >= state.thresholds.queue && !was_just_claimed;
-        let severity = if has_lasted && can_be_critical(state, path, queue, QueueTime::Pause) {
-            Severity::Critical
-        } else {
-            stall_severity(state, path, queue)
-        };
-        found.push(queue_finding(path, fact, severity, vec![item.path]));
+        let mut stall = pause_stall(state, path, queue);
+        if was_just_claimed {
+            stall.ceiling = stall.ceiling.min(Severity::Warn);
+        }
+
+        if let Some(verdict) = stall.judge(&state.thresholds) {
+            found.push(queue_finding(path, fact, verdict.severity, vec![item.path]));
+        }
     }
 }
 
 fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
         // The next batch may take it.
-        let limit_ms = state.queue_limit(path, QueueTime::Pause).ms;
+        let limit_ms = pause_stall(state, path, queue)
+            .limit(&state.thresholds)
+            .warn_ms;
         let since = flow
             .head_passed_over()
             .filter(|since| since.millis_until(state.at) >= limit_ms)
@@ -246,7 +304,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
         }
 
         // A stalled queue has findings of its own, and items that are not due yet are no backlog.
-        let is_stalled = flow.rhythm.pause_ms() >= state.queue_limit(path, QueueTime::Pause).ms;
+        let is_stalled = pause_stall(state, path, queue).is_overdue(&state.thresholds);
         if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
             continue;
         }
@@ -281,8 +339,14 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        let limit_ms = state.queue_limit(path, QueueTime::Claim).ms;
-        let is_long = |since: Timestamp| since.millis_until(state.at) >= limit_ms;
+        let thresholds = &state.thresholds;
+        let is_long = |since| claim_stall(state, path, queue, since).is_overdue(thresholds);
+        let has_grown = || {
+            state
+                .observations
+                .flow(path)
+                .is_some_and(|flow| flow.has_grown_since_claim(thresholds))
+        };
 
         // All items are examined only if one of them is taken for too long.
         let has_long = queue.taken_items.since.is_some_and(is_long);
@@ -310,36 +374,32 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 consumer: consumer.map(|consumer| state.client(&consumer)),
                 activity,
             };
-            let (fact, severity) = if is_long(stat.ctime) {
-                let usual_ms = state.usual_holds().usual_claim_ms(path);
-                let severity = claim_severity(state, path, queue, stat.ctime);
-                (FindingFact::from(TakenLong { claim, usual_ms }), severity)
-            } else {
-                (
-                    FindingFact::from(ConsumerDisconnected { claim }),
+
+            let mut stall = claim_stall(state, path, queue, stat.ctime);
+            stall.blocker = Some(claim_path.clone());
+            if !has_grown() {
+                stall.ceiling = Severity::Warn;
+            }
+
+            found.push(match stall.judge(thresholds) {
+                Some(verdict) => {
+                    let usual_ms = state.lessons().usual_claim_ms(path);
+                    let members = std::iter::once(item).chain(verdict.blocker).collect();
+                    queue_finding(
+                        path,
+                        TakenLong { claim, usual_ms },
+                        verdict.severity,
+                        members,
+                    )
+                }
+                None => queue_finding(
+                    path,
+                    ConsumerDisconnected { claim },
                     Severity::Info,
-                )
-            };
-
-            found.push(queue_finding(path, fact, severity, vec![item, claim_path]));
+                    vec![item, claim_path],
+                ),
+            });
         }
-    }
-}
-
-fn claim_severity(
-    state: &ClusterState,
-    path: &ZnodePath,
-    queue: &DetectedQueue,
-    since: Timestamp,
-) -> Severity {
-    let flow = state.observations.flow(path);
-    let is_critical = state.seconds_since(since) >= state.thresholds.waiting.critical
-        && can_be_critical(state, path, queue, QueueTime::Claim)
-        && flow.is_some_and(|flow| flow.has_grown_since_claim(&state.thresholds));
-    if is_critical {
-        Severity::Critical
-    } else {
-        Severity::Warn
     }
 }
 

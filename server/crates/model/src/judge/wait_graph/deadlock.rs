@@ -12,6 +12,8 @@ use zooscope_protocol::{Action, Finding, FindingScope, Severity, Timestamp, Zxid
 
 use super::KnownDeadlocks;
 use super::input::{ContendedLock, Contender, DeadlockLink, Shown, WaitInput};
+use crate::judge::holds::JudgedLock;
+use crate::learn::endings::Cycle;
 use crate::plan::{plan, target};
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -21,6 +23,9 @@ pub(super) struct TrackedDeadlock {
     /// Its members have no identities, because these depend on the reader.
     pub(super) deadlock: Deadlock,
     cycle: Vec<CycleStep>,
+    pub(super) znodes: Cycle,
+    /// Whether one of its locks may be none.
+    is_doubtful: bool,
     /// The znodes by which it is recognised in the next revision.
     pub(super) links: Vec<DeadlockLink>,
     /// When it began, by the console's clock.
@@ -77,7 +82,12 @@ impl TrackedDeadlock {
         let evidence = victim.iter().map(|victim| &victim.member).chain(locks);
 
         let scope = FindingScope::Sessions(members.iter().map(|member| member.session).collect());
-        Finding::new(fact, Severity::Critical, scope, evidence.cloned().collect())
+        let severity = if self.is_doubtful {
+            Severity::Warn
+        } else {
+            Severity::Critical
+        };
+        Finding::new(fact, severity, scope, evidence.cloned().collect())
     }
 }
 
@@ -98,12 +108,63 @@ pub(super) fn find(
         components = find_components(input, &stuck);
     }
 
-    let deadlocks = components
-        .into_iter()
-        .filter_map(|component| describe(state, input, &stuck, component.sessions, known));
-    let mut deadlocks: Vec<TrackedDeadlock> = deadlocks.collect();
+    let describe_all = |stuck: &StuckSessions, components: &[Component]| -> Vec<TrackedDeadlock> {
+        let all = components
+            .iter()
+            .map(|component| component.sessions.clone());
+        all.filter_map(|sessions| describe(state, input, stuck, sessions, known))
+            .collect()
+    };
+    let mut deadlocks = describe_all(&stuck, &components);
+
+    // A young cycle may hide an old one among other threads of the same sessions.
+    if deadlocks.iter().any(|tracked| !tracked.deadlock.confirmed) {
+        let mut ignored = stuck.standbys;
+        for index in components.iter().flat_map(|component| &component.locks) {
+            let sessions = young_waits(state, &input.locks[*index]);
+            ignored.extend(sessions.into_iter().map(|session| (*index, session)));
+        }
+
+        let stuck = StuckSessions::of(input, ignored);
+        let mut old = describe_all(&stuck, &find_components(input, &stuck));
+        old.retain(|tracked| tracked.deadlock.confirmed);
+
+        let covered: BTreeSet<_> = old.iter().flat_map(|tracked| &tracked.sessions).collect();
+        deadlocks.retain(|tracked| {
+            !tracked
+                .sessions
+                .iter()
+                .any(|session| covered.contains(session))
+        });
+        deadlocks.extend(old);
+    }
+
     deadlocks.sort_by(|a, b| a.links.cmp(&b.links));
     deadlocks
+}
+
+/// The sessions that have not yet waited for the present holder beyond the lock's warning time.
+fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
+    let Some(judged) = JudgedLock::at(state, &lock.path) else {
+        return BTreeSet::new();
+    };
+    let holder = lock.holders.first().map(|holder| &holder.path);
+    let acquired = judged
+        .tenure_of(holder)
+        .map(|tenure| tenure.since)
+        .unwrap_or_default();
+    let limit_ms = judged.limit(holder).warn_ms;
+
+    let sessions = |min_ms| -> BTreeSet<usize> {
+        let has_waited =
+            |waiter: &&Contender| waiter.since.max(acquired).millis_until(state.at) >= min_ms;
+        lock.waiters
+            .iter()
+            .filter(has_waited)
+            .filter_map(|waiter| waiter.session)
+            .collect()
+    };
+    &sessions(0) - &sessions(limit_ms)
 }
 
 /// Sessions that wait for each other, and the locks between them, as indexes.
@@ -361,10 +422,6 @@ fn describe(
     sessions: Vec<usize>,
     known: &KnownDeadlocks,
 ) -> Option<TrackedDeadlock> {
-    /// A deadlock is confirmed after this time. By then the mirror has seen any release that preceded its newest znode.
-    /// A transaction log has all changes in their order, so it needs no time.
-    const CONFIRMED_AFTER_MS: u64 = 1_000;
-
     let cycle = find_cycle(input, stuck, &sessions)?;
     let waiter = |step: &CycleStep| &input.locks[step.lock].waiters[step.waiter];
     let links = with_held_locks(&cycle).filter_map(|(step, held)| {
@@ -386,18 +443,51 @@ fn describe(
         waits_for: input.locks[step.lock].path.clone(),
     });
 
-    let newest = cycle.iter().map(|step| waiter(step).since).max()?;
+    let holders = with_held_locks(&cycle).filter_map(|(step, held)| {
+        let lock = &input.locks[held];
+        Some((
+            JudgedLock::at(state, &lock.path),
+            holder(lock, step.session)?,
+        ))
+    });
+    let holders: Vec<_> = holders.collect();
+    let judged = || {
+        holders
+            .iter()
+            .filter_map(|(lock, holder)| Some(((*lock)?, Some(&holder.path))))
+    };
+
+    let acquired = judged().filter_map(|(lock, holder)| Some(lock.tenure_of(holder)?.since));
+    let newest = cycle
+        .iter()
+        .map(|step| waiter(step).since)
+        .chain(acquired)
+        .max()?;
     // The clock of the servers may be ahead of the console's.
     let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
+
+    // Threads that share a session form cycles all the time, but their locks keep changing hands.
+    let limit_ms = judged()
+        .map(|(lock, holder)| lock.limit(holder).warn_ms)
+        .max();
     let deadlock = Deadlock {
         since: newest,
         members: members.collect(),
-        confirmed: state.info.files.is_some() || since.millis_until(state.at) >= CONFIRMED_AFTER_MS,
+        confirmed: since.millis_until(state.at)
+            >= limit_ms.unwrap_or(state.thresholds.min_overdue_ms()),
         victim: find_victim(state, input, &cycle),
     };
 
     Some(TrackedDeadlock {
         deadlock,
+        is_doubtful: judged().any(|(lock, _)| lock.doubt().is_some()),
+        znodes: Cycle {
+            holders: holders
+                .iter()
+                .map(|(_, holder)| (holder.path.clone(), holder.czxid))
+                .collect(),
+            waiters: cycle.iter().map(|step| waiter(step).path.clone()).collect(),
+        },
         cycle,
         links,
         since,
@@ -491,7 +581,8 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 .holders
                 .iter()
                 .all(|holder| holder.session == Some(session));
-            if !lock.any_holder && !is_only {
+            let doubt = JudgedLock::at(state, &lock.path).and_then(JudgedLock::doubt);
+            if !lock.any_holder && !is_only || doubt.is_some() {
                 return None;
             }
 

@@ -1,12 +1,14 @@
 //! The contended locks with their holders and waiters, by index.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
 
 use zooscope_protocol::{
     LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::recognize::holders::{HolderRule, blocks};
+use crate::recognize::recipes::DetectedLock;
 use crate::state::ClusterState;
 
 /// The contended locks and the sessions that hold them or wait for them.
@@ -91,78 +93,108 @@ impl WaitInput {
                 continue;
             }
 
-            let lock_index = input.locks.len();
-            let holders = lock.rule.holders(&directory, MAX_CONTENDERS).into_iter();
-            // A reader that holds out of turn blocks only the writers behind it.
-            let last_writer = members
-                .iter()
-                .rfind(|waiter| waiter.mode == LockMode::Write);
-            let is_blocker = |holder: &Member| {
-                let is_reader = matches!(lock.rule, HolderRule::ReadWrite { .. })
-                    && holder.mode == LockMode::Read;
-                !is_reader || last_writer.is_some_and(|writer| blocks(holder, writer))
-            };
-            let holders: Vec<Contender> = holders
-                .filter(|member| is_visible(&member.path) && is_blocker(member))
-                .map(|member| input.contender(member, None))
-                .collect();
-            let mut waiters: Vec<Contender> = Vec::new();
-            let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
-
-            for member in members {
-                // Most waiters wait for their predecessor.
-                let last = waiters.last().map(|last| &last.path);
-                let waits_for = match &member.waits_for {
-                    Some(watched) if last == Some(watched) => Some(waiters.len() - 1),
-                    Some(watched) => indexes.get(watched).copied(),
-                    None => None,
-                };
-                indexes.insert(member.path.clone(), waiters.len());
-
-                // The owner of a pending lease has queued before it created the lease.
-                let queued = match member.state {
-                    MemberState::Pending => lock.counts.waiting_since,
-                    _ => None,
-                };
-                let waiter = input.contender(member, waits_for);
-
-                waiters.push(Contender {
-                    since: queued.unwrap_or(waiter.since),
-                    ..waiter
-                });
+            // Each resource of a shared directory is a lock of its own.
+            let mut resources: BTreeMap<String, [Vec<Member>; 2]> = BTreeMap::new();
+            for waiter in members {
+                let [_, waiters] = resources
+                    .entry(lock.rule.resource(&waiter.path).to_owned())
+                    .or_default();
+                waiters.push(waiter);
             }
-
-            for session in holders.iter().filter_map(|holder| holder.session) {
-                input.sessions[session].holds.push(lock_index);
-            }
-
-            for (index, waiter) in waiters.iter().enumerate() {
-                if let Some(session) = waiter.session {
-                    input.sessions[session].waits.push((lock_index, index));
+            for holder in lock.rule.holders(&directory, MAX_CONTENDERS) {
+                if let Some([holders, _]) = resources.get_mut(lock.rule.resource(&holder.path))
+                    && is_visible(&holder.path)
+                {
+                    holders.push(holder);
                 }
             }
 
-            let any_holder = lock.kind == LockKind::Semaphore;
-            let has_free_lease = any_holder
-                && lock
-                    .capacity
-                    .is_some_and(|capacity| lock.counts.held_by < capacity);
-            let path = path.clone();
-
-            input.locks.push(ContendedLock {
-                path,
-                any_holder,
-                has_free_lease,
-                holders,
-                waiters,
-            });
+            for [holders, waiters] in resources.into_values() {
+                input.add_lock(path, lock, holders, waiters);
+            }
         }
 
         input
     }
 
-    pub(super) fn lock_index(&self, path: &ZnodePath) -> Option<usize> {
-        self.locks.binary_search_by(|lock| lock.path.cmp(path)).ok()
+    fn add_lock(
+        &mut self,
+        path: &ZnodePath,
+        lock: &DetectedLock,
+        holders: Vec<Member>,
+        members: Vec<Member>,
+    ) {
+        let lock_index = self.locks.len();
+        // A reader that holds out of turn blocks only the writers behind it.
+        let last_writer = members
+            .iter()
+            .rfind(|waiter| waiter.mode == LockMode::Write);
+        let is_blocker = |holder: &Member| {
+            let is_reader =
+                matches!(lock.rule, HolderRule::ReadWrite { .. }) && holder.mode == LockMode::Read;
+            !is_reader || last_writer.is_some_and(|writer| blocks(holder, writer))
+        };
+        let holders: Vec<Contender> = holders
+            .into_iter()
+            .filter(is_blocker)
+            .map(|member| self.contender(member, None))
+            .collect();
+        let mut waiters: Vec<Contender> = Vec::new();
+        let mut indexes: BTreeMap<ZnodePath, usize> = BTreeMap::new();
+
+        for member in members {
+            // Most waiters wait for their predecessor.
+            let last = waiters.last().map(|last| &last.path);
+            let waits_for = match &member.waits_for {
+                Some(watched) if last == Some(watched) => Some(waiters.len() - 1),
+                Some(watched) => indexes.get(watched).copied(),
+                None => None,
+            };
+            indexes.insert(member.path.clone(), waiters.len());
+
+            // The owner of a pending lease has queued before it created the lease.
+            let queued = match member.state {
+                MemberState::Pending => lock.counts.waiting_since,
+                _ => None,
+            };
+            let waiter = self.contender(member, waits_for);
+
+            waiters.push(Contender {
+                since: queued.unwrap_or(waiter.since),
+                ..waiter
+            });
+        }
+
+        for session in holders.iter().filter_map(|holder| holder.session) {
+            self.sessions[session].holds.push(lock_index);
+        }
+
+        for (index, waiter) in waiters.iter().enumerate() {
+            if let Some(session) = waiter.session {
+                self.sessions[session].waits.push((lock_index, index));
+            }
+        }
+
+        let any_holder = lock.kind == LockKind::Semaphore;
+        let has_free_lease = any_holder
+            && lock
+                .capacity
+                .is_some_and(|capacity| lock.counts.held_by < capacity);
+        let path = path.clone();
+
+        self.locks.push(ContendedLock {
+            path,
+            any_holder,
+            has_free_lease,
+            holders,
+            waiters,
+        });
+    }
+
+    /// One for each contended resource at this path.
+    pub(super) fn lock_indexes(&self, path: &ZnodePath) -> Range<usize> {
+        let start = self.locks.partition_point(|lock| lock.path < *path);
+        start..self.locks.partition_point(|lock| lock.path <= *path)
     }
 
     /// The number of contenders that wait for the locks of a session.

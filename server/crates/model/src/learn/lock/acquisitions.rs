@@ -21,7 +21,7 @@ pub(crate) struct Acquisitions {
     /// Summed over all locks. `None` until the mirror is live, or if the policy may hide locks from the caller.
     pub(crate) total: Option<RateMeter>,
     /// `None` while the mirror is not live.
-    live_since: Option<Timestamp>,
+    pub(crate) live_since: Option<Timestamp>,
     /// When a meter of a lock was last started or raised.
     last_change: Option<Timestamp>,
 }
@@ -164,6 +164,7 @@ fn counted_directory(path: &ZnodePath, lock: &DetectedLock) -> Option<ZnodePath>
     match lock.rule {
         HolderRule::First { .. }
         | HolderRule::SeveralLibraries
+        | HolderRule::FirstOfLabel
         | HolderRule::ReadWrite { .. }
         | HolderRule::FirstFew { .. }
         | HolderRule::All(_)

@@ -39,6 +39,10 @@ pub(crate) struct FailedAttempts {
     count: u32,
     first: Timestamp,
     last: Timestamp,
+    /// The longest time between two of them. Clients may back off, or all try at about the same time.
+    interval_ms: u64,
+    /// One client that skips its run is not blocked.
+    recur: bool,
     pub(crate) timeouts: Option<Timeouts>,
 }
 
@@ -78,6 +82,8 @@ impl FailedAttempts {
             count: MIN_ATTEMPTS,
             first: since,
             last: since,
+            interval_ms: 0,
+            recur: true,
             timeouts: (timed_out > 0).then(|| Timeouts::new(since, timed_out)),
         }
     }
@@ -98,6 +104,8 @@ impl FailedAttempts {
             count: 0,
             first: change.at,
             last: change.at,
+            interval_ms: 0,
+            recur: false,
             timeouts: None,
         });
         for waiter in gone
@@ -114,48 +122,54 @@ impl FailedAttempts {
             Evidence::Deletions(directory) => deletions(&directory, change) > 0,
             Evidence::SeenWaiters { min_wait_ms } => longest_wait_ms >= Some(min_wait_ms),
         };
+        if has_failed {
+            attempts.add(change);
+        }
         if longest_wait_ms >= Some(MIN_STANDBY_MS) {
-            attempts.count = 0;
-            attempts.last = change.at;
-        } else if has_failed {
-            attempts.add(change.at);
+            attempts.count = 1;
         }
 
         (attempts.count > 0 || attempts.timeouts.is_some()).then_some(attempts)
     }
 
-    fn add(&mut self, at: Timestamp) {
-        if self.count == 0 {
-            self.first = at;
-        } else if self.last.millis_until(at) < MIN_INTERVAL_MS {
+    fn add(&mut self, change: &Change<'_>) {
+        let interval_ms = self.last.millis_until(change.at);
+        if self.count > 0 && interval_ms < MIN_INTERVAL_MS {
             return;
         }
 
         self.count = self.count.saturating_add(1);
-        self.last = at;
+        self.last = change.at;
+        self.interval_ms = self.interval_ms.max(interval_ms);
+
+        self.recur = self.first.millis_until(change.at) / 1_000 >= change.thresholds.waiting.info;
     }
 
-    /// What is left when the attempts [have stopped](Self::have_stopped). Clients with a timeout may back off for much longer.
-    pub(crate) fn after_pause(&self, now: Timestamp) -> Option<Self> {
-        let may_return = self.timeouts.is_some() && self.last.millis_until(now) <= MAX_PAUSE_MS;
-        may_return.then(|| Self {
-            count: 0,
+    /// What is left when the attempts [have stopped](Self::have_stopped): they count from the first again if another follows.
+    pub(crate) fn after_pause(&self) -> Option<Self> {
+        self.recur.then(|| Self {
+            recur: false,
             ..self.clone()
         })
     }
 
-    /// When the first attempt failed. `None` while there are too few to mean anything.
+    /// When the first attempt failed. `None` unless they recur. Counters need three, because they may lag behind the last holder.
     pub(crate) fn repeated_since(&self) -> Option<Timestamp> {
-        (self.count >= MIN_ATTEMPTS).then_some(self.first)
+        (self.recur && self.count >= MIN_ATTEMPTS).then_some(self.first)
     }
 
-    /// Whether three attempts are overdue at their usual interval.
+    pub(crate) fn recurring_timeouts(&self) -> Option<&Timeouts> {
+        self.timeouts.as_ref().filter(|_| self.recur)
+    }
+
+    /// Whether three attempts are overdue.
     pub(crate) fn have_stopped(&self, now: Timestamp) -> bool {
         const MIN_PAUSE_MS: u64 = 120_000;
 
-        let pause_ms = match self.repeated_since() {
-            Some(first) => first.millis_until(self.last) / u64::from(self.count - 1) * 3,
-            None => MAX_PAUSE_MS,
+        let pause_ms = if self.recur {
+            self.interval_ms.saturating_mul(3)
+        } else {
+            MAX_PAUSE_MS
         };
         self.last.millis_until(now) > pause_ms.clamp(MIN_PAUSE_MS, MAX_PAUSE_MS)
     }
@@ -213,6 +227,7 @@ fn evidence(step: &LockStep<'_>) -> Option<Evidence> {
         }),
         // A failed `create` leaves no trace, or the number of holders is unknown.
         HolderRule::Znode { .. }
+        | HolderRule::FirstOfLabel
         | HolderRule::Child { .. }
         | HolderRule::Listed
         | HolderRule::All(_)
@@ -223,7 +238,7 @@ fn evidence(step: &LockStep<'_>) -> Option<Evidence> {
 }
 
 /// The waiters whose znodes were deleted in this change.
-fn ended_waiters(path: &ZnodePath, change: &Change<'_>) -> Vec<Member> {
+pub(super) fn ended_waiters(path: &ZnodePath, change: &Change<'_>) -> Vec<Member> {
     let lock = change.old_catalog.locks.get(path);
     let Some(lock) = lock.filter(|lock| lock.counts.waiter_count > 0) else {
         return Vec::new();

@@ -5,6 +5,8 @@ use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::LockStep;
 use super::{Change, Observations, Tenure};
+use crate::learn::baseline::{Measure, Peak};
+use crate::recognize::family_patterns::family_pattern;
 use crate::tree::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
@@ -33,7 +35,8 @@ impl Observations {
     pub(crate) fn observe_missed_holds(&mut self, change: &Change<'_>) {
         for Difference { path, kind } in change.differences {
             if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
-                self.usual_holds.add(path, 0, change.at, change.thresholds);
+                self.lessons
+                    .add(&family_pattern(path), Measure::Hold, 0, change.at);
             }
         }
     }
@@ -44,28 +47,74 @@ impl Observations {
         standbys_until: Option<Zxid>,
         step: &LockStep<'_>,
     ) -> Option<Zxid> {
-        let LockStep { path, change, .. } = *step;
+        let change = step.change;
         let is_long = |tenure: &Tenure| {
             tenure.since.millis_until(change.at) >= change.thresholds.short_hold_ms()
         };
-        let first = step.before.first()?;
 
-        for &ended in step.released.iter().filter(|ended| ended.is_same(first)) {
-            let was_standby = standbys_until.is_some_and(|last| ended.czxid <= last);
-            if ended.seen && change.is_complete && (is_long(ended) || !was_standby) {
-                self.usual_holds.add(
-                    path,
-                    ended.since.millis_until(change.at),
-                    change.at,
-                    change.thresholds,
-                );
-                self.count_term(path, ended, change);
-            }
+        for &ended in &step.released {
+            let was_standby =
+                standbys_until.is_some_and(|last| ended.czxid <= last) && !is_long(ended);
+            self.end_hold(ended, was_standby, step);
+        }
+        for tenure in step
+            .after
+            .iter()
+            .filter(|tenure| !step.before.contains(tenure))
+        {
+            self.begin_hold(tenure, step);
         }
 
+        let first = step.before.first()?;
         match is_long(first) && !step.keeps_first_holder() {
             true => Some(step.directory?.znode.stat().pzxid),
             false => standbys_until,
+        }
+    }
+
+    fn begin_hold(&mut self, tenure: &Tenure, step: &LockStep<'_>) {
+        let Some((lock, session)) = step.lock.zip(tenure.session) else {
+            return;
+        };
+
+        let family = tenure.family(step.path, lock);
+        if self
+            .lessons
+            .get(&family)
+            .is_some_and(|known| known.hold.awaits(session))
+        {
+            self.lessons.update(&family, step.change.at, |known| {
+                known.hold.note_return(session, tenure.queued);
+            });
+        }
+    }
+
+    fn end_hold(&mut self, ended: &Tenure, was_standby: bool, step: &LockStep<'_>) {
+        let LockStep { path, change, .. } = *step;
+        let Some(lock) = step.old_lock else { return };
+
+        let family = ended.family(path, lock);
+        let awaits = ended.session.filter(|session| {
+            self.endings
+                .note_turn(*session, &family, ended.queued, change.at)
+        });
+        if !ended.seen || !change.is_complete {
+            return;
+        }
+
+        let duration_ms = ended.since.millis_until(change.at);
+        if let Some(peak) = Peak::new(duration_ms, change.at, ended.czxid, change.thresholds) {
+            self.endings.learn(
+                &family,
+                Measure::Hold,
+                Peak { awaits, ..peak },
+                &mut self.lessons,
+            );
+        }
+        if !was_standby {
+            self.lessons
+                .add(&family, Measure::Hold, duration_ms, change.at);
+            self.count_term(path, ended, change);
         }
     }
 

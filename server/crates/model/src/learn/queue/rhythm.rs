@@ -1,9 +1,10 @@
 //! Learns how long the claims and the pauses of each queue usually last, and whether it drains in batches.
 
-use zooscope_protocol::{Timestamp, ZnodePath};
+use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
 use super::{Change, Observations};
-use crate::learn::usual_holds::{QueueTime, UsualHolds};
+use crate::learn::baseline::{Measure, Peak};
+use crate::learn::lessons::Lessons;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::tree::Tree;
@@ -22,6 +23,8 @@ pub(super) struct QueueTick<'a> {
     pub(super) at: Timestamp,
     /// Since when consumers could take an item. `None` if none is due.
     pub(super) due_since: Option<Timestamp>,
+    /// The czxid of the first item.
+    pub(super) head: Zxid,
     /// The number of items that have left since the previous tick.
     pub(super) departures: u32,
 }
@@ -37,8 +40,6 @@ pub(crate) struct QueueRhythm {
     /// Short pauses before this time are not learned.
     next_lesson: Timestamp,
     run: Option<Run>,
-    /// The ends and the lengths of the last two overdue pauses, the older first.
-    overdue: [Option<(Timestamp, u64)>; 2],
     /// How many claims there had ever been at the last tick, unless one existed then.
     past_claims: Option<u32>,
 }
@@ -50,6 +51,9 @@ pub(crate) struct Pause {
     /// Without the gaps of the mirror, in which consumers may have had no server either.
     watched_ms: u64,
     due_since: Timestamp,
+    head: Zxid,
+    /// The claims then say whether it was ordinary.
+    had_long_claim: bool,
 }
 
 /// The departures since the last long pause.
@@ -80,7 +84,9 @@ impl QueueRhythm {
         self.run = None;
     }
 
-    pub(super) fn update(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+    /// Returns a long pause that has ended.
+    pub(super) fn update(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) -> Option<Peak> {
+        let mut peak = None;
         if let Some((pause, last_tick)) = self.pause.as_mut().zip(self.last_tick) {
             pause.watched_ms = pause
                 .watched_ms
@@ -89,27 +95,37 @@ impl QueueRhythm {
 
         // The mirror may show that the last item has left before the counters do.
         if tick.departures > 0 || (self.pause.is_some() && tick.due_since.is_none()) {
-            self.learn_pause(tick, usual);
+            peak = self.learn_pause(tick, lessons);
             self.follow_run(tick);
             self.pause = None;
             self.last_departure = Some(tick.at);
         }
         if let Some(due_since) = tick.due_since {
-            self.pause.get_or_insert(Pause {
+            let pause = self.pause.get_or_insert(Pause {
                 since: tick.at,
                 watched_ms: 0,
                 due_since,
+                head: tick.head,
+                had_long_claim: false,
             });
+
+            let claimed_ms = tick
+                .queue
+                .taken_items
+                .since
+                .map(|since| since.max(pause.since).millis_until(tick.at));
+            pause.had_long_claim |= claimed_ms >= Some(tick.thresholds.min_overdue_ms());
         }
 
         if tick.queue.taken_items.in_flight > Some(0) {
             self.last_claim = Some(tick.at);
         }
-        self.learn_missed_claims(tick, usual);
+        self.learn_missed_claims(tick, lessons);
         self.last_tick = Some(tick.at);
+        peak
     }
 
-    fn learn_pause(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+    fn learn_pause(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) -> Option<Peak> {
         let QueueTick {
             path,
             thresholds,
@@ -122,32 +138,25 @@ impl QueueRhythm {
         let Some(previous) = self.last_tick.and(self.last_departure) else {
             let due_since = self.pause.map(|pause| pause.due_since).or(tick.due_since);
             self.skip_possible_batch(due_since.map_or(0, |since| since.millis_until(at)), tick);
-            return;
+            return None;
         };
 
-        if pause_ms >= usual.queue_limit(path, QueueTime::Pause, thresholds).ms {
-            let is_scheduled = self.repeats_overdue_pauses(pause_ms, at);
-            self.overdue = [self.overdue[1], Some((at, pause_ms))];
+        if pause_ms >= thresholds.min_overdue_ms() {
             self.skip_possible_batch(pause_ms, tick);
-
-            if is_scheduled {
-                usual.update(QueueTime::Pause.key(path), |recent| {
-                    recent.accept(pause_ms, at);
-                });
-                return;
-            }
         } else if pause_ms < thresholds.long_pause_ms() {
             // An idle consumer takes an item at once. Without claims, that does not show how long the next one would have to wait.
             let was_idle = previous.millis_until(at) >= thresholds.min_overdue_ms();
             if at < self.next_lesson || (was_idle && tick.queue.claims.is_none()) {
-                return;
+                return None;
             }
 
             // A few busy seconds are no rhythm.
             self.next_lesson = Timestamp(at.0.saturating_add_unsigned(thresholds.long_pause_ms()));
         }
 
-        usual.add_queue_time(path, QueueTime::Pause, pause_ms, at, thresholds);
+        lessons.add(path, Measure::Pause, pause_ms, at);
+        let pause = self.pause.filter(|pause| !pause.had_long_claim)?;
+        Peak::new(pause_ms, at, pause.head, thresholds)
     }
 
     /// Items that have waited may now leave in a batch, whose pace says nothing about the next pause.
@@ -155,21 +164,6 @@ impl QueueRhythm {
         let max_ms = tick.thresholds.queue.saturating_mul(1_000);
         let batch_ms = waited_ms.saturating_mul(MAX_BATCH_FACTOR).min(max_ms);
         self.next_lesson = Timestamp(tick.at.0.saturating_add_unsigned(batch_ms));
-    }
-
-    /// Three pauses of the same length at equal intervals come from a timer, not from incidents.
-    fn repeats_overdue_pauses(&self, pause_ms: u64, at: Timestamp) -> bool {
-        let [Some((first_end, first_ms)), Some((second_end, second_ms))] = self.overdue else {
-            return false;
-        };
-
-        let are_alike = |one: u64, other: u64| one.abs_diff(other) <= one.max(other) / 5;
-        are_alike(first_ms, pause_ms)
-            && are_alike(second_ms, pause_ms)
-            && are_alike(
-                first_end.millis_until(second_end),
-                second_end.millis_until(at),
-            )
     }
 
     fn follow_run(&mut self, tick: &QueueTick<'_>) {
@@ -190,7 +184,7 @@ impl QueueRhythm {
     }
 
     /// Claims that are too short for the mirror show only in the counters of their directory.
-    fn learn_missed_claims(&mut self, tick: &QueueTick<'_>, usual: &mut UsualHolds) {
+    fn learn_missed_claims(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) {
         /// For so long after a claim that was seen, the counters may still be about that one.
         const MIN_INTERVAL_MS: u64 = 5_000;
 
@@ -206,9 +200,9 @@ impl QueueRhythm {
             return;
         }
 
-        let recent = usual.of(&QueueTime::Claim.key(tick.path));
+        let recent = lessons.baseline(tick.path, Measure::Claim);
         if recent.is_none_or(|recent| recent.at.millis_until(tick.at) >= MIN_INTERVAL_MS) {
-            usual.add_queue_time(tick.path, QueueTime::Claim, 0, tick.at, tick.thresholds);
+            lessons.add(tick.path, Measure::Claim, 0, tick.at);
         }
     }
 }
@@ -236,13 +230,18 @@ impl Observations {
         let claims = finished.filter_map(|name| change.old_tree.get(&before.claim(name)?.0));
         for claim in claims {
             let duration_ms = claim.stat().ctime.millis_until(change.at);
-            self.usual_holds.add_queue_time(
-                path,
-                QueueTime::Claim,
+            self.lessons
+                .add(path, Measure::Claim, duration_ms, change.at);
+
+            if let Some(peak) = Peak::new(
                 duration_ms,
                 change.at,
+                claim.stat().czxid,
                 change.thresholds,
-            );
+            ) {
+                self.endings
+                    .learn(path, Measure::Claim, peak, &mut self.lessons);
+            }
         }
     }
 }

@@ -1,8 +1,8 @@
 //! Contenders of a lock that block each other or outlive their client.
 
-use zooscope_protocol::finding::deadlocks::{LeakedContender, OwnedZnode, SelfWait};
+use zooscope_protocol::finding::deadlocks::LeakedContender;
 use zooscope_protocol::finding::holders::PersistentContender;
-use zooscope_protocol::{Finding, FindingFact, Member, SessionId, Severity};
+use zooscope_protocol::{Finding, SessionId, Severity};
 
 use super::foreign::foreign_child;
 use super::lock_finding;
@@ -22,9 +22,7 @@ pub(crate) fn of_lock(directory: &Directory<'_>, rule: &HolderRule) -> Vec<Findi
         .iter()
         .filter_map(|kind| directory.members(*kind))
     {
-        let own =
-            self_wait(directory, rule, members).or_else(|| leaked_waiter(directory, rule, members));
-        found.extend(own);
+        found.extend(leaked_contender(directory, rule, members));
         found.extend(persistent_contender(directory, rule, members));
     }
 
@@ -37,71 +35,8 @@ fn kazoo_object(name: &str) -> Option<&str> {
     name.get(..32)
 }
 
-/// A holder whose session waits for the same lock.
-fn self_wait(directory: &Directory<'_>, rule: &HolderRule, members: &Members) -> Option<Finding> {
-    const MAX_SCANNED: usize = 16;
-
-    // All commands on one node of Solr share its session.
-    if rule.member_kind() == Some(MemberKind::SolrLock) {
-        return None;
-    }
-
-    rule.holders(directory, MAX_SCANNED)
-        .into_iter()
-        .find_map(|holder| {
-            let session = holder.session?;
-            let member = |name: &str| rule.member(directory, &directory.path.child(name).ok()?);
-            let own = members.owned_by(session).take(MAX_SCANNED);
-            let waiter = own
-                .filter_map(|position| member(&position.name))
-                .find(|own| own.waits_for.is_some())?;
-
-            let (fact, severity) = self_wait_fact(directory, rule, session, &holder, &waiter);
-            let members = vec![holder.path, waiter.path];
-            Some(lock_finding(directory.path, fact, severity, members))
-        })
-}
-
-fn self_wait_fact(
-    directory: &Directory<'_>,
-    rule: &HolderRule,
-    session: SessionId,
-    holder: &Member,
-    waiter: &Member,
-) -> (FindingFact, Severity) {
-    let is_kazoo = rule.member_kind() == Some(MemberKind::KazooLock);
-    if is_kazoo && kazoo_object(&holder.name) == kazoo_object(&waiter.name) {
-        let fact = LeakedContender {
-            session,
-            client: None,
-            first: (&holder.path).into(),
-            second: (&waiter.path).into(),
-            is_holding: true,
-        };
-        return (fact.into(), Severity::Critical);
-    }
-
-    // If another session's contender is between the two, the sessions wait for each other, and only another thread can release the lock.
-    let predecessor = waiter.waits_for.as_ref().and_then(|path| {
-        let owner = rule.member(directory, path)?.session?;
-        (owner != session).then(|| OwnedZnode {
-            znode: path.into(),
-            session: owner,
-        })
-    });
-
-    let fact = SelfWait {
-        session,
-        client: None,
-        waiter: (&waiter.path).into(),
-        predecessor,
-        leases_unchanged_since: None,
-    };
-    (fact.into(), Severity::Warn)
-}
-
-/// Two waiters of one kazoo lock object, which knows only one of them. When the other one acquires the lock, nobody releases it.
-fn leaked_waiter(
+/// Two znodes of one kazoo lock object, which knows only one of them. When the other one has the lock, nobody releases it.
+fn leaked_contender(
     directory: &Directory<'_>,
     rule: &HolderRule,
     members: &Members,
@@ -109,34 +44,59 @@ fn leaked_waiter(
     const MAX_SCANNED: usize = 64;
 
     (rule.member_kind() == Some(MemberKind::KazooLock)).then_some(())?;
-    let waiter = |position: &Position| {
-        let member = rule.member(directory, &directory.path.child(&position.name).ok()?);
-        member.filter(|member| member.waits_for.is_some())
-    };
+    let member =
+        |position: &Position| rule.member(directory, &directory.path.child(&position.name).ok()?);
+
+    let holder = directory
+        .znode
+        .child(&members.first()?.name)?
+        .stat()
+        .owner();
+    let of_holder = holder.into_iter().flat_map(|session| {
+        members
+            .owned_by(session)
+            .map(move |position| (session, position))
+    });
+    let all = members
+        .by_session
+        .iter()
+        .map(|(session, position)| (*session, position));
 
     // The names are compared first, because this runs at each change and duplicates are rare.
     let mut own: Vec<(SessionId, &Position)> = Vec::new();
-    for (session, position) in members.by_session.iter().take(MAX_SCANNED) {
-        own.retain(|(before, _)| before == session);
+    for (session, position) in of_holder.take(MAX_SCANNED).chain(all.take(MAX_SCANNED)) {
+        own.retain(|(before, _)| *before == session);
         let object = kazoo_object(&position.name);
-        let duplicate = own
-            .iter()
-            .find(|(_, duplicate)| object.is_some() && kazoo_object(&duplicate.name) == object);
+        let duplicate = own.iter().find(|(_, other)| {
+            *other < position && object.is_some() && kazoo_object(&other.name) == object
+        });
+
         if let Some((first, second)) =
-            duplicate.and_then(|(_, duplicate)| waiter(duplicate).zip(waiter(position)))
+            duplicate.and_then(|(_, duplicate)| member(duplicate).zip(member(position)))
+            && second.waits_for.is_some()
         {
+            let is_holding = first.waits_for.is_none();
             let fact = LeakedContender {
-                session: *session,
+                session,
                 client: None,
                 first: (&first.path).into(),
                 second: (&second.path).into(),
-                is_holding: false,
+                is_holding,
             };
-            let members = vec![first.path, second.path];
-            return Some(lock_finding(directory.path, fact, Severity::Warn, members));
+            let severity = if is_holding {
+                Severity::Critical
+            } else {
+                Severity::Warn
+            };
+            return Some(lock_finding(
+                directory.path,
+                fact,
+                severity,
+                vec![first.path, second.path],
+            ));
         }
 
-        own.push((*session, position));
+        own.push((session, position));
     }
 
     None

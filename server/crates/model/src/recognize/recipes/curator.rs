@@ -155,6 +155,7 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
     is_certain: |directory| {
         // Without a lease, this may be a mutex in a directory called `locks`.
         semaphore_parts(directory).is_some_and(|parts| matches!(parts, [(1.., 0), (_, 0)]))
+            && directory.members(MemberKind::CuratorLock).is_none()
     },
     ..Recipe::DEFAULT
 };

@@ -3,7 +3,7 @@
 //! `ClusterState::kind_of` adds the evidence of the recent holds and of the counters.
 
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::{Confidence, FindingCode, LockKind, LockMode};
+use zooscope_protocol::{Confidence, LockKind, LockMode};
 
 use super::DetectedLock;
 use crate::recognize::holders::HolderRule;
@@ -18,12 +18,6 @@ impl DetectedLock {
 
         let (kind, evidence) = self.strongest_evidence(declarations, directory);
         self.kind_evidence = evidence;
-
-        // A process may run several candidates, as a Solr node does for two replicas of one shard.
-        if kind == LockKind::Election {
-            self.findings
-                .retain(|finding| finding.code() != FindingCode::SelfWait);
-        }
 
         self.kind = kind;
         if let HolderRule::First { mode, .. } | HolderRule::Znode { mode, .. } = &mut self.rule {

@@ -17,17 +17,60 @@ const NUMBERED_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
+const RESOURCE_LOCKS: Recipe = Recipe {
+    names: &["unknown.ResourceLocks"],
+    structure: Structure::Lock(LockKind::Mutex, HolderRule::FirstOfLabel),
+    ..Recipe::DEFAULT
+};
+
 impl DetectedLock {
+    /// Whether only the behaviour of its clients suggests a lock: no library, no name and no declaration.
+    pub(crate) fn is_guess(&self, path: &ZnodePath, holder: Option<&ZnodePath>) -> bool {
+        let label = holder.and_then(|holder| sequence::split(holder.name()));
+        let is_named = || {
+            has_lock_word(path)
+                || label.and_then(|(label, _)| kind_of_label(label)) == Some(LockKind::Mutex)
+        };
+        let has_free_names = match self.rule {
+            HolderRule::First { members, .. } => !members.watches_predecessor(),
+            rule => matches!(rule, HolderRule::Znode { .. } | HolderRule::FirstOfLabel),
+        };
+
+        matches!(
+            self.recipe.confidence,
+            Confidence::Likely | Confidence::Observed
+        ) && !matches!(
+            self.kind_evidence,
+            KindEvidence::Declaration | KindEvidence::Application
+        ) && has_free_names
+            && !is_named()
+    }
+
+    /// Whether it is shown as one lock, although its clients choose their own labels.
+    pub(crate) fn may_have_resources(&self) -> bool {
+        matches!(
+            self.rule,
+            HolderRule::First {
+                members: MemberKind::Sequential,
+                ..
+            }
+        ) && self.kind == LockKind::Mutex
+            && self.kind_evidence != KindEvidence::Declaration
+            && self.is_unsettled()
+    }
+
     /// Whether the tree leaves open what it is, so that its handovers decide.
-    pub(crate) fn is_guess(&self) -> bool {
+    pub(crate) fn is_unsettled(&self) -> bool {
         matches!(
             self.recipe.confidence,
             Confidence::Likely | Confidence::Observed
         ) && matches!(
             self.kind,
             LockKind::Mutex | LockKind::ReadWrite | LockKind::Election | LockKind::Group
-        ) && self.rule != HolderRule::SeveralLibraries
-            && !self.recipe.is_protected()
+        ) && !matches!(
+            self.rule,
+            HolderRule::SeveralLibraries | HolderRule::FirstOfLabel
+        ) && !self.recipe.is_protected()
     }
 
     /// The names may be those of a library, but nothing shows that its code runs.
@@ -54,7 +97,7 @@ pub(super) fn detect(
     found: Option<Detection>,
 ) -> Option<Detection> {
     let guess = match &found {
-        Some(Detection::Lock(lock)) if lock.is_guess() => Some(lock),
+        Some(Detection::Lock(lock)) if lock.is_unsettled() => Some(lock),
         Some(_) => return found,
         None => None,
     };
@@ -67,6 +110,11 @@ pub(super) fn detect(
     }
 
     let role = roles.get(&family_pattern(directory.path));
+    if role == Some(&Role::ResourceLocks) && directory.members(MemberKind::Sequential).is_some() {
+        return Some(Detection::Lock(
+            apply(&RESOURCE_LOCKS, directory)?.confirmed(),
+        ));
+    }
     let Some(role) = role.filter(|role| possible_role(directory, guess).as_ref() == Some(role))
     else {
         return found;
@@ -82,6 +130,10 @@ pub(super) fn detect(
 
 /// `None` unless these are the names of a numbered lock without a known layout.
 pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option<DetectedLock> {
+    if RESOURCE_LOCKS.names.iter().eq(&names.0) {
+        return apply(&RESOURCE_LOCKS, directory).map(DetectedLock::confirmed);
+    }
+
     let is_named = NUMBERED_LOCK.names.iter().eq(&names.0);
     is_named
         .then(|| numbered_lock(directory))?

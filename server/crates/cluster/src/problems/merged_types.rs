@@ -1,0 +1,86 @@
+//! Reads the findings of three types that have become `held_long`, in saved incidents, alerts and notifications.
+
+use serde_json::{Value, json};
+use zooscope_protocol::{FindingCode, Timestamp};
+
+/// The codes that now stand for [`FindingCode::HeldLong`].
+pub const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
+
+/// Converts the findings anywhere in saved JSON. They keep their facts, because masks apply to those.
+pub fn upgrade_findings(json: &mut Value) {
+    upgrade(json, &json!(Timestamp::default()));
+}
+
+/// `since` is the start of the nearest record around it.
+fn upgrade(json: &mut Value, since: &Value) {
+    let since = json.get("since").unwrap_or(since).clone();
+
+    if let Some(code) = MERGED_TYPES.into_iter().find(|code| json["code"] == *code) {
+        json["code"] = json!(FindingCode::HeldLong);
+        if json["fact"][code].is_object() {
+            let hold = long_hold(&json["fact"][code], &json["about"]["lock"], &since);
+            json["fact"] = json!({"held_long": {"hold": hold}});
+        }
+    }
+
+    match json {
+        Value::Array(items) => items.iter_mut().for_each(|item| upgrade(item, &since)),
+        Value::Object(fields) => fields.values_mut().for_each(|field| upgrade(field, &since)),
+        _ => {}
+    }
+}
+
+fn long_hold(fact: &Value, lock: &Value, since: &Value) -> Value {
+    if let Some(mut hold) = fact.get("hold").filter(|hold| hold.is_object()).cloned() {
+        hold["demand"] = json!("unknown");
+        return hold;
+    }
+    if let Some(holder) = fact.get("holder") {
+        return json!({"lock": lock, "holder": holder, "since": fact["since"], "start": "oldest", "waiter_count": 0, "demand": "attempts"});
+    }
+
+    let client = fact
+        .get("client")
+        .filter(|client| client.is_object())
+        .cloned();
+    let holder =
+        client.unwrap_or_else(|| json!({"znode": fact["waiter"], "session": fact["session"]}));
+    json!({"lock": lock, "holder": holder, "since": since, "start": "oldest", "waiter_count": 1, "has_own_waiters": true})
+}
+
+#[cfg(test)]
+mod tests {
+    use zooscope_protocol::Finding;
+
+    use super::*;
+
+    #[test]
+    fn merged_findings_keep_their_holder_and_their_meaning() {
+        let holder = json!({"znode": "/l/a", "session": "0x07"});
+        let since = Timestamp(60_000);
+        let hold = json!({"lock": "/l", "holder": holder, "since": since, "waiter_count": 0});
+
+        for (code, fact, words) in [
+            (
+                "contenders_give_up",
+                json!({"holder": holder, "since": since}),
+                "giving up",
+            ),
+            ("overdue_hold", json!({"hold": hold}), "cannot be seen"),
+            (
+                "self_wait",
+                json!({"session": "0x07", "client": null, "waiter": "/l/b"}),
+                "own session",
+            ),
+        ] {
+            let finding = json!({"code": code, "sentence": "", "fact": {code: fact}, "severity": "warn", "about": {"lock": "/l"}, "members": []});
+            let mut record = json!({"since": since, "symptoms": [finding]});
+            upgrade_findings(&mut record);
+
+            let finding: Finding = serde_json::from_value(record["symptoms"][0].take()).unwrap();
+            let hold = finding.long_hold().unwrap();
+            assert_eq!(hold.since, since);
+            assert!(finding.statement.to_string().contains(words), "{finding:?}");
+        }
+    }
+}

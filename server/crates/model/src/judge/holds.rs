@@ -1,0 +1,168 @@
+//! Describes the holds of a lock as stalls: who suffers from them, and how sure that is.
+
+use zooscope_protocol::finding::holds::HoldDoubt;
+use zooscope_protocol::limit::{LimitBasis, TimeLimit};
+use zooscope_protocol::{Member, Severity, Timestamp, ZnodePath};
+
+use super::stall::{Past, Stall, Victims};
+use crate::learn::baseline::Measure;
+use crate::learn::{MIN_WAIT_MS, Tenure};
+use crate::recognize::family_patterns::family_pattern;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::recipes::DetectedLock;
+use crate::state::ClusterState;
+
+const MAX_WAITERS: usize = 1_000;
+
+/// A lock whose holders are expected to leave, and whose waiters matter.
+#[derive(Clone, Copy)]
+pub(crate) struct JudgedLock<'a> {
+    state: &'a ClusterState,
+    pub(super) path: &'a ZnodePath,
+    pub(super) lock: &'a DetectedLock,
+}
+
+impl<'a> JudgedLock<'a> {
+    /// `None` for an election, a lease, a barrier, a group, and a znode that is not known to be a lock.
+    pub(crate) fn at(state: &'a ClusterState, path: &'a ZnodePath) -> Option<Self> {
+        let lock = state.lock(path)?;
+        let has_victims = lock.rule.shows_waiters() || lock.may_have_unseen_waiters();
+        (has_victims && state.changes_hands(path, lock)).then_some(Self { state, path, lock })
+    }
+
+    /// For the hold of this znode, or else of the first holder, or else for one that begins now.
+    pub(crate) fn limit(self, holder: Option<&ZnodePath>) -> TimeLimit {
+        let tenure = self.tenure_of(holder).or(self.tenures().first());
+        let expected = match self.lock.rule.shows_waiters() {
+            true => Victims::Waiting(0),
+            false => Victims::Unknown,
+        };
+
+        let victims = tenure.and_then(|tenure| self.victims(tenure));
+        self.stall(tenure, victims.unwrap_or(expected))
+            .limit(&self.state.thresholds)
+    }
+
+    pub(super) fn tenures(self) -> &'a [Tenure] {
+        self.state
+            .observations
+            .locks
+            .get(self.path)
+            .map_or(&[], |track| &track.tenures)
+    }
+
+    pub(super) fn tenure_of(self, holder: Option<&ZnodePath>) -> Option<&'a Tenure> {
+        self.tenures()
+            .iter()
+            .find(|tenure| Some(&tenure.holder) == holder)
+    }
+
+    pub(super) fn stall(self, tenure: Option<&Tenure>, victims: Victims) -> Stall {
+        let Self { state, path, lock } = self;
+        let since = tenure.map_or(state.at, |tenure| self.held_since(tenure));
+        let family =
+            tenure.map_or_else(|| family_pattern(path), |tenure| tenure.family(path, lock));
+
+        let mut past = Past::of(state, &family, Measure::Hold, since);
+        let estimate = state
+            .usual_hold(path, lock)
+            .filter(|usual| usual.is_estimate);
+        past.ordinary = past
+            .ordinary
+            .or(estimate.map(|usual| (usual.ms.into(), LimitBasis::Estimate)));
+
+        let is_unsure = state.may_be_election(path) || self.doubt().is_some();
+        Stall {
+            blocker: tenure.map(|tenure| tenure.holder.clone()),
+            lasted_ms: since.millis_until(state.at),
+            victims,
+            past,
+            ceiling: if is_unsure {
+                Severity::Warn
+            } else {
+                Severity::Critical
+            },
+        }
+    }
+
+    /// After a restart or a gap, the console knows only when the holder queued. It may have waited through a line like the present one.
+    fn held_since(self, tenure: &Tenure) -> Timestamp {
+        let live_since = self.state.observations.acquisitions.live_since;
+        let Some(live_since) = live_since.filter(|_| !tenure.seen) else {
+            return tenure.since;
+        };
+
+        let usual_ms = self.state.lessons().usual_ms(self.path).unwrap_or(0);
+        let line_ms = u64::from(usual_ms) * u64::from(self.lock.counts.waiter_count);
+        Timestamp(
+            tenure
+                .since
+                .0
+                .saturating_add_unsigned(line_ms.min(tenure.since.millis_until(live_since))),
+        )
+    }
+
+    pub(crate) fn doubt(self) -> Option<HoldDoubt> {
+        let track = self.state.observations.locks.get(self.path)?;
+        if self.lock.is_guess(
+            self.path,
+            track.tenures.first().map(|tenure| &tenure.holder),
+        ) {
+            return Some(HoldDoubt::Guess);
+        }
+
+        let labels = track.labels.as_ref()?;
+        let known = self.state.lessons().get(&family_pattern(self.path));
+        let has_one_line = known.is_some_and(|known| known.has_one_line);
+        let is_undecided = labels.differ && (labels.is_overtaken || !has_one_line);
+        (is_undecided || labels.has_other_line).then_some(HoldDoubt::Labels)
+    }
+
+    /// The first of those that want the holder's resource.
+    pub(super) fn waiters_behind(self, tenure: &Tenure) -> Vec<Member> {
+        let rule = self.lock.rule;
+        let directory = self.state.directory(self.path);
+
+        let mut waiters = directory
+            .map(|directory| rule.waiters(&directory, MAX_WAITERS))
+            .unwrap_or_default();
+        waiters.retain(|waiter| rule.resource(&waiter.path) == rule.resource(&tenure.holder));
+        waiters
+    }
+
+    /// `None` if nobody wants the lock.
+    pub(super) fn victims(self, tenure: &Tenure) -> Option<Victims> {
+        let Self { state, path, lock } = self;
+        if !lock.rule.shows_waiters() {
+            return Some(Victims::Unknown);
+        }
+
+        let track = state.observations.locks.get(path)?;
+        let tried_since = track
+            .attempts
+            .as_ref()
+            .and_then(|attempts| attempts.repeated_since());
+        let age_ms = |since: Timestamp| since.millis_until(state.at);
+
+        // An attempt that does not wait is in line for a moment, too.
+        let min_wait_ms = match tried_since {
+            None => 0,
+            Some(_) if state.may_be_election(path) => state.thresholds.min_overdue_ms(),
+            Some(_) => MIN_WAIT_MS,
+        };
+        let first_waiter = match lock.rule {
+            HolderRule::FirstOfLabel => self
+                .waiters_behind(tenure)
+                .first()
+                .map(|waiter| waiter.created),
+            _ => lock.counts.waiting_since,
+        };
+        let in_line = first_waiter
+            .map(age_ms)
+            .filter(|ms| *ms >= min_wait_ms && track.contended_ms(state.at) >= MIN_WAIT_MS);
+
+        let timed_out = state.timeouts(path).map(|timeouts| age_ms(timeouts.since));
+        let waiting = in_line.max(timed_out).map(Victims::Waiting);
+        waiting.or(tried_since.map(age_ms).map(Victims::TurnedAway))
+    }
+}

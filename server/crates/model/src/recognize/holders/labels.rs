@@ -1,0 +1,116 @@
+//! Several locks in one directory. Each contender has the name of its resource before its number, and ignores the other resources.
+
+use std::collections::BTreeMap;
+
+use zooscope_protocol::{LockMode, Member, MemberState, ZnodePath};
+
+use super::{Contenders, LockCounts};
+use crate::recognize::members::{MemberDirectory, Position, sequence};
+use crate::saturating_u32;
+
+/// Limits the work for each change. Later contenders are shown as waiters.
+const MAX_SCANNED: usize = 1_000;
+
+/// The name of a contender without its number, such as `cart_lock_`. Empty if it has a unique id or a mode, which name no resource.
+pub(crate) fn label_of(name: &str) -> &str {
+    /// The last part of a UUID has so many digits. The id of a session has more.
+    const MIN_ID_LENGTH: usize = 12;
+
+    let label = sequence::split(name).map_or("", |(label, _)| label);
+    let has_id = label
+        .split(|c: char| !c.is_ascii_hexdigit())
+        .any(|digits| digits.len() >= MIN_ID_LENGTH);
+
+    let is_mode = |word: &str| {
+        let modes = [
+            "r",
+            "w",
+            "read",
+            "write",
+            "reader",
+            "writer",
+            "readlock",
+            "writelock",
+            "shared",
+            "exclusive",
+        ];
+        modes.iter().any(|mode| mode.eq_ignore_ascii_case(word))
+    };
+    let has_mode = label.split(|c: char| !c.is_alphanumeric()).any(is_mode);
+
+    if has_id || has_mode { "" } else { label }
+}
+
+pub(super) struct Resources<'a> {
+    directory: MemberDirectory<'a>,
+    /// Those with waiters first.
+    holders: Vec<&'a Position>,
+    /// By waiter.
+    predecessors: BTreeMap<&'a Position, &'a Position>,
+}
+
+impl<'a> Resources<'a> {
+    pub(super) fn new(directory: MemberDirectory<'a>) -> Self {
+        let mut holders = Vec::new();
+        let mut predecessors = BTreeMap::new();
+        let mut last_by_label = BTreeMap::new();
+
+        for position in directory.members.ordered.iter().take(MAX_SCANNED) {
+            match last_by_label.insert(label_of(&position.name), position) {
+                Some(before) => predecessors.extend([(position, before)]),
+                None => holders.push(position),
+            }
+        }
+
+        holders
+            .sort_by_cached_key(|holder| last_by_label.get(label_of(&holder.name)) == Some(holder));
+        Self {
+            directory,
+            holders,
+            predecessors,
+        }
+    }
+
+    fn to_member(&self, position: &Position, state: MemberState) -> Option<Member> {
+        let waits_for = self
+            .predecessors
+            .get(position)
+            .and_then(|before| self.directory.path_of(before));
+        self.directory
+            .member(position, LockMode::Exclusive, state, waits_for)
+    }
+}
+
+impl Contenders for Resources<'_> {
+    fn counts(&self) -> LockCounts {
+        LockCounts {
+            held_by: saturating_u32(self.holders.len()),
+            waiter_count: saturating_u32(self.directory.members.len() - self.holders.len()),
+            waiting_since: None,
+        }
+    }
+
+    fn holders(&self, limit: usize) -> Vec<Member> {
+        let holders = self.holders.iter().take(limit);
+        holders
+            .filter_map(|holder| self.to_member(holder, MemberState::Holding))
+            .collect()
+    }
+
+    fn waiters(&self, limit: usize) -> Vec<Member> {
+        let later = self.directory.members.ordered.iter().skip(MAX_SCANNED);
+        let waiters = self.predecessors.keys().copied().chain(later).take(limit);
+        waiters
+            .filter_map(|waiter| self.to_member(waiter, MemberState::Waiting))
+            .collect()
+    }
+
+    fn member(&self, path: &ZnodePath) -> Option<Member> {
+        let position = self.directory.position(path)?;
+        let state = match self.holders.contains(&&position) {
+            true => MemberState::Holding,
+            false => MemberState::Waiting,
+        };
+        self.to_member(&position, state)
+    }
+}

@@ -1,0 +1,76 @@
+//! The holders that the findings of a lock name. Problems, lists and the lock's page all take their blockers from here.
+
+use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::lock::Blame;
+use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
+
+use super::Revision;
+use crate::judge::holds::JudgedLock;
+use crate::learn::Tenure;
+
+impl Revision {
+    /// The visible holders that cause the problem of a lock, each with its severity. The worst is first.
+    pub(crate) fn blockers(&self, lock: &ZnodePath) -> Vec<(&Tenure, Severity)> {
+        let findings = self.findings().about(lock);
+        let deadlock = self
+            .causes()
+            .deadlock_of(lock)
+            .map(|index| &self.findings().all[index]);
+        let findings: Vec<&Finding> = findings.chain(deadlock).collect();
+
+        let tenures = self
+            .observations
+            .locks
+            .get(lock)
+            .into_iter()
+            .flat_map(|track| &track.tenures);
+        let blockers = tenures.filter_map(|tenure| {
+            let accusations = findings
+                .iter()
+                .filter(|finding| self.accuses(finding, tenure));
+            Some((tenure, accusations.map(|finding| finding.severity).max()?))
+        });
+
+        let mut blockers: Vec<_> = blockers
+            .filter(|(tenure, _)| self.shows(&tenure.holder))
+            .collect();
+        blockers.sort_by_key(|(_, severity)| std::cmp::Reverse(*severity));
+        blockers
+    }
+
+    fn accuses(&self, finding: &Finding, tenure: &Tenure) -> bool {
+        if let FindingScope::Sessions(cycle) = &finding.about {
+            return tenure
+                .session
+                .is_some_and(|session| cycle.contains(&session));
+        }
+
+        // Some findings of a busy lock name whichever client holds it at the moment.
+        let has_stayed = self.seconds_since(tenure.since) >= self.thresholds.waiting.info;
+        finding.members.contains(&tenure.holder)
+            && (has_stayed || finding.profile().role == FindingRole::Hold)
+    }
+
+    pub(crate) fn blame(&self, lock: &ZnodePath) -> Blame {
+        let mut blockers = self.blockers(lock);
+        blockers.retain(|(_, severity)| *severity >= Severity::Warn);
+        let severity = blockers.first().map(|(_, severity)| *severity);
+
+        let judged = severity.and_then(|_| JudgedLock::at(self.full(), lock));
+        let doubt = judged.and_then(JudgedLock::doubt);
+        let is_lock = || !self.may_be_election(lock) || self.causes().is_deadlocked(lock);
+
+        Blame {
+            holders: blockers
+                .iter()
+                .map(|(tenure, _)| tenure.holder.clone())
+                .collect(),
+            severity,
+            are_waiters_blocked: judged.is_some()
+                && doubt.is_none()
+                && is_lock()
+                && self.waits().waiter_count(lock) > 0,
+            doubt,
+        }
+    }
+}
