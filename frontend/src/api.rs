@@ -10,6 +10,7 @@ use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
 use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
 };
+use zooscope_protocol::settings::ReceiverTest;
 
 use zooscope_protocol::cluster_settings::ClusterForm;
 use zooscope_protocol::compare::{TreeSource, Upload};
@@ -399,6 +400,12 @@ pub(crate) async fn save_recipe(
 
 pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
     send("DELETE", &recipe_url(name), None).await.map(drop)
+}
+
+/// `number` is its position in the configuration, from 0.
+pub(crate) async fn test_receiver(cluster: &str, number: usize) -> Result<ReceiverTest> {
+    let url = format!("{}/receivers/{number}/test", cluster_url(cluster));
+    from_json(&send("POST", &url, None).await?.text)
 }
 
 fn recipe_url(name: &str) -> String {

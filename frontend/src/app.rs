@@ -32,12 +32,12 @@ use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
 use crate::components::{
-    Icon, ToastList, dynamic, empty_state, error_state, frame_class, hatch_pattern, review_dialog,
-    skeleton, when,
+    Icon, SettingDialog, ToastList, dynamic, empty_state, error_state, frame_class, hatch_pattern,
+    review_dialog, skeleton, when,
 };
 use crate::format::Level;
 use crate::memo::memo;
-use crate::router::{BASE_PATH, Page, Route, Router, SIGN_IN_PATH, console_url};
+use crate::router::{BASE_PATH, CLUSTERS_PANEL, Page, Route, Router, SIGN_IN_PATH, console_url};
 use crate::state::{
     Clock, ClusterState, ConnectionState, CurrentUser, Drafts, Fetch, OpenProblems, Operations,
     Permissions, Reviews, Rewind, SavedPaths, Stream, Toasts, capabilities, follow_setup,
@@ -119,9 +119,9 @@ fn App() -> impl IntoView {
     notify_version_change(stream);
 
     let unknown_cluster = unknown_cluster_message(router, stream, known_clusters);
-    // The page of the clusters has the state of each.
+    // Settings has the state of each cluster.
     let shows_outage = move || {
-        let is_redundant = (is_on_clusters_page(router) || is_first_start())
+        let is_redundant = (is_on_settings(router) || is_first_start())
             && user.is_administrator()
             && stream.connection.get() == ConnectionState::Open;
         unknown_cluster.read().is_none() && !is_redundant && !shows_oversize(router, cluster)
@@ -157,6 +157,7 @@ fn App() -> impl IntoView {
         </div>
         {dynamic(freeze_view)}
         {open_review()}
+        {pages::settings::setting_dialog()}
         {when(move || dialogs.help.get(), move || help::help_dialog(dialogs.help))}
         {when(move || dialogs.invite.get(), move || invite::invite_dialog(dialogs.invite))}
         {opening::moment_progress()}
@@ -201,6 +202,7 @@ fn provide_state() {
     provide_context(OpenProblems::follow(router));
     provide_context(follow_setup(router, cluster, user));
     provide_context(follow_audience());
+    provide_context(SettingDialog::default());
 }
 
 fn open_review() -> impl IntoView {
@@ -247,7 +249,7 @@ fn main_content(
     let page = memo(move |_| {
         let route = router.route()?;
         let page = match route.page {
-            _ if is_first_start() => Page::Clusters,
+            _ if is_first_start() => Page::Settings,
             // A lock or a queue has a page of its own, not a pane beside its list.
             page @ (Page::Lock(_) | Page::Queue(_)) => page,
             page => page.list_page(),
@@ -298,8 +300,7 @@ fn shows_oversize(router: Router, cluster: ClusterState) -> bool {
                 | Page::Problems
                 | Page::History
                 | Page::Events
-                | Page::Clusters
-                | Page::Recipes
+                | Page::Settings
                 | Page::Approvals
                 | Page::Audit(_)
         )
@@ -334,8 +335,7 @@ fn page_view(page: &Page) -> AnyView {
         Page::Problems | Page::Problem(_) | Page::Incident(_) => {
             pages::problems::Problems().into_any()
         }
-        Page::Recipes => pages::recipes::Recipes().into_any(),
-        Page::Clusters => pages::clusters::clusters_page(),
+        Page::Settings => untrack(pages::settings::settings_page),
         Page::Tree(_) => pages::tree::Tree().into_any(),
         Page::Ensemble => pages::ensemble::ensemble_page(),
         Page::Compare => pages::compare::Compare().into_any(),
@@ -374,13 +374,12 @@ fn connect_or_redirect(router: Router, stream: Stream, clusters: Fetch<Vec<Clust
 
             wasm_bindgen_futures::spawn_local(async move {
                 let can_connect = is_administrator && can_edit_clusters().await;
-                let page = if can_connect {
-                    Page::Clusters
-                } else {
-                    Page::Overview
+                let route = match can_connect {
+                    true => Route::settings(&name, CLUSTERS_PANEL),
+                    false => Route::new(&name, Page::Overview),
                 };
                 if is_at("/") {
-                    router.replace(Route::new(&name, page));
+                    router.replace(route);
                 }
             });
         }
@@ -392,21 +391,21 @@ async fn can_edit_clusters() -> bool {
     list.is_ok_and(|list| list.refusal.is_none())
 }
 
-fn is_on_clusters_page(router: Router) -> bool {
+fn is_on_settings(router: Router) -> bool {
     router
         .route()
-        .is_some_and(|route| route.page == Page::Clusters)
+        .is_some_and(|route| route.page == Page::Settings)
 }
 
-/// Only the page of the clusters is the same in each. Any other must not show another cluster unasked.
+/// A cluster is removed in Settings. Any other page must not show another cluster unasked.
 fn leave_removed_cluster(router: Router, stream: Stream) {
     Effect::new(move || {
         let names = stream.cluster_names().unwrap_or_default();
-        if is_on_clusters_page(router)
+        if is_on_settings(router)
             && !names.contains(&router.cluster())
             && let Some(first) = names.first()
         {
-            router.replace(Route::new(first, Page::Clusters));
+            router.replace(Route::settings(first, CLUSTERS_PANEL));
         }
     });
 }

@@ -2,7 +2,6 @@
 //!
 //! Unlike in `leptos_router`, a URL is a typed value that needs no browser, so links are checked by the compiler and by native tests.
 
-mod declaration;
 #[cfg(target_arch = "wasm32")]
 mod navigation;
 
@@ -13,7 +12,6 @@ use zooscope_protocol::auth::SignInError;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::{Capabilities, Event, EventKind, Timestamp};
 
-pub use self::declaration::*;
 #[cfg(target_arch = "wasm32")]
 pub(crate) use self::navigation::*;
 
@@ -28,6 +26,8 @@ pub const ZOOM: &str = "zoom";
 pub const LOCK_SPAN: &str = "last";
 /// The query parameter with the panel that a link leads to.
 pub const PANEL: &str = "panel";
+pub const CLUSTERS_PANEL: &str = "clusters";
+pub const RECIPES_PANEL: &str = "recipes";
 pub const WATCHES_PANEL: &str = "watches";
 /// The server rejects longer URLs.
 const MAX_BACK_LENGTH: usize = 1_000;
@@ -53,8 +53,7 @@ pub enum Page {
     Applications,
     /// Its key.
     Application(String),
-    Recipes,
-    Clusters,
+    Settings,
     Tree(Option<String>),
     Ensemble,
     Compare,
@@ -120,7 +119,6 @@ impl Place {
 #[derive(Clone, Copy, Debug, PartialEq, Eq)]
 pub struct Audience {
     pub capabilities: Capabilities,
-    pub is_administrator: bool,
     /// Whether a policy requires approvals, or there are requests.
     pub has_approvals: bool,
 }
@@ -130,7 +128,6 @@ impl Audience {
     pub fn pages(self, place: Place) -> Vec<&'static ListPage> {
         let is_offered = |known: &&ListPage| match known.page {
             _ if !known.page.is_available(self.capabilities) => false,
-            Page::Clusters => self.is_administrator,
             Page::Approvals => self.has_approvals,
             _ => true,
         };
@@ -163,7 +160,7 @@ pub struct ListPage {
 
 /// In the order of the sidebar and of the tabs.
 #[rustfmt::skip]
-pub static PAGES: [ListPage; 17] = [
+pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
@@ -179,8 +176,7 @@ pub static PAGES: [ListPage; 17] = [
     ListPage { page: Page::Events, name: "Znode events", key: "e" },
     ListPage { page: Page::Audit(None), name: "Audit log", key: "a" },
     ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
-    ListPage { page: Page::Recipes, name: "Recipes", key: "r" },
-    ListPage { page: Page::Clusters, name: "Clusters", key: "u" },
+    ListPage { page: Page::Settings, name: "Settings", key: "," },
 ];
 
 impl Page {
@@ -196,7 +192,7 @@ impl Page {
             Self::Ensemble => Place::Ensemble,
             Self::History | Self::Events | Self::Audit(_) => Place::History,
             Self::Approvals => Place::Approvals,
-            Self::Recipes | Self::Clusters => Place::Settings,
+            Self::Settings => Place::Settings,
         }
     }
 
@@ -236,8 +232,7 @@ impl Page {
             Self::Incident(_) => "incident",
             Self::Applications => "applications",
             Self::Application(_) => "application",
-            Self::Recipes => "recipes",
-            Self::Clusters => "clusters",
+            Self::Settings => "settings",
             Self::Tree(_) => "tree",
             Self::Ensemble => "ensemble",
             Self::Compare => "compare",
@@ -287,7 +282,7 @@ impl Page {
     pub fn is_available(&self, capabilities: Capabilities) -> bool {
         match self {
             Self::Ensemble => capabilities.servers,
-            Self::Clusters | Self::Approvals | Self::Audit(_) => capabilities.audit_log,
+            Self::Approvals | Self::Audit(_) => capabilities.audit_log,
             _ => true,
         }
     }
@@ -311,8 +306,7 @@ impl Page {
             | Self::Incident(_) => true,
             Self::Applications
             | Self::Application(_)
-            | Self::Recipes
-            | Self::Clusters
+            | Self::Settings
             | Self::Tree(_)
             | Self::Compare
             | Self::Search
@@ -338,6 +332,11 @@ impl Route {
             page,
             query: Vec::new(),
         }
+    }
+
+    /// One panel of the page Settings.
+    pub fn settings(cluster: &str, panel: &str) -> Self {
+        Self::new(cluster, Page::Settings).with(PANEL, panel)
     }
 
     /// The lock or znode of an event, with the change of its data opened.
@@ -599,8 +598,7 @@ mod tests {
             Page::Problems,
             Page::Problem("deadlock:/a,/b c".to_owned()),
             Page::Incident("17".to_owned()),
-            Page::Recipes,
-            Page::Clusters,
+            Page::Settings,
             Page::Audit(None),
             Page::Audit(Some("4711".to_owned())),
             Page::Tree(None),
@@ -623,9 +621,8 @@ mod tests {
         }
     }
 
-    const ADMINISTRATOR: Audience = Audience {
+    const LIVE_CONSOLE: Audience = Audience {
         capabilities: Capabilities::ZOOKEEPER,
-        is_administrator: true,
         has_approvals: false,
     };
 
@@ -643,28 +640,24 @@ mod tests {
         };
         let with_policy = Audience {
             has_approvals: true,
-            ..ADMINISTRATOR
+            ..LIVE_CONSOLE
         };
-        assert_eq!((count(ADMINISTRATOR), count(with_policy)), (9, 10));
+        assert_eq!((count(LIVE_CONSOLE), count(with_policy)), (9, 10));
 
         let offered = Place::ALL.map(|place| with_policy.pages(place)).concat();
         assert!(offered.into_iter().eq(&PAGES), "each page has a place");
     }
 
     #[test]
-    fn tabs_follow_the_page_the_role_and_the_source() {
+    fn tabs_follow_the_page_and_the_source() {
         assert_eq!(
-            tab_names(ADMINISTRATOR, Page::Session("0x1".to_owned())),
+            tab_names(LIVE_CONSOLE, Page::Session("0x1".to_owned())),
             ["Locks", "Wait graph", "Sessions"]
         );
-        assert!(tab_names(ADMINISTRATOR, Page::Lock("/l".to_owned())).is_empty());
-        assert!(tab_names(ADMINISTRATOR, Page::Queues).is_empty());
+        assert!(tab_names(LIVE_CONSOLE, Page::Lock("/l".to_owned())).is_empty());
+        assert!(tab_names(LIVE_CONSOLE, Page::Queues).is_empty());
 
-        let mut audience = ADMINISTRATOR;
-        assert_eq!(tab_names(audience, Page::Recipes), ["Recipes", "Clusters"]);
-        audience.is_administrator = false;
-        assert!(tab_names(audience, Page::Recipes).is_empty());
-
+        let mut audience = LIVE_CONSOLE;
         assert_eq!(
             tab_names(audience, Page::Events),
             ["What happened", "Znode events", "Audit log"]

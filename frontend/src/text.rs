@@ -10,6 +10,7 @@ mod lock;
 mod lock_list;
 mod queue;
 mod queue_list;
+mod settings;
 mod transfer;
 mod tree;
 mod users;
@@ -29,6 +30,7 @@ pub use self::lock::*;
 pub use self::lock_list::*;
 pub use self::queue::*;
 pub use self::queue_list::*;
+pub use self::settings::*;
 pub use self::transfer::*;
 pub use self::tree::*;
 pub use self::users::*;
@@ -61,17 +63,17 @@ pub const NO_CLIENTS_IN_FILES: &str = "The files have no client addresses.";
 pub const UPDATED: &str = "The console was updated. Reload this page to use the new version.";
 
 // Locks.
-pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recipes are detected automatically. You can declare other recipes.";
+pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recipes are detected automatically. You can add others under Settings.";
 pub const FIRST_STEPS_BODY: &str = "Zooscope detects the locks and queues of kazoo, Curator and the ZooKeeper recipes by the names of their znodes. They appear here as soon as a client uses one. If your clients use other names, declare a recipe.";
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
 pub const WAITERS_UNKNOWN: &str =
     "This lock is a single znode, so the console cannot see whether a client is waiting.";
 pub const UNCERTAIN_LOCK: &str =
-    "The recipe is uncertain. Choose “Declare this recipe” on its page to enable actions.";
+    "The recipe is uncertain. To enable actions, confirm on its page what it is.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
 
 // Queues.
-pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Declare a queue to see it while it is empty.";
+pub const NO_QUEUES_BODY: &str = "Queues of kazoo, Curator and the ZooKeeper recipes are detected once they contain an item. Add one under Settings to see it while it is empty.";
 pub const ITEM_RETURNS: &str = "This item keeps coming back under new names.";
 pub const ITEM_GONE: &str = "This item is no longer in the queue.";
 pub const ITEM_TAKEN: &str = "A consumer is processing this item.";

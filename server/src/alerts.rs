@@ -11,7 +11,6 @@ use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{Alert, AlertListener};
-use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
 use zooscope_host::tasks::Tasks;
 use zooscope_protocol::fact::Verbatim;
@@ -64,6 +63,8 @@ pub struct Alerts {
 
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum SendError {
+    #[error("{0}")]
+    Client(String),
     #[error("the request failed")]
     Request(#[source] reqwest::Error),
     #[error("the receiver answered with status {0}")]
@@ -114,17 +115,19 @@ impl AlertListener for Alerts {
     }
 }
 
-pub async fn send_test(receiver: &Receiver, cluster: &str, public_url: &str) -> Result<(), String> {
+pub(crate) async fn send_test(
+    receiver: &Receiver,
+    cluster: &str,
+    public_url: &str,
+) -> Result<(), SendError> {
     let message = Message::test(cluster, public_url);
     let body = match receiver.format {
         Format::Alertmanager => alertmanager::body(&[PostableAlert::test(&message)]),
         Format::Json | Format::Slack => message.body(receiver.format),
     };
 
-    let result = receiver
-        .post(&http_client::for_url(receiver.url.expose())?, &body)
-        .await;
-    result.map_err(|error| error_chain(&error))
+    let client = http_client::for_url(receiver.url.expose()).map_err(SendError::Client)?;
+    receiver.post(&client, &body).await
 }
 
 impl Receiver {
@@ -179,6 +182,13 @@ fn signature(secret: &Secret, body: &str) -> String {
 }
 
 impl SendError {
+    fn status(&self) -> Option<u16> {
+        match self {
+            Self::Status(status) => Some(status.as_u16()),
+            Self::Client(_) | Self::Request(_) => None,
+        }
+    }
+
     /// Whether the receiver has certainly not seen the request.
     fn is_unconnected(&self) -> bool {
         matches!(self, Self::Request(error) if error.is_connect() || error.is_builder())
@@ -187,6 +197,7 @@ impl SendError {
     /// Whether another attempt may succeed.
     fn is_temporary(&self) -> bool {
         match self {
+            Self::Client(_) => false,
             Self::Request(error) => !error.is_builder(),
             Self::Status(status) => {
                 let is_busy = matches!(

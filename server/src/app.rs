@@ -1,6 +1,7 @@
 //! The state of the server. Only its modules [`read`] and `visible` can reach the unredacted clusters.
 
 pub mod read;
+mod setting_rights;
 mod visible;
 
 use std::sync::Arc;
@@ -20,6 +21,7 @@ use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, 
 
 use crate::access::visibility::VisibleRevisions;
 use crate::access::{Authenticator, Authorizer, Permission, Principal};
+use crate::alerts::Alerts;
 use crate::audit::AuditLog;
 use crate::config::{self, Config};
 use crate::metrics::Metrics;
@@ -43,6 +45,7 @@ pub struct AppState {
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
     pub recipes: Recipes,
+    pub alerts: Arc<Alerts>,
     /// Part of the digest of each plan.
     pub digest_key: Secret,
     /// The running exports of znodes.

@@ -367,6 +367,23 @@ impl AuditLog {
         Ok(event)
     }
 
+    /// Like [`Self::record_event_intent`], for a change that concerns one path.
+    pub async fn record_intent_at(
+        &self,
+        principal: &Principal,
+        kind: AuditKind,
+        cluster: Option<&str>,
+        path: &ZnodePath,
+        detail: AuditDetail,
+    ) -> Result<AuditEntry, Refusal> {
+        let event = AuditEntry {
+            detail: Some(detail.into()),
+            ..new_event(principal, kind, cluster, Some(path))
+        };
+        self.append(event.clone()).await?;
+        Ok(event)
+    }
+
     /// Like [`Self::record_event_intent`], for a change that may take away a right or a password. That must also work on a full disk.
     pub async fn try_event_intent(
         &self,

@@ -20,6 +20,7 @@ mod mute;
 mod plans;
 mod problems;
 pub(crate) mod second_start;
+mod settings;
 mod source;
 mod table;
 pub(crate) mod terminal;
@@ -163,6 +164,10 @@ pub(crate) enum Command {
     ///
     /// Needs a running console.
     Unmute(MuteFlags),
+    /// List, set or remove the settings of paths.
+    ///
+    /// A setting says what a path is, and how long its work may take. Needs a running console.
+    Settings(Box<settings::SettingsFlags>),
     /// Undo an action or a job.
     ///
     /// Exits with 4 if znodes are left out. Needs a running console.
@@ -395,6 +400,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Import(flags) => return trees::import(&flags).await,
         Command::Copy(flags) => return trees::copy(&flags).await,
         Command::Mute { minutes, flags } => return mute::run(&flags, minutes).await,
+        Command::Settings(flags) => return settings::run(&flags).await,
         Command::Unmute(flags) => return mute::run(&flags, 0).await,
         Command::Undo {
             audit_id,

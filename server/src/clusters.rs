@@ -20,7 +20,6 @@ use zooscope_cluster::zookeeper::{Credentials, Server};
 use zooscope_cluster::{Services, test_connection};
 use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::error_chain;
-use zooscope_model::Declarations;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::cluster_settings::{
@@ -178,17 +177,9 @@ impl ClusterManager {
         self.state.lock().await.running.first()
     }
 
-    /// Open pages follow. `declarations` are those with which the new cluster was built.
-    pub(crate) async fn replace_files_cluster(
-        &self,
-        cluster: zooscope_cluster::Cluster,
-        declarations: &Arc<Declarations>,
-    ) {
-        self.state
-            .lock()
-            .await
-            .running
-            .replace(cluster, declarations);
+    /// Open pages follow.
+    pub(crate) async fn replace_files_cluster(&self, cluster: zooscope_cluster::Cluster) {
+        self.state.lock().await.running.replace(cluster);
     }
 
     /// Applies the clusters and the policy of a new configuration, if `commit` can apply the rest. After an error, none has changed.
@@ -292,9 +283,10 @@ impl ClusterManager {
             )
             .await?;
 
-        let options = app
-            .config
-            .cluster_options(&cluster.config, app.recipes.declarations());
+        let options = app.config.cluster_options(
+            &cluster.config,
+            app.recipes.declarations(&cluster.config.name),
+        );
         let digest_id = match &options.access.credentials {
             Some(Credentials::Digest { user, password }) => {
                 Some(digest_id(user, password.expose()))

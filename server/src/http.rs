@@ -332,9 +332,16 @@ fn recipe_routes() -> Routes {
             "Try a recipe",
         )
         .read_console::<request::RecipesRequest>("List recipes")
-        .post("/recipes", recipes::create, "Declare a recipe")
-        .put("/recipes/{name}", recipes::replace, "Replace a recipe")
-        .delete("/recipes/{name}", recipes::delete, "Delete a recipe")
+        .post("/recipes", recipes::create, "Save the setting of a path")
+        .put("/recipes/{name}", recipes::replace, "Replace a setting")
+        .delete("/recipes/{name}", recipes::delete, "Remove a setting")
+        .read::<request::SettingsRequest>("List receivers, settings and mutes")
+        .read::<request::PathSettingRequest>("Get the setting of a path")
+        .post(
+            "/clusters/{cluster}/receivers/{id}/test",
+            recipes::test_receiver,
+            "Send a test alert",
+        )
 }
 
 fn audit_routes() -> Routes {

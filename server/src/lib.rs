@@ -356,6 +356,7 @@ async fn start_with(
         &authorizer,
         &metrics,
     );
+    let alerts = Arc::new(alerts);
     alerts.start(&tasks, &stop).map_err(Error::Alerts)?;
     let memory = Arc::new(MemoryBudget::new(config.limits.memory_bytes()));
     let services = Services {
@@ -363,7 +364,7 @@ async fn start_with(
         recordings: Arc::new(Recordings::new(&config.data_dir, clock.clone())),
         clock,
         retention: retention.clone(),
-        alert_listener: (!config.alerts.is_empty()).then(|| Arc::new(alerts) as _),
+        alert_listener: (!config.alerts.is_empty()).then(|| alerts.clone() as _),
         audit: (purpose == Purpose::Server).then(|| Arc::new(audit.clone()) as _),
         session_queries: metrics.session_queries.clone(),
         tasks: tasks.clone(),
@@ -381,6 +382,7 @@ async fn start_with(
         authenticator,
         authorizer,
         recipes,
+        alerts,
         exports: quota::SharedQuota::default(),
         comparisons: quota::SharedQuota::default(),
         running_uploads: quota::SharedQuota::default(),

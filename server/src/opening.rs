@@ -10,7 +10,6 @@ use tokio::runtime::Handle;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Services};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint;
-use zooscope_model::Declarations;
 use zooscope_protocol::files::{Opening, OpeningStage};
 use zooscope_protocol::startup::StartCheck;
 use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, Moment, Outline, check_start};
@@ -45,7 +44,6 @@ struct Stages<'a> {
 /// A cluster that is not shown yet.
 struct Stage {
     cluster: Cluster,
-    declarations: Arc<Declarations>,
 }
 
 /// Blocks until all is read. It fails only if nothing can be shown: later errors appear on the pages.
@@ -175,27 +173,19 @@ impl Stages<'_> {
             .cluster(open::CLUSTER)
             .ok_or(OpenFilesError::Stopped)?
             .config;
-        let declarations = self.app.recipes.declarations();
-        let mut options = self
-            .app
-            .config
-            .cluster_options(&config, declarations.clone());
+        let declarations = self.app.recipes.declarations(open::CLUSTER);
+        let mut options = self.app.config.cluster_options(&config, declarations);
         options.data_dir.push(format!("last-{transactions}"));
 
         let cluster = Cluster::open_files(options, &self.services, files, progress)?;
-        Ok(Stage {
-            cluster,
-            declarations,
-        })
+        Ok(Stage { cluster })
     }
 
     fn show(&self, stage: Stage) {
         *self.shown.lock() = stage.cluster.clone();
 
         Handle::current().block_on(async {
-            self.clusters
-                .replace_files_cluster(stage.cluster, &stage.declarations)
-                .await;
+            self.clusters.replace_files_cluster(stage.cluster).await;
             failpoint::reach("files-shown").await;
         });
     }

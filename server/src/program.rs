@@ -494,7 +494,7 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
             Ok(()) => println!("{host}: delivered"),
             Err(error) => {
                 failed += 1;
-                println!("{host}: {error}");
+                println!("{host}: {}", zooscope_host::error_chain(&error));
             }
         }
     }

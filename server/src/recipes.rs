@@ -1,21 +1,22 @@
-//! The declared recipes: first those of the configuration, then those that were saved in the console, in `recipes.toml` in the data
-//! folder.
+//! The settings of paths: those of the configuration, and those that were saved in the console, in `recipes.toml` in the data folder.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
 
 use parking_lot::Mutex;
+use serde::{Deserialize, Serialize};
 use zooscope_cluster::Mirror;
 use zooscope_host::schema::{DocumentSchema, VersionError};
 use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
+use zooscope_protocol::settings::Author;
 
-use crate::config::recipe::{RecipeFile, to_toml};
-
-/// The version is the key `version` of the file.
-const SCHEMA: DocumentSchema = DocumentSchema { steps: &[] };
+/// The version is the key `version` of the file. Version 1 lacks only optional fields.
+const SCHEMA: DocumentSchema = DocumentSchema {
+    steps: &[std::convert::identity],
+};
 
 #[derive(Debug)]
 pub struct Recipes {
@@ -23,8 +24,24 @@ pub struct Recipes {
     path: PathBuf,
     /// The mirrors that recognise the recipes, by cluster.
     mirrors: Mutex<HashMap<String, Mirror>>,
-    /// The configured recipes, followed by the saved ones.
-    active: Mutex<Arc<Declarations>>,
+    active: Mutex<Active>,
+    /// Held from reading a setting until its change is saved, so that no change undoes another.
+    pub changing: tokio::sync::Mutex<()>,
+}
+
+#[derive(Debug, Clone)]
+struct Active {
+    /// The configured ones, followed by the saved ones.
+    declarations: Declarations,
+    authors: BTreeMap<String, Author>,
+}
+
+#[derive(Debug, Default, Serialize, Deserialize)]
+#[serde(default, deny_unknown_fields)]
+struct SavedFile {
+    recipe: Vec<Declaration>,
+    /// By the name of the setting.
+    author: BTreeMap<String, Author>,
 }
 
 /// Why `recipes.toml` cannot be used.
@@ -54,10 +71,6 @@ pub enum Error {
 pub enum ChangeError {
     #[error("`{key}`: {0}", key = .0.key())]
     Invalid(#[from] DeclarationError),
-    #[error("there is no recipe with this name")]
-    Unknown,
-    #[error("this recipe is in the configuration file; change it there, and restart the console")]
-    Configured,
     #[error(transparent)]
     File(#[from] FileError),
 }
@@ -70,7 +83,10 @@ impl Recipes {
     /// Reads the saved recipes. A configured recipe replaces a saved one with the same name.
     pub fn open(data_dir: &Path, configured: Arc<Declarations>) -> Result<Self, Error> {
         let path = data_dir.join(Self::FILE);
-        let mut saved = read_file(&path)?;
+        let SavedFile {
+            recipe: mut saved,
+            author: authors,
+        } = read_file(&path)?;
         saved.retain(|recipe| {
             let is_configured = configured.iter().any(|known| known.name == recipe.name);
             if is_configured {
@@ -82,24 +98,29 @@ impl Recipes {
             !is_configured
         });
 
-        let active = saved
-            .iter()
-            .try_fold(Declarations::clone(&configured), |all, recipe| {
-                let invalid = |source| Error::Recipe {
-                    path: path.clone(),
-                    name: recipe.name.clone(),
-                    source,
-                };
-                DeclaredRecipe::new(recipe.clone())
-                    .and_then(|declared| all.with(declared))
-                    .map_err(invalid)
-            })?;
+        let declarations =
+            saved
+                .iter()
+                .try_fold(Declarations::clone(&configured), |all, recipe| {
+                    let invalid = |source| Error::Recipe {
+                        path: path.clone(),
+                        name: recipe.name.clone(),
+                        source,
+                    };
+                    DeclaredRecipe::new(recipe.clone())
+                        .and_then(|declared| all.with(declared))
+                        .map_err(invalid)
+                })?;
 
         Ok(Self {
             configured,
             path,
             mirrors: Mutex::default(),
-            active: Mutex::new(Arc::new(active)),
+            active: Mutex::new(Active {
+                declarations,
+                authors,
+            }),
+            changing: tokio::sync::Mutex::default(),
         })
     }
 
@@ -111,25 +132,36 @@ impl Recipes {
         }
     }
 
-    /// Copies the saved recipes to another data folder. A failure is only logged, because the configured recipes still apply.
+    /// Copies the saved settings to the folder of a console for files, whose cluster is unknown. A failure is only logged.
     pub fn copy_saved(from: &Path, to: &Path) {
-        if let Err(error) = std::fs::copy(from.join(Self::FILE), to.join(Self::FILE))
-            && error.kind() != std::io::ErrorKind::NotFound
-        {
+        let copied = read_file(&from.join(Self::FILE)).and_then(|mut file| {
+            file.recipe
+                .iter_mut()
+                .for_each(|recipe| recipe.cluster = None);
+            Ok(write_file(&to.join(Self::FILE), &file)?)
+        });
+        if let Err(error) = copied {
             tracing::warn!(%error, "cannot read the saved recipes, so they do not apply");
         }
     }
 
-    pub fn declarations(&self) -> Arc<Declarations> {
-        self.active.lock().clone()
+    /// Those of one cluster, by their rank.
+    pub fn declarations(&self, cluster: &str) -> Arc<Declarations> {
+        self.ranked(&self.active.lock(), cluster)
     }
 
-    /// Publishes changes to a mirror that was created with the declarations `known`.
-    pub fn add_mirror(&self, cluster: &str, mirror: Mirror, known: &Arc<Declarations>) {
+    fn ranked(&self, active: &Active, cluster: &str) -> Arc<Declarations> {
+        Arc::new(
+            active
+                .declarations
+                .ranked(cluster, |recipe| self.is_configured(&recipe.name)),
+        )
+    }
+
+    /// Publishes the present settings and all later changes to a mirror.
+    pub fn add_mirror(&self, cluster: &str, mirror: Mirror) {
         let active = self.active.lock();
-        if !Arc::ptr_eq(&active, known) {
-            mirror.declare(&active);
-        }
+        mirror.declare(&self.ranked(&active, cluster));
         self.mirrors.lock().insert(cluster.to_owned(), mirror);
     }
 
@@ -137,86 +169,117 @@ impl Recipes {
         self.mirrors.lock().remove(cluster);
     }
 
-    /// All recipes, in the order in which they are tried.
+    /// Those of all clusters.
     pub fn active(&self) -> Vec<Declaration> {
-        self.active.lock().iter().cloned().collect()
+        self.active.lock().declarations.iter().cloned().collect()
+    }
+
+    pub fn is_configured(&self, name: &str) -> bool {
+        self.configured.iter().any(|recipe| recipe.name == name)
+    }
+
+    pub fn author(&self, name: &str) -> Option<Author> {
+        self.active.lock().authors.get(name).cloned()
     }
 
     pub fn saved_names(&self) -> Vec<String> {
         self.saved(&self.active.lock())
-            .into_iter()
-            .map(|recipe| recipe.name)
+            .map(|recipe| recipe.name.clone())
             .collect()
     }
 
-    /// Saves a recipe and publishes it to the mirrors. Blocks.
-    pub fn add(&self, recipe: Declaration) -> Result<(), ChangeError> {
+    /// The saved setting with exactly this cluster and path.
+    pub fn saved_at(&self, cluster: Option<&str>, path: &str) -> Option<Declaration> {
+        let is_same =
+            |recipe: &&Declaration| recipe.cluster.as_deref() == cluster && recipe.path == path;
+        self.saved(&self.active.lock()).find(is_same).cloned()
+    }
+
+    /// Removes a saved setting, adds one, or both, and publishes the result to the mirrors. Blocks. After an error nothing has changed.
+    pub fn change(
+        &self,
+        removed: Option<&str>,
+        added: Option<(Declaration, Author)>,
+    ) -> Result<(), ChangeError> {
         let mut active = self.active.lock();
-        let changed = Declarations::clone(&active).with(DeclaredRecipe::new(recipe)?)?;
-        self.apply(&mut active, changed)
-    }
+        let mut changed = active.clone();
 
-    /// Replaces a saved recipe, which can change its name. Blocks.
-    pub fn replace(&self, name: &str, recipe: Declaration) -> Result<(), ChangeError> {
-        self.update(name, Some(recipe))
-    }
+        if let Some(name) = removed.filter(|name| !self.is_configured(name)) {
+            changed.declarations = changed.declarations.without(name);
+            changed.authors.remove(name);
+        }
+        if let Some((mut recipe, author)) = added {
+            // An earlier version may have saved two for one path.
+            let count = |all: &Active| {
+                self.saved(all)
+                    .filter(|other| {
+                        (&other.cluster, &other.path) == (&recipe.cluster, &recipe.path)
+                    })
+                    .count()
+            };
+            if count(&changed) >= count(&active).max(1) {
+                return Err(DeclarationError::NameTaken.into());
+            }
 
-    /// Deletes a saved recipe. Blocks.
-    pub fn remove(&self, name: &str) -> Result<(), ChangeError> {
-        self.update(name, None)
-    }
+            // The configuration may have a setting for the same path, with the default name.
+            if recipe.name.is_empty() {
+                let stem = DeclaredRecipe::new(recipe.clone())?
+                    .declaration()
+                    .name
+                    .clone();
+                let is_free =
+                    |name: &String| changed.declarations.iter().all(|other| other.name != *name);
+                recipe.name = (1..=u16::MAX)
+                    .map(|number| format!("{stem}-{number}"))
+                    .find(is_free)
+                    .unwrap_or_default();
+            }
 
-    fn update(&self, name: &str, replacement: Option<Declaration>) -> Result<(), ChangeError> {
-        if self.configured.iter().any(|recipe| recipe.name == name) {
-            return Err(ChangeError::Configured);
+            let declared = DeclaredRecipe::new(recipe)?;
+            changed
+                .authors
+                .insert(declared.declaration().name.clone(), author);
+            changed.declarations = changed.declarations.with(declared)?;
         }
 
-        let mut active = self.active.lock();
-        let mut saved = self.saved(&active);
-        let index = saved
-            .iter()
-            .position(|recipe| recipe.name == name)
-            .ok_or(ChangeError::Unknown)?;
-        saved.splice(index..=index, replacement);
+        let file = SavedFile {
+            recipe: self.saved(&changed).cloned().collect(),
+            author: changed.authors.clone(),
+        };
+        write_file(&self.path, &file)?;
 
-        let changed = saved
-            .iter()
-            .try_fold(Declarations::clone(&self.configured), |all, recipe| {
-                all.with(DeclaredRecipe::new(recipe.clone())?)
-            })?;
-        self.apply(&mut active, changed)
-    }
-
-    /// Saves the recipes that are not configured, and publishes all of them.
-    fn apply(
-        &self,
-        active: &mut Arc<Declarations>,
-        changed: Declarations,
-    ) -> Result<(), ChangeError> {
-        let text = to_toml(self.saved(&changed))
-            .map_err(|error| FileError::new("write", &self.path, std::io::Error::other(error)))?;
-        let text = format!("{}version = {}\n\n{text}", Self::HEADER, SCHEMA.version());
-        write_atomic(&self.path, text.as_bytes())?;
-        *active = Arc::new(changed);
-        self.mirrors
-            .lock()
-            .values()
-            .for_each(|mirror| mirror.declare(active));
+        *active = changed;
+        for (cluster, mirror) in &*self.mirrors.lock() {
+            mirror.declare(&self.ranked(&active, cluster));
+        }
         Ok(())
     }
 
-    fn saved(&self, all: &Declarations) -> Vec<Declaration> {
-        all.iter()
+    fn saved<'a>(&self, active: &'a Active) -> impl Iterator<Item = &'a Declaration> + use<'a> {
+        active
+            .declarations
+            .iter()
             .skip(self.configured.iter().count())
-            .cloned()
-            .collect()
     }
 }
 
-fn read_file(path: &Path) -> Result<Vec<Declaration>, Error> {
+fn write_file(path: &Path, file: &SavedFile) -> Result<(), FileError> {
+    let text = toml::to_string(file)
+        .map_err(|error| FileError::new("write", path, std::io::Error::other(error)))?;
+    let text = format!(
+        "{}version = {}\n\n{text}",
+        Recipes::HEADER,
+        SCHEMA.version()
+    );
+    write_atomic(path, text.as_bytes())
+}
+
+fn read_file(path: &Path) -> Result<SavedFile, Error> {
     let bytes = match std::fs::read(path) {
         Ok(bytes) => bytes,
-        Err(error) if error.kind() == std::io::ErrorKind::NotFound => return Ok(Vec::new()),
+        Err(error) if error.kind() == std::io::ErrorKind::NotFound => {
+            return Ok(SavedFile::default());
+        }
         Err(source) => return Err(FileError::new("read", path, source).into()),
     };
     let invalid = |source| Error::Toml {
@@ -234,9 +297,7 @@ fn read_file(path: &Path) -> Result<Vec<Declaration>, Error> {
     let version = version.map_err(|error| invalid(error.into()))?;
     let content = SCHEMA.upgrade(path, version, file.into())?;
 
-    let file: RecipeFile =
-        serde_json::from_value(content).map_err(|error| invalid(error.into()))?;
-    Ok(file.recipe)
+    serde_json::from_value(content).map_err(|error| invalid(error.into()))
 }
 
 #[cfg(test)]
@@ -244,6 +305,7 @@ mod tests {
     use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 
     use super::*;
+    use crate::config::recipe::to_toml;
 
     fn recipe(name: &str) -> Declaration {
         Declaration {
@@ -251,7 +313,7 @@ mod tests {
             members: Some(r"n-(?<sequence>\d+)".to_owned()),
             identity: IdentityDecoder::Json("/who".to_owned()),
             unique_names: true,
-            ..Declaration::new(name.to_owned(), "/app/*".to_owned())
+            ..Declaration::new(name.to_owned(), format!("/{name}/*"))
         }
     }
 
@@ -263,78 +325,74 @@ mod tests {
         )
     }
 
+    fn save(
+        recipes: &Recipes,
+        replaced: Option<&str>,
+        recipe: Declaration,
+    ) -> Result<(), ChangeError> {
+        let author = Author {
+            user: "ann".to_owned(),
+            at: Default::default(),
+        };
+        recipes.change(replaced, Some((recipe, author)))
+    }
+
     #[test]
     fn saved_recipes_survive_restart() {
         let folder = tempfile::tempdir().unwrap();
         let recipes = Recipes::open(folder.path(), configured()).unwrap();
-        recipes.add(recipe("a")).unwrap();
-        recipes.add(recipe("b")).unwrap();
-        assert!(matches!(
-            recipes.add(recipe("a")),
-            Err(ChangeError::Invalid(DeclarationError::NameTaken))
-        ));
-        assert!(matches!(
-            recipes.add(recipe("ours")),
-            Err(ChangeError::Invalid(DeclarationError::NameTaken))
-        ));
-        assert!(matches!(
-            recipes.remove("ours"),
-            Err(ChangeError::Configured)
-        ));
-        assert!(matches!(
-            recipes.remove("nobody"),
-            Err(ChangeError::Unknown)
-        ));
-
-        let reopened = Recipes::open(folder.path(), configured()).unwrap();
-        assert_eq!(
-            reopened.active(),
-            [recipe("ours"), recipe("a"), recipe("b")]
-        );
-
-        let elsewhere = |name: &str| Declaration {
-            path: "/elsewhere/*".to_owned(),
-            ..recipe(name)
-        };
-
-        reopened.replace("a", elsewhere("a")).unwrap();
-        assert_eq!(
-            reopened.active(),
-            [recipe("ours"), elsewhere("a"), recipe("b")],
-            "in its place"
-        );
-
-        reopened.replace("a", elsewhere("c")).unwrap();
-        assert_eq!(reopened.saved_names(), ["c", "b"], "under another name");
-        for (name, new_name, expected) in [
-            ("c", "b", "taken"),
-            ("c", "ours", "taken"),
-            ("a", "a", "unknown"),
-            ("ours", "d", "configured"),
+        for (replaced, name) in [
+            (None, "a"),
+            (None, "b"),
+            (Some("b"), "b"),
+            (Some("a"), "c"),
+            (None, "d"),
         ] {
-            let error = match reopened.replace(name, recipe(new_name)) {
-                Err(ChangeError::Invalid(DeclarationError::NameTaken)) => "taken",
-                Err(ChangeError::Unknown) => "unknown",
-                Err(ChangeError::Configured) => "configured",
-                other => panic!("{name} with {new_name}: {other:?}"),
-            };
-            assert_eq!(error, expected, "{name} with {new_name}");
+            save(&recipes, replaced, recipe(name)).unwrap();
+        }
+        recipes.change(Some("d"), None).unwrap();
+
+        let same_path = Declaration {
+            name: "e".to_owned(),
+            ..recipe("b")
+        };
+        for taken in [recipe("b"), recipe("ours"), same_path] {
+            let result = save(&recipes, Some("c"), taken);
+            assert!(matches!(
+                result,
+                Err(ChangeError::Invalid(DeclarationError::NameTaken))
+            ));
         }
 
-        reopened.remove("c").unwrap();
-        assert_eq!(reopened.saved_names(), ["b"]);
-        assert_eq!(
-            Recipes::open(folder.path(), configured())
-                .unwrap()
-                .saved_names(),
-            ["b"]
-        );
+        let reopened = Recipes::open(folder.path(), configured()).unwrap();
+        assert_eq!(reopened.active(), ["ours", "b", "c"].map(recipe));
+        assert_eq!(reopened.active(), recipes.active());
+        assert_eq!(reopened.author("c").unwrap().user, "ann");
+        assert_eq!(std::fs::read_dir(folder.path()).unwrap().count(), 1);
+    }
 
-        assert_eq!(
-            std::fs::read_dir(folder.path()).unwrap().count(),
-            1,
-            "nothing is left beside the file"
-        );
+    #[test]
+    fn file_ranks_first_and_then_the_most_specific_path() {
+        let folder = tempfile::tempdir().unwrap();
+        let recipes = Recipes::open(folder.path(), configured()).unwrap();
+        for (name, cluster, path) in [
+            ("wide", Some("eu"), "/ours/**"),
+            ("family", Some("eu"), "/ours/pay*"),
+            ("everywhere", None, "/ours/pay"),
+            ("exact", Some("eu"), "/ours/pay"),
+            ("elsewhere", Some("us"), "/ours/pay"),
+        ] {
+            let setting = Declaration {
+                cluster: cluster.map(str::to_owned),
+                path: path.to_owned(),
+                ..recipe(name)
+            };
+            save(&recipes, None, setting).unwrap();
+        }
+
+        let ranked = recipes.declarations("eu");
+        let names: Vec<&str> = ranked.iter().map(|recipe| recipe.name.as_str()).collect();
+        assert_eq!(names, ["ours", "exact", "everywhere", "family", "wide"]);
     }
 
     #[test]

@@ -58,7 +58,7 @@ async fn every_screen_fits_and_is_accessible() {
         ("sessions", "empty-sessions"),
         ("problems", "empty-problems"),
         ("applications", "empty-applications"),
-        ("recipes", "recipes"),
+        ("settings", "settings"),
         ("approvals", "empty-approvals"),
     ] {
         open_screen(&browser, &fixture.console, screen).await;

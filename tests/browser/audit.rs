@@ -83,8 +83,8 @@ async fn audit_entries_are_filtered_opened_and_exported() {
     )
     .await;
 
-    let refused = console.delete("/recipes/none").await;
-    assert_eq!(refused.status, 404);
+    let refused = console.post("/recipes", &locks).await;
+    assert_eq!(refused.status, 409);
 
     // The page updates itself.
     browser.wait_for_count(ROW, 4).await;
@@ -96,7 +96,7 @@ async fn audit_entries_are_filtered_opened_and_exported() {
         "OPS-4711",
         "held by a worker",
         "Release",
-        "Recipes",
+        "Setting",
         account.as_str(),
         "failed",
     ];

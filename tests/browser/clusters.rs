@@ -94,7 +94,7 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
 }
 
 async fn leave_out_shop(browser: &Browser, console: &Console) {
-    browser.open(&console.url("/c/shop/clusters")).await;
+    browser.open(&console.url("/c/shop/settings")).await;
     browser.click("cluster-edit").await;
     browser.fill("cluster-leave-out", "/*").await;
     browser.click("cluster-save").await;
@@ -193,10 +193,15 @@ async fn operator_gets_the_outage_instead_of_the_form() {
     browser.ignore_failed_requests("/api/");
     assert_eq!(browser.location().await, "/c/test/overview");
 
-    browser.open(&console.url("/c/test/clusters")).await;
-    browser.wait_for_text("main", "For administrators").await;
+    browser.open(&console.url("/c/test/settings")).await;
+    browser.wait_for_text(".cluster-row", "Not connected").await;
     browser.find(".rail-item[title=Settings]").await;
-    assert_eq!(browser.count("a[href$=clusters]").await, 0);
+    assert_eq!(
+        browser
+            .count("[data-testid=cluster-add], .cluster-address")
+            .await,
+        0
+    );
 
     browser.click("invite-button").await;
     browser
@@ -216,7 +221,7 @@ async fn hidden_cluster_says_why_and_can_be_removed() {
     console.restart().await;
 
     let browser = Browser::start().await;
-    browser.open(&console.url("/c/test/clusters")).await;
+    browser.open(&console.url("/c/test/settings")).await;
     browser
         .wait_for_text(HIDDEN, "clusters are hidden while")
         .await;
@@ -226,6 +231,7 @@ async fn hidden_cluster_says_why_and_can_be_removed() {
     browser.click("cluster-remove-confirm").await;
     browser.wait_until_gone(HIDDEN).await;
 
+    browser.click("cluster-add").await;
     browser.fill("cluster-address", &zookeeper.connect()).await;
     browser.fill("cluster-name", "second").await;
     browser.click("cluster-test").await;

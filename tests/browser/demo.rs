@@ -58,7 +58,7 @@ const SCREENS: [(&str, &str); 25] = [
     ("search?q=billing", ".t-search .path"),
     ("events", "[data-testid=event-row]"),
     ("ensemble", "[data-testid=server]"),
-    ("recipes", ".catalogue"),
+    ("settings", ".catalogue"),
     ("audit", ".exports"),
     // Last, because the orders become a family only after some seconds.
     ("family?pattern=/locks/order-*", "[data-testid=lock-row]"),

@@ -134,7 +134,7 @@ async fn open_screens_by_key(browser: &Browser) {
         ('w', "waits", "Wait graph"),
         ('s', "sessions", "Sessions"),
         ('i', "problems", "Problems"),
-        ('r', "recipes", "Recipes"),
+        (',', "settings", "Settings"),
         ('t', "tree", "Tree"),
         ('z', "ensemble", "Ensemble"),
         ('h', "history", "What happened"),

@@ -196,8 +196,9 @@ async fn recipe_is_removed_after_leaving_the_page() {
         .await
         .post("/recipes", &recipe)
         .await;
-    open_as(&browser, &fixture.console, "bob", "recipes").await;
-    hold_response(&browser, "/recipes/ours", browser.click("recipe-remove")).await;
+    open_as(&browser, &fixture.console, "bob", "settings").await;
+    browser.click("setting-edit").await;
+    hold_response(&browser, "/recipes/ours", browser.click("setting-remove")).await;
     browser.click_selector(".rail-item[href$=queues]").await;
     browser.find_id("queues-page").await;
     deliver_response(&browser).await;
@@ -289,7 +290,14 @@ async fn older_audit_entries_load_after_a_filter_change() {
 
     // A page has 200 entries.
     for _ in 0..210 {
-        assert_eq!(fixture.console.delete("/recipes/none").await.status, 404);
+        assert_eq!(
+            fixture
+                .console
+                .post("/recipes", &json!({"path": "/a", "hold_s": 9}))
+                .await
+                .status,
+            200
+        );
     }
 
     open_screen(&browser, &fixture.console, "audit").await;

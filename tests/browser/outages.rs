@@ -91,7 +91,7 @@ async fn outage_replaces_every_claim_with_a_banner() {
     for (screen, title) in [
         ("audit", "Audit"),
         ("approvals", "Approvals"),
-        ("recipes", "Recipes"),
+        ("settings", "Settings"),
     ] {
         navigate(&browser, console, screen).await;
         browser.wait_for_text("main h1", title).await;

@@ -171,7 +171,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     scene.wait_for(ClusterStatus::Live).await;
 
     // The first scan stops as well.
-    open_screen(&browser, &scene.console, "clusters").await;
+    open_screen(&browser, &scene.console, "settings").await;
     browser
         .wait_for_text("[data-testid=accepted-patterns]", PATTERN)
         .await;

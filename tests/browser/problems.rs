@@ -91,7 +91,7 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
     let explanation = FindingCode::Deadlock.explanation();
     browser.wait_for_text(TO_DO, &explanation.fix).await;
     browser
-        .wait_for_count(&format!("{TO_DO} [data-testid=mark-election]"), 2)
+        .wait_for_count(&format!("{TO_DO} [data-testid=is-election]"), 2)
         .await;
 
     browser
@@ -434,7 +434,7 @@ async fn election_without_evidence_is_marked_from_the_banner() {
         .await;
 
     open_screen(&browser, &fixture.console, "overview").await;
-    let mark = format!("{BANNER} [data-testid=mark-election]");
+    let mark = format!("{BANNER} [data-testid=this-is-normal]");
     browser.wait_until_enabled(&mark, true).await;
     browser
         .wait_for_texts(BANNER, &["ann holds /app/poller", ", 1 waiting"])
@@ -442,6 +442,10 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     check_appearance(&browser, "lock-or-election").await;
 
     browser.click_selector(&mark).await;
+    browser
+        .click_selector("[data-testid=setting-kind] [value=election]")
+        .await;
+    browser.click("setting-save").await;
     browser.wait_until_gone(BANNER).await;
 
     let lock = fixture.console.lock("/app/poller").await.unwrap().lock;

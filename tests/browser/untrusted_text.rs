@@ -220,7 +220,7 @@ async fn hostile_text_is_harmless_on_all_other_screens() {
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
     }
 
-    let screens = "locks overview events sessions waits problems queues recipes approvals audit";
+    let screens = "locks overview events sessions waits problems queues settings approvals audit";
     for screen in screens.split(' ') {
         open_screen(&browser, &fixture.console, screen).await;
         browser.wait_until_gone("main .bone").await;

@@ -74,7 +74,7 @@ async fn url_restores_its_screen() {
         (&format!("sessions?q={session}"), session.as_str()),
         (&format!("session?id={session}&q={session}"), "session-page"),
         ("problems?type=herd&state=open", "problems-page"),
-        ("recipes", "recipes-page"),
+        ("settings", "settings-page"),
     ] {
         let url = fixture.console.url(&format!("/c/test/{screen}"));
         browser.open(&url).await;

@@ -111,11 +111,11 @@ async fn save_settings(console: &Console) {
     });
 
     for (path, body) in [
+        ("/recipes", recipe),
         (
             "/cluster-settings",
             json!({"settings": cluster, "password": "canary"}),
         ),
-        ("/recipes", recipe),
         ("/invitations", json!({"guest": "eve", "minutes": 60})),
         ("/freeze", json!({"on": true, "reason": "an incident"})),
     ] {

@@ -95,6 +95,8 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/plans/{id}/change",
     "/api/v1/findings/{code}",
     "/api/v1/recipes",
+    "/api/v1/clusters/{cluster}/settings",
+    "/api/v1/clusters/{cluster}/settings/at",
     "/api/v1/audit",
     "/api/v1/audit/export",
     "/api/v1/audit/{id}",
@@ -153,9 +155,16 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             ("GET", "/api/v1/clusters/{cluster}/saved"),
             (admin, Value::Null),
         ),
-        (("POST", "/api/v1/recipes"), (admin, declaration.clone())),
-        (("PUT", "/api/v1/recipes/{name}"), (admin, declaration)),
-        (("DELETE", "/api/v1/recipes/{name}"), (admin, Value::Null)),
+        (("POST", "/api/v1/recipes"), (operator, declaration.clone())),
+        (("PUT", "/api/v1/recipes/{name}"), (operator, declaration)),
+        (
+            ("DELETE", "/api/v1/recipes/{name}"),
+            (operator, Value::Null),
+        ),
+        (
+            ("POST", "/api/v1/clusters/{cluster}/receivers/{id}/test"),
+            (admin, Value::Null),
+        ),
         (
             ("POST", "/api/v1/freeze"),
             (operator, json!({"on": true, "reason": "a test"})),

@@ -185,6 +185,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/plans",
         "/audit",
         "/recipes",
+        "/clusters/test/settings",
+        "/clusters/test/settings/at?path=/**",
     ];
 
     let mut leaks_to_admin = 0;

@@ -8,7 +8,7 @@ use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::api::RecipesBody;
-use zooscope_protocol::audit::{AuditOutcome, AuditPhase};
+use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::recipe::{RecipeKind, RecipeTrial};
 use zooscope_protocol::{
     Confidence, Finding, FindingCode, Lock, LockKind, QueueKind, RefusalCode, Severity, Step,
@@ -234,7 +234,7 @@ async fn assert_recipe_changes_are_logged(console: &Console) {
     let entries: Vec<_> = audit
         .iter()
         .rev()
-        .filter(|entry| entry.cluster == "*")
+        .filter(|entry| entry.kind == AuditKind::Recipe)
         .map(|entry| {
             (
                 entry.phase,
@@ -246,7 +246,10 @@ async fn assert_recipe_changes_are_logged(console: &Console) {
 
     assert_eq!(entries[0].0, AuditPhase::Intent);
     assert!(
-        entries[0].2.contains("save the recipe `billing`") && entries[0].2.contains("path = "),
+        entries[0]
+            .2
+            .contains("save the setting of `/billing/*/locks/*`")
+            && entries[0].2.contains("members = "),
         "{entries:?}"
     );
     assert_eq!(
@@ -259,7 +262,7 @@ async fn assert_recipe_changes_are_logged(console: &Console) {
         "a repeated name"
     );
     assert!(
-        entries[4].2.contains("change the recipe `billing`") && entries[4].2.contains("locks/a"),
+        entries[4].2.contains("which was for") && entries[4].2.contains("locks/a"),
         "{entries:?}"
     );
 
@@ -267,11 +270,9 @@ async fn assert_recipe_changes_are_logged(console: &Console) {
     let outcomes: Vec<&str> = outcomes.map(Into::into).collect();
     assert_eq!(
         outcomes,
-        [
-            "done", "refused", "done", "done", "refused", "done", "done", "refused"
-        ]
+        ["done", "refused", "done", "done", "done", "done"]
     );
-    assert_eq!(entries[13].2, "delete the recipe `billing`");
+    assert_eq!(entries[11].2, "remove the setting of `/billing/*/locks/*`");
 }
 
 #[tokio::test]
@@ -500,6 +501,19 @@ async fn assert_invalid_recipes_are_refused(console: &Console) {
             RefusalCode::BadRecipe,
             "the runbook must",
         ),
+        (
+            with("hold_s", json!(0)),
+            422,
+            RefusalCode::BadRecipe,
+            "between a second and a year",
+        ),
+        (
+            with("max_depth", json!(5)),
+            422,
+            RefusalCode::BadRecipe,
+            "only a queue",
+        ),
+        (with("hold_s", json!(-1)), 400, RefusalCode::BadBody, "-1"),
         (
             with("kind", json!("barrier")),
             400,

@@ -21,5 +21,6 @@ mod problems;
 mod queue_states;
 mod recognition;
 mod recordings;
+mod settings;
 mod unwatched;
 mod verdicts;

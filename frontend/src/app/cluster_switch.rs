@@ -5,8 +5,8 @@ use leptos::prelude::*;
 use crate::app::dropdown::{Dropdown, dropdown};
 use crate::components::{Icon, dynamic, icon};
 use crate::memo::memo;
-use crate::router::{Audience, Page, Place, Route, Router};
-use crate::state::Stream;
+use crate::router::{CLUSTERS_PANEL, Page, Route, Router};
+use crate::state::{CurrentUser, Stream, capabilities};
 
 /// The same page in another cluster. Reactive.
 pub(super) fn route_in(router: Router, cluster: &str) -> Route {
@@ -18,13 +18,10 @@ pub(super) fn route_in(router: Router, cluster: &str) -> Route {
 pub(crate) fn ClusterSwitch() -> impl IntoView {
     let stream = expect_context::<Stream>();
     let router = expect_context::<Router>();
-    let audience = expect_context::<Memo<Audience>>();
+    let user = expect_context::<CurrentUser>();
 
     let names = memo(move |_| stream.cluster_names().unwrap_or_default());
-    let can_manage = memo(move |_| {
-        let pages = audience.get().pages(Place::Settings);
-        pages.iter().any(|known| known.page == Page::Clusters)
-    });
+    let can_manage = memo(move |_| user.is_administrator() && capabilities().audit_log);
     let has_menu = memo(move |_| names.read().len() > 1 || can_manage.get());
 
     let is_open = RwSignal::new(false);
@@ -47,7 +44,7 @@ pub(crate) fn ClusterSwitch() -> impl IntoView {
     };
     let manage_link = move || {
         view! {
-            <a class="dropdown-item apart" href=router.live_href(Page::Clusters) on:click=move |_| is_open.set(false)>
+            <a class="dropdown-item apart" href=move || Route::settings(&router.cluster(), CLUSTERS_PANEL).href() on:click=move |_| is_open.set(false)>
                 {icon(Icon::SETTINGS)} "Manage clusters"
             </a>
         }

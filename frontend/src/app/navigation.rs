@@ -10,9 +10,7 @@ use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_i
 use crate::format::{Level, format_number};
 use crate::memo::memo;
 use crate::router::{Audience, ListPage, Page, Place, Router};
-use crate::state::{
-    ClusterState, CurrentUser, OpenProblems, Operations, Setup, capabilities, use_view,
-};
+use crate::state::{ClusterState, OpenProblems, Operations, Setup, capabilities, use_view};
 use crate::text;
 
 /// Phones show these in their bar, and the others under "More".
@@ -68,12 +66,10 @@ impl Badge {
 
 pub(super) fn follow_audience() -> Memo<Audience> {
     let router = expect_context::<Router>();
-    let user = expect_context::<CurrentUser>();
     let operations = expect_context::<Operations>();
 
     memo(move |_| Audience {
         capabilities: capabilities(),
-        is_administrator: user.is_administrator(),
         has_approvals: operations.has_approvals()
             || router
                 .route()
@@ -92,10 +88,10 @@ pub(crate) fn Sidebar() -> impl IntoView {
     let setup = expect_context::<Memo<Setup>>();
     let current = memo(move |_| router.route().map(|route| route.page.place()));
 
-    // The first start leads to the page of the clusters. The places must not flash up there.
+    // The first start leads to Settings. The places must not flash up there.
     let has_places = move || match router.route() {
         None => false,
-        Some(route) => route.page != Page::Clusters || setup.get() == Setup::Done,
+        Some(route) => route.page != Page::Settings || setup.get() == Setup::Done,
     };
 
     view! {
@@ -174,8 +170,7 @@ fn tab_icon(page: &Page) -> Icon {
         Page::Compare => Icon::COMPARE,
         Page::Events => Icon::BOLT,
         Page::Audit(_) => Icon::AUDIT,
-        Page::Recipes => Icon::RECIPES,
-        Page::Clusters => Icon::SERVERS,
+        Page::Settings => Icon::SETTINGS,
         _ => place_icon(page.place()),
     }
 }

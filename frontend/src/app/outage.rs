@@ -9,7 +9,7 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};
 use crate::connection_status::ConnectionStatus;
 use crate::memo::memo;
-use crate::router::{Page, Router};
+use crate::router::{CLUSTERS_PANEL, Route, Router};
 use crate::state::{ClusterState, ConnectionState, CurrentUser, Stream};
 use crate::text;
 
@@ -73,7 +73,7 @@ pub(crate) fn OutageBanner() -> impl IntoView {
             && !cluster.is_too_large()
             && stream.connection.get() == ConnectionState::Open
     };
-    let link = move || view! { <a class="button small" href=router.live_href(Page::Clusters)>"Manage clusters"</a> };
+    let link = move || view! { <a class="button small" href=move || Route::settings(&router.cluster(), CLUSTERS_PANEL).href()>"Manage clusters"</a> };
 
     dynamic(move || {
         let title = title.get()?;

@@ -16,7 +16,7 @@ use zooscope_protocol::{
 
 use crate::components::{CopyButton, dynamic};
 use crate::memo::memo;
-use crate::router::{Router, declaration_route};
+use crate::router::Router;
 use crate::state::{
     ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view,
 };
@@ -204,7 +204,6 @@ fn release_button(
     })
 }
 
-/// If the lock must be declared first, this is a link to the completed form.
 pub(crate) fn release_lock(
     button: ActionButton,
     lock: Memo<Option<Lock>>,
@@ -224,31 +223,7 @@ pub(crate) fn release_lock(
     };
 
     let path = move || lock.read().as_ref().map(|lock| lock.path.clone());
-    let router = expect_context::<Router>();
-    let declaration = memo(move |_| {
-        let lock = lock.read();
-        let lock = lock
-            .as_ref()
-            .filter(|lock| lock.confidence == Confidence::Likely)?;
-
-        // The page of a lock gets its members apart from the lock.
-        let mut members: Vec<Member> = lock.holders.iter().chain(&lock.waiters).cloned().collect();
-        if members.is_empty() {
-            members.extend(holder.get());
-        }
-        Some(declaration_route(&router.cluster(), lock, &members)?.href())
-    });
-
-    dynamic(move || match declaration.get() {
-        Some(href) => view! {
-            <a class="button small live-only" href=href title=text::DECLARE_THIS_HINT data-testid="declare-button">
-                "Declare…"
-            </a>
-        }
-        .into_any(),
-        None => untrack(|| release_button(button, path, move || holder.get(), disabled_reason)),
-    })
-    .into_any()
+    release_button(button, path, move || holder.get(), disabled_reason)
 }
 
 pub(crate) fn release_member(

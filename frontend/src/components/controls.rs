@@ -244,6 +244,45 @@ fn disableable_button(
     .into_any()
 }
 
+pub(crate) fn checkbox(
+    label: &'static str,
+    help: Option<&'static str>,
+    field: RwSignal<bool>,
+) -> impl IntoView {
+    view! {
+        <label class="form-tick">
+            <input type="checkbox" bind:checked=field/>
+            <span>{label} {help.map(|help| view! { <span class="help">{help}</span> })}</span>
+        </label>
+    }
+}
+
+/// Each option has its value, its name in the configuration, and a label.
+pub(crate) fn select_field<T: Clone + PartialEq + Send + Sync + 'static>(
+    label: &'static str,
+    options: &'static [(T, &'static str, &'static str)],
+    field: RwSignal<T>,
+    testid: &'static str,
+) -> impl IntoView {
+    let select = move |event: web_sys::Event| {
+        let chosen = event_target_value(&event);
+        if let Some((value, ..)) = options.iter().find(|(_, name, _)| *name == chosen) {
+            field.set(value.clone());
+        }
+    };
+
+    let option = |(value, name, label): &'static (T, &'static str, &'static str)| {
+        view! { <option value=*name prop:selected=move || *field.read() == *value>{*label}</option> }
+    };
+
+    view! {
+        <label class="form-field">
+            <span>{label}</span>
+            <select data-testid=testid on:change=select>{options.iter().map(option).collect_view()}</select>
+        </label>
+    }
+}
+
 pub(crate) fn segmented_control<T: Copy + PartialEq + Send + Sync + 'static>(
     label: &'static str,
     options: Vec<(T, &'static str)>,

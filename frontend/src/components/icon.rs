@@ -24,7 +24,6 @@ impl Icon {
     pub(crate) const SESSIONS: Self = Self(
         "M6 3a2.5 2.5 0 1 0 0 5a2.5 2.5 0 1 0 0-5M1.75 13.25c.4-2.3 2-3.5 4.25-3.5s3.85 1.2 4.25 3.5M10.5 3.3a2.3 2.3 0 0 1 0 4.4M12 10c1.3.5 2 1.6 2.25 3.25",
     );
-    pub(crate) const RECIPES: Self = Self("M3 2.5h7.5l2.5 2.5v8.5H3zM5.5 7h5M5.5 9.5h5M5.5 12h3");
     pub(crate) const SETTINGS: Self = Self(
         "M2 4.5h6.5M12 4.5h2M2 11.5h2M7.5 11.5H14M12 4.5a1.75 1.75 0 1 1-3.5 0a1.75 1.75 0 0 1 3.5 0M7.5 11.5a1.75 1.75 0 1 1-3.5 0a1.75 1.75 0 0 1 3.5 0",
     );

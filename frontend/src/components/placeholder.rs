@@ -7,7 +7,7 @@ use crate::api::ApiError;
 use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::memo::memo;
-use crate::router::{Page, Router};
+use crate::router::{RECIPES_PANEL, Route, Router};
 use crate::state::{ClusterState, ViewHandle, shows_files};
 use crate::text;
 
@@ -173,8 +173,8 @@ pub(crate) fn no_matches(key: &'static str) -> AnyView {
 pub(crate) fn nothing_detected(icon: Icon, title: &'static str, body: &'static str) -> AnyView {
     let router = expect_context::<Router>();
     with_evidence(move || {
-        let href = router.live_href(Page::Recipes);
-        let link = view! { <a class="link" href=href>"Supported recipes and declarations"</a> };
+        let href = move || Route::settings(&router.cluster(), RECIPES_PANEL).href();
+        let link = view! { <a class="link" href=href>"Supported recipes and your settings"</a> };
         empty_state_with(icon, title, body, link.into_any())
     })
 }

@@ -10,8 +10,8 @@ use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::request::HistorySummary;
 
-/// The actions that change znodes, each with the words between its user and its path.
-pub const ACTION_VERBS: [(AuditKind, &str); 19] = [
+/// The actions that change znodes or their settings, each with the words between its user and its path.
+pub const ACTION_VERBS: [(AuditKind, &str); 20] = [
     (AuditKind::Release, "force-released"),
     (AuditKind::Revoke, "asked for the release of"),
     (AuditKind::Evict, "evicted a client"),
@@ -31,6 +31,7 @@ pub const ACTION_VERBS: [(AuditKind, &str); 19] = [
     (AuditKind::Copy, "copied znodes at"),
     (AuditKind::Move, "moved znodes at"),
     (AuditKind::Batch, "made several changes"),
+    (AuditKind::Recipe, "changed the setting of"),
 ];
 
 #[derive(Clone, Debug, PartialEq, Eq)]

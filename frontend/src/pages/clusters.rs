@@ -16,13 +16,13 @@ use zooscope_protocol::{ClusterInfo, ClusterStatus};
 use self::form::cluster_form;
 use crate::api;
 use crate::components::{
-    CopyButton, Icon, Submission, button, card_dialog, dynamic, empty_state, environment_label,
-    error_message, form_footer, icon, level_mark, prose, skeleton, when, wrapping_code,
+    CopyButton, Icon, Submission, button, card_dialog, dynamic, environment_label, error_message,
+    form_footer, guarded_button, icon, level_mark, prose, skeleton, when, wrapping_code,
 };
 use crate::format::Level;
 use crate::memo::memo;
-use crate::router::{Page, Route};
-use crate::state::{ClusterState, CurrentUser, Fetch, Toasts, is_first_start, use_fetch};
+use crate::router::{CLUSTERS_PANEL, Page, Route};
+use crate::state::{ClusterState, CurrentUser, Fetch, Toasts, use_fetch};
 use crate::text;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
@@ -34,11 +34,42 @@ struct Clusters {
     summaries: Fetch<Vec<ClusterInfo>>,
     /// `None` while the form adds a cluster.
     edited: RwSignal<Option<ClusterSettings>>,
+    is_adding: RwSignal<bool>,
     /// The cluster whose removal is to be confirmed.
     removal: RwSignal<Option<String>>,
 }
 
 impl Clusters {
+    fn follow() -> Self {
+        let user = expect_context::<CurrentUser>();
+        let summaries = use_fetch(move || Some(user.version()), |_| api::clusters());
+        summaries.refresh_every(REFRESH_INTERVAL, || true);
+
+        Self {
+            list: use_fetch(
+                move || user.is_administrator().then(|| user.version()),
+                |_| api::read_console(&ClusterSettingsRequest {}),
+            ),
+            summaries,
+            edited: RwSignal::new(None),
+            is_adding: RwSignal::new(false),
+            removal: RwSignal::new(None),
+        }
+    }
+
+    /// Reactive.
+    fn can_edit(self) -> bool {
+        self.list.last_value(|list| list.refusal.is_none()) == Some(true)
+    }
+
+    fn error(self) -> impl IntoView {
+        dynamic(move || {
+            self.list
+                .error()
+                .map(|error| error_message(&error.message()))
+        })
+    }
+
     fn summary(self, name: &str) -> Option<ClusterInfo> {
         self.summaries
             .last_value(|all| all.iter().find(|cluster| cluster.name == name).cloned())?
@@ -50,84 +81,95 @@ impl Clusters {
     }
 }
 
-pub(crate) fn clusters_page() -> AnyView {
+/// Only administrators see the addresses.
+pub(super) fn clusters_panel() -> AnyView {
     let user = expect_context::<CurrentUser>();
-    let is_allowed = memo(move |_| user.session().map(|_| user.is_administrator()));
-
-    dynamic(move || match is_allowed.get() {
-        None => skeleton(4),
-        Some(false) => empty_state(
-            Icon::SHIELD,
-            "For administrators",
-            "Ask one to add or change a cluster.",
-        ),
-        Some(true) => untrack(administration),
-    })
-    .into_any()
-}
-
-fn administration() -> AnyView {
-    let user = expect_context::<CurrentUser>();
-    let clusters = Clusters {
-        list: use_fetch(
-            move || Some(user.version()),
-            |_| api::read_console(&ClusterSettingsRequest {}),
-        ),
-        summaries: use_fetch(move || Some(user.version()), |_| api::clusters()),
-        edited: RwSignal::new(None),
-        removal: RwSignal::new(None),
-    };
-
-    clusters.summaries.refresh_every(REFRESH_INTERVAL, || true);
-
+    let clusters = Clusters::follow();
     let list = memo(move |_| clusters.list.last_value(ClusterList::clone));
-    let can_edit = memo(move |_| {
-        list.read()
-            .as_ref()
-            .is_some_and(|list| list.refusal.is_none())
+    let names = memo(move |_| {
+        clusters.summaries.last_value(|all| {
+            all.iter()
+                .map(|cluster| cluster.name.clone())
+                .collect::<Vec<_>>()
+        })
     });
 
-    // Why the default address does not work, if the console has no other cluster.
-    let info = expect_context::<ClusterState>().info;
-    let first_error = memo(move |_| {
-        let error = info.get()?.error?;
-        is_first_start().then(|| error.to_string())
-    });
-    let is_first = move || first_error.read().is_some();
-
-    let head = move || match (list.get(), first_error.get()) {
-        (_, Some(error)) => first_start_head(&error),
-        (Some(list), None) => cluster_list(&list, clusters),
-        (None, None) => skeleton(4),
+    let brief_row = move |name: String| {
+        let link = view! { <a class="strong" href=Route::new(&name, Page::Overview).href()>{name.clone()}</a> };
+        view! { <li class="cluster-row">{link} {dynamic(move || state_pill(clusters.summary(&name)))}</li> }
+    };
+    let is_administrator = memo(move |_| user.is_administrator());
+    let rows = move || match is_administrator.get() {
+        true => list
+            .get()
+            .map_or_else(|| skeleton(1), |list| cluster_list(&list, clusters)),
+        false => {
+            view! { <ul>{names.get().into_iter().flatten().map(brief_row).collect_view()}</ul> }
+                .into_any()
+        }
     };
 
+    let add = move || {
+        clusters.edited.set(None);
+        clusters.is_adding.set(true);
+    };
     let form = move || {
         let edited = clusters.edited.get();
-        can_edit
-            .get()
+        (edited.is_some() || clusters.is_adding.get())
             .then(|| untrack(|| cluster_form(edited, clusters)))
     };
 
     view! {
-        <section class="page scrolls" aria-label="Clusters" data-testid="clusters-page">
-            <div class="clusters" class:first-start=is_first>
-                {dynamic(move || clusters.list.error().map(|error| error_message(&error.message())))}
-                {dynamic(head)}
-                {dynamic(form)}
-                {when(is_first, other_sources)}
-            </div>
+        <section class="panel" id=CLUSTERS_PANEL tabindex="-1" aria-label="Clusters" data-testid="clusters">
+            <header class="panel-head">
+                <h2>"Clusters"</h2>
+                <span class="spacer"></span>
+                {when(move || clusters.can_edit(), move || guarded_button("cluster-add", "Add a cluster…", || None, add))}
+            </header>
+            {clusters.error()}
+            {dynamic(rows)}
         </section>
+        {dynamic(form)}
         {dynamic(move || clusters.removal.get().map(|name| removal_dialog(name, clusters)))}
     }
     .into_any()
 }
 
-fn first_start_head(error: &str) -> AnyView {
+pub(super) fn first_start_page() -> AnyView {
+    let clusters = Clusters::follow();
+    let info = expect_context::<ClusterState>().info;
+
+    // Why the default address does not work.
+    let error = memo(move |_| Some(info.get()?.error?.to_string()));
+    let note = move || {
+        Some(
+            view! { <p class="cluster-note" data-testid="default-cluster">{level_mark(Level::Warn)} <span>{prose(&error.get()?)}</span></p> },
+        )
+    };
+
     view! {
-        <h1>"Connect to ZooKeeper"</h1>
-        <p class="cluster-note" data-testid="default-cluster">{level_mark(Level::Warn)} <span>{prose(error)}</span></p>
+        <section class="page scrolls" aria-label="Clusters" data-testid="clusters-page">
+            <div class="clusters first-start">
+                {clusters.error()}
+                <h1>"Connect to ZooKeeper"</h1>
+                {dynamic(note)}
+                {when(move || clusters.can_edit(), move || cluster_form(None, clusters))}
+                {other_sources()}
+            </div>
+        </section>
     }
     .into_any()
+}
+
+fn state_pill(summary: Option<ClusterInfo>) -> AnyView {
+    let (class, label) = match summary.map(|summary| (summary.status, summary.is_unreachable())) {
+        Some((ClusterStatus::Live, _)) => ("pill ok", "Live"),
+        Some((_, true)) => ("pill critical", "Not connected"),
+        Some((ClusterStatus::TooLarge, _)) => ("pill critical", "Too large"),
+        Some((ClusterStatus::Stale | ClusterStatus::ReadOnly, _)) => ("pill warn", "Not live"),
+        _ => ("pill", "Connecting"),
+    };
+    view! { <span class=class>{label}</span> }.into_any()
 }
 
 fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
@@ -143,7 +185,7 @@ fn cluster_list(list: &ClusterList, clusters: Clusters) -> AnyView {
         view! { <p class="cluster-note" data-testid="editing-off">{level_mark(Level::Info)} <span>{prose(&note)}</span></p> }
     });
 
-    view! { <h1 class="page-title">"Clusters"</h1> <ul class="panel">{rows.collect_view()}</ul> {refusal} }.into_any()
+    view! { <ul>{rows.collect_view()}</ul> {refusal} }.into_any()
 }
 
 fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
@@ -169,25 +211,9 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
 
         clusters.summary(&settings.read_value().name)
     });
-    let state = move || {
-        let (class, label) = match summary.get() {
-            _ if !is_used => ("pill", "Not used"),
-            Some(summary) if summary.status == ClusterStatus::Live => ("pill ok", "Live"),
-            Some(summary) if summary.is_unreachable() => ("pill critical", "Not connected"),
-            Some(summary) if summary.status == ClusterStatus::TooLarge => {
-                ("pill critical", "Too large")
-            }
-            Some(summary)
-                if matches!(
-                    summary.status,
-                    ClusterStatus::Stale | ClusterStatus::ReadOnly
-                ) =>
-            {
-                ("pill warn", "Not live")
-            }
-            _ => ("pill", "Connecting"),
-        };
-        view! { <span class=class>{label}</span> }
+    let state = move || match is_used {
+        true => state_pill(summary.get()),
+        false => view! { <span class="pill">"Not used"</span> }.into_any(),
     };
     let error = move || {
         let error = unused
@@ -201,8 +227,8 @@ fn row(cluster: &ListedCluster, can_edit: bool, clusters: Clusters) -> AnyView {
     let tools = match cluster.origin {
         ClusterOrigin::Saved => view! {
             <span class="row-buttons">
-                {can_edit.then(|| button("cluster-edit", "Edit", move || clusters.edited.set(Some(settings.get_value()))))}
-                {button("cluster-remove", "Remove…", move || clusters.removal.set(Some(settings.get_value().name)))}
+                {can_edit.then(|| guarded_button("cluster-edit", "Edit…", || None, move || clusters.edited.set(Some(settings.get_value()))))}
+                {guarded_button("cluster-remove", "Remove…", || None, move || clusters.removal.set(Some(settings.get_value().name)))}
             </span>
         }
         .into_any(),

@@ -4,9 +4,10 @@ use leptos::prelude::*;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
 use zooscope_protocol::{SessionId, ZnodePath};
 
-use crate::components::{dynamic, level_mark, name_text, path_suffix, prose, release_at, with_age};
+use crate::components::{
+    dynamic, election_buttons, level_mark, name_text, path_suffix, prose, release_at, with_age,
+};
 use crate::format::{Level, identity_name, short_session};
-use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -43,7 +44,7 @@ fn deadlock_card(deadlock: &Deadlock) -> impl IntoView + use<> {
 
     let elections = possible_elections(deadlock);
     let marks = (!elections.is_empty()).then(|| {
-        let buttons = election_buttons(&elections, ElectionLabel::WithLockName);
+        let buttons = election_buttons(&elections);
         view! { <p class="footnote kind-mark">{text::DEADLOCK_OR_ELECTION} {buttons}</p> }
     });
 

@@ -6,7 +6,7 @@ use zooscope_protocol::view::Overview as Summary;
 use crate::components::{dynamic, figure, section, when};
 use crate::connection_status::ConnectionStatus;
 use crate::format::{format_number, or_unknown};
-use crate::router::{Page, Router};
+use crate::router::{Page, RECIPES_PANEL, Route, Router};
 use crate::state::ClusterState;
 use crate::text;
 
@@ -38,7 +38,7 @@ pub(super) fn first_steps(summary: Memo<Summary>) -> AnyView {
                 <p class="soft">{text::FIRST_STEPS_BODY}</p>
                 <p class="next-steps">
                     <a class="button solid" href=router.live_href(Page::Tree(None))>"Browse the tree"</a>
-                    <a class="button" href=router.live_href(Page::Recipes)>"Show supported recipes"</a>
+                    <a class="button" href=move || Route::settings(&router.cluster(), RECIPES_PANEL).href()>"Show supported recipes"</a>
                 </p>
             </div>
         };

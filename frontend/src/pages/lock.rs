@@ -3,24 +3,24 @@
 pub(super) mod distribution;
 pub(super) mod head;
 mod holds;
-pub(super) mod mark;
 
 use leptos::prelude::*;
 use zooscope_protocol::ensemble::UnknownWatches;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::{Finding, Lock, Member, ZnodePath};
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::{Confidence, Finding, Lock, LockKind, ZnodePath};
 
 use crate::components::{
-    DetailState, Icon, absence_note, absence_state, blind_spots, button, command_line_copies,
-    detection_note, dynamic, error_state, limit_note, loading_state, protection_note, team_note,
-    unless_lock_left_out, when,
+    DetailState, Icon, SettingStart, absence_note, absence_state, blind_spots, button,
+    command_line_copies, detection_note, dynamic, error_state, footnote, guess_buttons, limit_note,
+    loading_state, protection_note, setting_button, team_note, unless_lock_left_out, when,
 };
 use crate::memo::memo;
 use crate::pages::family_statistics::family_statistics;
 use crate::pages::lanes::{LanesOptions, LockState, lanes_panel};
 use crate::pages::{events, remedies};
-use crate::router::{MOMENT, Router, declaration_route};
 use crate::text;
 use crate::timeline::{TimeRange, is_long_hold, is_long_wait};
 
@@ -85,13 +85,40 @@ fn is_in_picture(finding: &Finding) -> bool {
     is_long_hold(finding) || is_long_wait(finding)
 }
 
-/// Whether a long hold is a problem only if the lock is no election, which nothing shows. Reactive.
-fn is_kind_in_question(state: LockState) -> bool {
-    let lock = state.lock.read();
-    let is_unknown = lock
-        .as_ref()
-        .is_some_and(|lock| lock.kind_evidence == KindEvidence::Missing);
-    is_unknown && state.blame.read().severity.is_some()
+/// Why the lock may be something else, with the answers. Empty if that has no consequence.
+fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
+    let question = memo(move |_| {
+        let (lock, blame) = (state.lock.read(), state.blame.read());
+        let lock = lock.as_ref().filter(|lock| lock.protection.is_none())?;
+
+        match lock.kind {
+            LockKind::Group | LockKind::Barrier => None,
+            _ if blame.doubt == Some(HoldDoubt::Guess) => {
+                Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
+            }
+            _ if lock.kind_evidence == KindEvidence::Declaration => None,
+            LockKind::Election if lock.confidence == Confidence::Likely => {
+                Some((text::ONLY_A_GUESS, Some(DeclaredKind::Election)))
+            }
+            _ if lock.confidence == Confidence::Likely => {
+                Some((text::ONLY_A_GUESS, Some(DeclaredKind::Mutex)))
+            }
+            _ if lock.kind_evidence == KindEvidence::Missing && blame.severity.is_some() => {
+                Some((text::kind_reason(lock)?, None))
+            }
+            _ => None,
+        }
+    });
+
+    dynamic(move || {
+        let (reason, guess) = question.get()?;
+        let answers = match guess {
+            Some(guess) => guess_buttons(&path, guess),
+            None => setting_button("choose-kind", "Say which it is…", SettingStart::at(&path)),
+        };
+        Some(view! { <p class="footnote kind-mark" data-testid="kind-question">{reason} {answers}</p> })
+    })
+    .into_any()
 }
 
 /// What the operator must know before acting, apart from the headline.
@@ -117,7 +144,12 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
     });
 
     let doubt = move || {
-        let sentence = state.blame.read().doubt?.sentence();
+        let sentence = state
+            .blame
+            .read()
+            .doubt
+            .filter(|doubt| *doubt != HoldDoubt::Guess)?
+            .sentence();
         Some(view! { <p class="quiet footnote" data-testid="hold-doubt">{sentence}</p> })
     };
 
@@ -127,7 +159,7 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
         {dynamic(move || protection.get().map(protection_note))}
         {holds::expired_holder_note(state)}
         {remedies::findings_with_fixes(state.line, path, findings)}
-        {when(move || is_kind_in_question(state), move || mark::mark_buttons(lock))}
+        {kind_question(state, path.clone())}
     }
     .into_any()
 }
@@ -187,7 +219,6 @@ fn no_options() -> AnyView {
 
 /// The events, and how the console recognised the lock.
 fn background(state: LockState, path: &ZnodePath) -> AnyView {
-    let router = expect_context::<Router>();
     let lock = state.lock;
 
     let explanation = memo(move |_| {
@@ -201,38 +232,20 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
                 .to_string(),
         )
     });
-    let declaration = memo(move |_| {
-        let lock = lock.read();
-        let lock = lock.as_ref()?;
-        let members: Vec<Member> = lock.holders.iter().chain(&lock.waiters).cloned().collect();
-
-        let route = declaration_route(&router.cluster(), lock, &members)?;
-        Some(route.with(MOMENT, &router.query(MOMENT)).href())
+    let kind_reason = memo(move |_| {
+        let is_asked = |lock: &&Lock| {
+            lock.kind_evidence == KindEvidence::Missing && state.blame.read().severity.is_some()
+        };
+        text::kind_reason(lock.read().as_ref().filter(|lock| !is_asked(lock))?)
     });
 
     view! {
         {limit_note("A hold", memo(move |_| lock.read().as_ref()?.hold_limit))}
         {events::recent_events("Recent events", path.clone(), 12)}
         {when(move || lock.read().is_some(), blind_spots)}
-        {when(move || !is_kind_in_question(state), move || mark::mark_buttons(lock))}
+        {dynamic(move || kind_reason.get().map(footnote))}
         {dynamic(move || explanation.get().map(detection_note))}
-        {declaration_link(declaration)}
         {command_line_copies(path.as_str())}
     }
     .into_any()
-}
-
-/// Empty while there is no address.
-pub(super) fn declaration_link(href: Memo<Option<String>>) -> impl IntoView {
-    dynamic(move || {
-        let href = href.get()?;
-
-        Some(view! {
-            <p class="footnote">
-                <a class="link" href=href title=text::DECLARE_THIS_HINT data-testid="declare-layout">
-                    "Declare this recipe"
-                </a>
-            </p>
-        })
-    })
 }

@@ -14,8 +14,8 @@ use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::Incident;
 use zooscope_protocol::link::LinkClient;
 use zooscope_protocol::problem::{
-    ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow, ProblemState, ProblemStep,
-    StepKind,
+    ENDED_BY_SETTING, ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow,
+    ProblemState, ProblemStep, StepKind,
 };
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, Timestamp, View};
@@ -29,7 +29,7 @@ use self::mute::mute_control;
 pub(crate) use self::parts::copy_report;
 pub(super) use self::parts::queue_fix;
 use self::parts::{
-    ProblemMemo, election_marks, fix, fix_actions, incident_key, page_of, problem_blocker,
+    ProblemMemo, fix_actions, incident_key, kind_buttons, normal_button, page_of, problem_blocker,
     problem_name, problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
 };
 use crate::browser::{find_element, set_focus};
@@ -97,6 +97,7 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
     let tools = move || {
         view! {
             <span class="live-only">{when(move || is_newest(problem), move || mute_control(problem))}</span>
+            {normal_button(problem)}
             {link_button()}
             {report_button(problem)}
         }
@@ -232,10 +233,11 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
                 let kind = problem.read().as_ref()?.fix.as_ref().map(|fix| fix.kind);
                 (kind != Some(FixKind::Dismiss)).then_some("")
             };
-            let buttons = view! { {election_marks(problem)} <span class="main-fix" data-main-action=main_action>{fix_actions(problem)}</span> };
+            let buttons = view! { {kind_buttons(problem)} <span class="main-fix" data-main-action=main_action>{fix_actions(problem)}</span> };
             to_do(level, dynamic(advice).into_any(), buttons.into_any())
         }
 
+        ProblemState::EndedBySetting => footnote(ENDED_BY_SETTING),
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Unconfirmed | ProblemState::Resolved => ().into_any(),
     })
@@ -310,7 +312,7 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
                     <a class="link" href=router.live_href(page)>"Show details"</a>
                 </p>
             };
-            to_do(level, advice.into_any(), fix(follow_up))
+            to_do(level, advice.into_any(), fix_actions(follow_up))
         },
     )
 }
@@ -368,6 +370,7 @@ fn step_line(step: &ProblemStep) -> AnyView {
         StepKind::HolderLeft => (Icon::LEAVE, "soft"),
         StepKind::HolderExpired => (Icon::LEAVE, "warn"),
         StepKind::Unwatched => (Icon::UNKNOWN, "quiet"),
+        StepKind::EndedBySetting => (Icon::SETTINGS, "soft"),
         StepKind::Resolved => (Icon::CHECK, "ok"),
     };
     let note = step

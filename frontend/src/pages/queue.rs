@@ -12,22 +12,22 @@ mod selection_bar;
 mod times;
 
 use leptos::prelude::*;
-use zooscope_protocol::{DeadLetterOrigin, Finding, FindingCode, Severity, ZnodePath};
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::{Confidence, DeadLetterOrigin, Finding, FindingCode, Severity, ZnodePath};
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
-    finding_list, limit_note, loading_state, local_seconds, protection_note, tab_bar, team_note,
-    unless_left_out, when,
+    finding_list, guess_buttons, limit_note, loading_state, local_seconds, protection_note,
+    tab_bar, team_note, unless_left_out, when,
 };
 use crate::format::format_number;
 use crate::memo::memo;
-use crate::pages::lock::declaration_link;
 use crate::pages::queue::add_item::{put_button, put_dialog};
 use crate::pages::queue::context::QueueContext;
 use crate::pages::queue::menu::item_menu;
 use crate::pages::queue::selection_bar::FILTER_KEY;
 use crate::pages::queue_timeline::{QueuePicture, SampledQueue, timeline_panel};
-use crate::router::{MOMENT, Router, UrlOption, queue_declaration_route};
+use crate::router::{Router, UrlOption};
 use crate::text;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -263,6 +263,8 @@ fn is_warning(finding: &Finding) -> bool {
             | FindingCode::StuckHead
             | FindingCode::NoConsumer
             | FindingCode::QueueGrows
+            | FindingCode::QueueTooDeep
+            | FindingCode::ItemWaitsLong
     );
     finding.severity >= Severity::Warn && !is_in_headline
 }
@@ -294,8 +296,20 @@ fn warnings(sampled: SampledQueue) -> AnyView {
     });
     let protection =
         sampled.select(|detail| Some(detail.queue.as_ref()?.protection.as_ref()?.to_string()));
+    let guessed = sampled.select(|detail| {
+        let queue = detail.queue.as_ref()?;
+        (queue.confidence == Confidence::Likely && queue.protection.is_none())
+            .then(|| queue.path.clone())
+    });
+    let question = move || {
+        let answers = guess_buttons(&guessed.get()?, DeclaredKind::Queue);
+        Some(
+            view! { <p class="footnote kind-mark" data-testid="kind-question">{text::ONLY_A_GUESS} {answers}</p> },
+        )
+    };
 
     view! {
+        {dynamic(question)}
         {dynamic(move || note.read().as_deref().map(team_note))}
         {dynamic(move || protection.get().map(protection_note))}
         {findings(sampled, is_warning)}
@@ -305,21 +319,14 @@ fn warnings(sampled: SampledQueue) -> AnyView {
 
 /// The other findings with their evidence, and how the console recognised the queue.
 fn background(sampled: SampledQueue) -> AnyView {
-    let router = expect_context::<Router>();
     let explanation =
         sampled.select(|detail| detail.detection_reason.as_ref().map(ToString::to_string));
-    let declaration = sampled.select(move |detail| {
-        let route =
-            queue_declaration_route(&router.cluster(), detail.queue.as_deref()?, &detail.items)?;
-        Some(route.with(MOMENT, &router.query(MOMENT)).href())
-    });
 
     view! {
         {findings(sampled, |finding| !is_warning(finding))}
         {limit_note("A claim", sampled.select(|detail| detail.queue.as_ref()?.claim_limit))}
         {limit_note("A pause", sampled.select(|detail| detail.queue.as_ref()?.pause_limit))}
         {dynamic(move || explanation.get().map(detection_note))}
-        {declaration_link(declaration)}
     }
     .into_any()
 }

@@ -477,7 +477,7 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Mute => "Mute",
         AuditKind::Export => "Export",
         AuditKind::Invitation => "Invitation",
-        AuditKind::Recipe => "Recipes",
+        AuditKind::Recipe => "Setting",
         AuditKind::Configuration => "Reload",
         AuditKind::Cluster => "Clusters",
         AuditKind::Login => "Sign in",

@@ -17,6 +17,7 @@ pub fn queue_sentence(queue: &Queue) -> String {
         Some(QueueState::PoisonItem) => "One item keeps coming back",
         Some(QueueState::Stopped) => "No item is leaving this queue",
         Some(QueueState::FallingBehind) => "Items arrive faster than they leave",
+        Some(QueueState::OverLimit) => "This queue is over its limit",
         Some(QueueState::CatchingUp) => "Consumers are catching up",
         Some(QueueState::DrainingInBatches) => "This queue drains in batches",
         Some(QueueState::KeepingUp) => "Consumers are keeping up",

@@ -41,17 +41,15 @@ pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may st
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 
 // Recipes.
-pub const DECLARE_THIS_HINT: &str = "The recipe is uncertain, so actions are disabled. Check the completed form and save it to enable them.";
+pub const ONLY_A_GUESS: &str =
+    "This is a guess from the shape of its znodes, so actions are disabled.";
 pub const DEADLOCK_OR_ELECTION: &str = "If one of these elects a leader, there is no deadlock.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";
 pub const NOTE_HELP: &str = "Shown in plans, problems and alerts.";
-pub const DECLARE_BODY: &str = "For a layout that the console does not know.";
-pub const DIRECTORIES_HELP: &str = "* matches within a segment, ** any number of segments.";
 pub const MEMBERS_HELP: &str = "Regular expression. Ordered by its group “sequence”, or else by age. Empty keeps the detected recipe.";
 pub const MEMBERS_PRIORITY_HELP: &str =
     "Regular expression for the whole name, with the groups “priority” and “sequence”.";
 pub const UNIQUE_HELP: &str = "For example, names with a UUID.";
-pub const TRIAL_HINT: &str = "Matches appear here while you type.";
 pub const CONFIGURED_HINT: &str =
     "Edit the configuration file and restart the console to change it.";
 
@@ -124,29 +122,32 @@ pub fn recipe_kind(kind: RecipeKind) -> &'static str {
 }
 
 /// Each kind with its value in a form, and its label.
-pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 9] = [
-    (None, "detected", "as detected"),
-    (Some(DeclaredKind::Mutex), "mutex", "mutex"),
+pub const DECLARED_KINDS: [(Option<DeclaredKind>, &str, &str); 10] = [
+    (None, "detected", "As detected"),
+    (Some(DeclaredKind::Mutex), "mutex", "Lock"),
+    (Some(DeclaredKind::Election), "election", "Election"),
+    (Some(DeclaredKind::Queue), "queue", "Queue"),
+    (Some(DeclaredKind::Plain), "none", "None of these"),
     (
         Some(DeclaredKind::ReadWrite),
         "read_write",
-        "read-write lock",
+        "Read-write lock",
     ),
-    (Some(DeclaredKind::Semaphore), "semaphore", "semaphore"),
-    (Some(DeclaredKind::Election), "election", "leader election"),
+    (Some(DeclaredKind::Semaphore), "semaphore", "Semaphore"),
     (
         Some(DeclaredKind::SingleZnode),
         "single_znode",
-        "lock of one znode",
+        "Lock of one znode",
     ),
-    (Some(DeclaredKind::Group), "group", "group"),
-    (Some(DeclaredKind::Queue), "queue", "FIFO queue"),
+    (Some(DeclaredKind::Group), "group", "Group"),
     (
         Some(DeclaredKind::PriorityQueue),
         "priority_queue",
-        "priority queue",
+        "Priority queue",
     ),
 ];
+/// So many of [`DECLARED_KINDS`] need no names of members.
+pub const SIMPLE_KINDS: usize = 5;
 
 /// Each decoder with its value in a form, and its label.
 pub static IDENTITIES: [(IdentityDecoder, &str, &str); 4] = [
@@ -180,14 +181,6 @@ pub fn trial_members(members: u32, others: u32) -> String {
             "{members}, {}",
             many(u64::from(others), "other child", "other children")
         ),
-    }
-}
-
-pub fn name_taken(name: &str, is_saved: bool) -> String {
-    if is_saved {
-        format!("A recipe named {name} already exists. Edit it or choose another name.")
-    } else {
-        format!("The configuration already has a recipe named {name}. Choose another name.")
     }
 }
 

@@ -553,7 +553,12 @@ impl Authorizer {
         if needs_audit_log && !self.has_audit_log {
             return Err(AccessRefusal::ReadOnlyMode.into());
         }
-        if !permission.writes() && permission != Permission::DeclareRecipe {
+        if !permission.writes()
+            && !matches!(
+                permission,
+                Permission::DeclareRecipe | Permission::SetLimits
+            )
+        {
             return Ok(());
         }
         if permission.writes() && self.rules_of(cluster).read_only {

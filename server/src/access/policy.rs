@@ -231,6 +231,31 @@ impl Policy {
         rules.max_by_key(|rule| rule.specificity())
     }
 
+    /// One path for each set of rules that may apply to the siblings which a pattern such as `/locks/order-*` matches, now or later.
+    pub fn examples_of(&self, family: &ZnodePath) -> Vec<ZnodePath> {
+        fn ends(glob: &str) -> Option<(&str, &str)> {
+            Some((glob.split_once('*')?.0, glob.rsplit_once('*')?.1))
+        }
+        let may_overlap = |glob: &&str| match (ends(family.name()), ends(glob)) {
+            (None, _) => false,
+            (_, None) => glob_matches(family.name(), glob),
+            (Some((start, end)), Some((other_start, other_end))) => {
+                glob.contains(|c| c != '*')
+                    && (start.starts_with(other_start) || other_start.starts_with(start))
+                    && (end.ends_with(other_end) || other_end.ends_with(end))
+            }
+        };
+
+        let names = self
+            .rules
+            .iter()
+            .flat_map(|rule| rule.path.as_path().segments());
+        let siblings = names
+            .filter(may_overlap)
+            .filter_map(|name| family.parent()?.child(name).ok());
+        siblings.chain([family.clone()]).collect()
+    }
+
     /// Names the rule that denies the permission, if there is one.
     pub fn denial_reason(
         &self,

@@ -48,6 +48,9 @@ pub(super) struct PostableAlert {
     /// `None` if it has ended.
     #[serde(skip)]
     pub(super) firing_at: Option<Severity>,
+    /// Its cluster and its number.
+    #[serde(skip)]
+    pub(super) incident: (String, u64),
 }
 
 /// Makes the alerts of one cluster for one receiver.
@@ -139,6 +142,7 @@ impl PostableAlert {
             ends_at: Timestamp(now.0.saturating_add_unsigned(LIFETIME_MS)),
             generator_url: message.url.clone(),
             firing_at: Some(message.severity),
+            incident: (message.cluster.to_owned(), message.incident),
         }
     }
 

@@ -14,11 +14,13 @@ use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::console::ReceiverFailing;
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::settings::{ListedReceiver, NamedIncident, ReceiverTest};
 use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp};
 
 use super::alertmanager::{self, BATCH_SIZE, Labels, PostableAlert, Wording};
-use super::outbox::{self, Failure, Outbox, SCHEMA};
-use super::{Addresses, Format, Receiver, SendError};
+use super::outbox::{self, Delivery, Failure, Outbox, SCHEMA};
+use super::{Addresses, Format, Receiver, SendError, send_test};
 use crate::access::Authorizer;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -121,6 +123,84 @@ impl Channel {
             .then(|| Finding::new(fact, severity, FindingScope::Ensemble, Vec::new()))
     }
 
+    /// `find` returns an incident of the cluster, unless it is hidden from the reader.
+    pub(crate) fn listed(
+        &self,
+        cluster: &str,
+        reader: &dyn Reader,
+        find: impl Fn(u64) -> Option<NamedIncident>,
+    ) -> ListedReceiver {
+        let Receiver {
+            host,
+            format,
+            types,
+            min_severity,
+            path,
+            ..
+        } = &self.receiver;
+        let find = |(of_cluster, id): (String, u64)| (of_cluster == cluster).then(|| find(id))?;
+
+        let repeated = self
+            .postable_alerts(clock::now())
+            .into_iter()
+            .map(|alert| alert.incident);
+        let outbox = self.outbox.lock();
+        let due: BTreeSet<_> = outbox.pending().chain(repeated).collect();
+        let (failure, delivery) = (outbox.failure, outbox.delivery.clone());
+        drop(outbox);
+
+        let format = match format {
+            Format::Json => "Webhook",
+            Format::Slack => "Slack",
+            Format::Alertmanager => "Alertmanager",
+        };
+        ListedReceiver {
+            host: host.clone(),
+            format: format.to_owned(),
+            min_severity: *min_severity,
+            types: types.values().copied().collect(),
+            has_path: path.is_some(),
+            path: path
+                .as_ref()
+                .filter(|path| reader.can_see(path.as_path()))
+                .map(ToString::to_string),
+            delivered_at: delivery.as_ref().map(|delivery| delivery.at),
+            delivered: delivery.and_then(|delivery| find(delivery.incident?)),
+            failing_since: failure.map(|failure| failure.since),
+            status: failure.and_then(|failure| failure.status),
+            undelivered: failure.map_or(0, |_| {
+                u32::try_from(due.into_iter().filter_map(find).count()).unwrap_or(u32::MAX)
+            }),
+        }
+    }
+
+    /// A test that fails is not tried again, so it raises no problem.
+    pub(crate) async fn test(&self, cluster: &str) -> ReceiverTest {
+        let error = send_test(&self.receiver, cluster, &self.addresses.public_url)
+            .await
+            .err();
+        if let Some(error) = &error {
+            tracing::warn!(
+                host = self.receiver.host,
+                error = error_chain(error),
+                "cannot deliver a test"
+            );
+        } else {
+            self.note_delivery(None, clock::now());
+            self.news.notify_one();
+        }
+
+        ReceiverTest {
+            is_delivered: error.is_none(),
+            status: error.and_then(|error| error.status()),
+        }
+    }
+
+    fn note_delivery(&self, incident: Option<(String, u64)>, at: Timestamp) {
+        self.outbox.lock().delivery = Some(Delivery { at, incident });
+        self.unsaved.notify_one();
+    }
+
     pub(super) async fn run(self: Arc<Self>, client: reqwest::Client, stop: CancellationToken) {
         let post = |body: String| {
             let (receiver, client) = (&self.receiver, &client);
@@ -178,6 +258,10 @@ impl Channel {
         self.metrics.alerts_delivered.inc_by(error.is_none().into());
         self.unsaved.notify_one();
 
+        if error.is_none() {
+            let incident = outbox.pending().next();
+            outbox.delivery = Some(Delivery { at: now, incident });
+        }
         if !error.as_ref().is_some_and(SendError::is_unconnected) {
             outbox.mark_oldest_as_sent();
         }
@@ -235,6 +319,12 @@ impl Channel {
         let mut earlier = self.accepted.lock();
         let new_count = accepted.difference(&earlier).count();
         self.metrics.alerts_delivered.inc_by(new_count as u64);
+        let is_new = |alert: &&PostableAlert| {
+            accepted.contains(&alert.state()) && !earlier.contains(&alert.state())
+        };
+        if let Some(alert) = alerts.iter().find(is_new) {
+            self.note_delivery(Some(alert.incident.clone()), now);
+        }
         *earlier = accepted;
 
         let severity = alerts.iter().filter_map(|alert| alert.firing_at).max();
@@ -272,10 +362,7 @@ impl Channel {
         let earlier = outbox.failure;
         outbox.failure = error.map(|error| Failure {
             since: earlier.map_or(now, |earlier| earlier.since),
-            status: match error {
-                SendError::Status(status) => Some(status.as_u16()),
-                SendError::Request(_) => None,
-            },
+            status: error.status(),
             severity: severity
                 .max(earlier.map(|earlier| earlier.severity))
                 .unwrap_or(Severity::Warn),

@@ -5,7 +5,7 @@ use zooscope_cluster::Alert;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::finding::Explanation;
 use zooscope_protocol::link::{Link, LinkClient, LinkTemplate, Period, links};
-use zooscope_protocol::problem::{Blocker, ProblemClient, ProblemKey};
+use zooscope_protocol::problem::{Blocker, ENDED_BY_SETTING, ProblemClient, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, TeamNote, Timestamp, ZnodePath,
@@ -65,6 +65,7 @@ pub(super) enum Event {
     Resolved,
     /// It has ended only because the console can no longer see its fault.
     Unwatched,
+    EndedBySetting,
 }
 
 /// The content of an alert. It is the body in the format `json`.
@@ -110,6 +111,7 @@ impl Notification {
             event: match incident.until {
                 None => Event::Opened,
                 Some(_) if incident.is_unwatched => Event::Unwatched,
+                Some(_) if incident.is_ended_by_setting => Event::EndedBySetting,
                 Some(_) => Event::Resolved,
             },
             cluster: cluster.to_owned(),
@@ -229,6 +231,7 @@ impl Notification {
             _ if event == Event::Unwatched => {
                 "Zooscope can no longer watch this problem, so it may still exist.".to_owned()
             }
+            _ if event == Event::EndedBySetting => ENDED_BY_SETTING.to_owned(),
             Some(finding) if event == Event::Resolved => self.resolution(finding),
             Some(finding) => self.opening(finding),
             None => "A rule now hides the details of this incident.".to_owned(),
@@ -312,6 +315,7 @@ impl<'a> Message<'a> {
         let state = match (self.event, self.severity) {
             (Event::Resolved, _) => ":large_green_circle: *Resolved",
             (Event::Unwatched, _) => ":white_circle: *No longer watched",
+            (Event::EndedBySetting, _) => ":white_circle: *Ended by a setting",
             (Event::Escalated, _) => ":red_circle: *Now critical",
             (Event::Opened, Severity::Critical) => ":red_circle: *Critical",
             (Event::Opened, Severity::Warn) => ":large_orange_circle: *Warning",

@@ -22,6 +22,7 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         add_optional_fields,
         add_open_alerts,
         merge_types,
+        add_optional_fields,
     ],
 };
 /// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.
@@ -37,6 +38,15 @@ pub(super) struct Outbox {
     #[serde(default)]
     may_have_sent_oldest: bool,
     pub(super) failure: Option<Failure>,
+    /// The last one that has succeeded.
+    pub(super) delivery: Option<Delivery>,
+}
+
+#[derive(Debug, Clone, Serialize, Deserialize)]
+pub(super) struct Delivery {
+    pub(super) at: Timestamp,
+    /// Its cluster and its number. `None` for a test.
+    pub(super) incident: Option<(String, u64)>,
 }
 
 /// No delivery has succeeded since one failed.
@@ -129,7 +139,10 @@ impl Outbox {
 
     fn is_resolved(&self, notification: &Notification) -> bool {
         let mut pending = self.pending.iter();
-        pending.any(|later| later.event == Event::Resolved && later.has_same_alert(notification))
+        pending.any(|later| {
+            matches!(later.event, Event::Resolved | Event::EndedBySetting)
+                && later.has_same_alert(notification)
+        })
     }
 
     /// The receiver must not learn of a hidden alert from its ending.
@@ -138,6 +151,13 @@ impl Outbox {
         if let Some(open) = self.open.get_mut(&opening.cluster) {
             open.remove(&opening.incident);
         }
+    }
+
+    /// The cluster and the number of each notification, the oldest first.
+    pub(super) fn pending(&self) -> impl Iterator<Item = (String, u64)> {
+        self.pending
+            .iter()
+            .map(|pending| (pending.cluster.clone(), pending.incident))
     }
 
     pub(super) fn has_several(&self) -> bool {
@@ -174,7 +194,7 @@ fn add_raised_at(mut state: Value) -> Value {
     state
 }
 
-/// Version 2 has no `holder`. Version 3 has no `continued_by`, `ended_after` and `severity_reason`.
+/// Version 2 has no `holder`. Version 3 has no `continued_by`, `ended_after` and `severity_reason`. Version 6 has no `delivery`.
 fn add_optional_fields(state: Value) -> Value {
     state
 }

@@ -12,6 +12,7 @@ mod problems;
 mod queues;
 mod search;
 mod sessions;
+mod settings;
 mod znodes;
 
 use std::sync::Arc;

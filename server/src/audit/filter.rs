@@ -72,7 +72,11 @@ impl Filter {
             add("subject = ?", vec![subject.clone().into()]);
         }
         if let Some(cluster) = &self.cluster {
-            add("cluster = ?", vec![cluster.clone().into()]);
+            // The setting of a path may apply to all clusters.
+            add(
+                "(cluster = ? OR cluster = '*' AND kind = 'recipe' AND path IS NOT NULL)",
+                vec![cluster.clone().into()],
+            );
         }
 
         if !self.kinds.is_empty() {

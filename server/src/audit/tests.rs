@@ -154,8 +154,8 @@ async fn interrupted_event_is_closed_once() {
         .record_event_intent(
             author("ann", "::1"),
             AuditKind::Recipe,
-            AuditDetail::RecipeDeleted {
-                name: Verbatim::new("billing"),
+            AuditDetail::ReceiverTested {
+                host: Verbatim::new("billing"),
             },
         )
         .await

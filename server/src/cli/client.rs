@@ -8,7 +8,7 @@ use anyhow::Context as _;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
-use axum::http::{HeaderMap, Request, header};
+use axum::http::{HeaderMap, Method, Request, header};
 use clap::{Arg, Args};
 use parking_lot::Mutex;
 use reqwest::{RequestBuilder, StatusCode, Url};
@@ -131,8 +131,9 @@ enum Transport {
     },
 }
 
-/// The body of a `POST`.
+/// A request that changes something.
 struct Payload {
+    method: Method,
     media_type: &'static str,
     bytes: Bytes,
 }
@@ -434,23 +435,36 @@ impl Client {
     }
 
     pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
+        self.change(
+            Method::POST,
+            &format!("/clusters/{}/{path}", self.cluster),
+            body,
+        )
+        .await
+    }
+
+    /// `address` is a path below `/api/v1`.
+    pub(super) async fn change(
+        &self,
+        method: Method,
+        address: &str,
+        body: &Value,
+    ) -> Result<Value, Failure> {
         let payload = Payload {
+            method,
             media_type: "application/json",
             bytes: body.to_string().into(),
         };
-        self.post_payload(path, payload).await
+        parse_json(&self.send(address, Some(payload)).await?)
     }
 
     pub(super) async fn upload(&self, file: Vec<u8>) -> Result<Value, Failure> {
         let payload = Payload {
+            method: Method::POST,
             media_type: "application/octet-stream",
             bytes: file.into(),
         };
-        self.post_payload("uploads", payload).await
-    }
-
-    async fn post_payload(&self, path: &str, payload: Payload) -> Result<Value, Failure> {
-        let address = format!("/clusters/{}/{path}", self.cluster);
+        let address = format!("/clusters/{}/uploads", self.cluster);
         parse_json(&self.send(&address, Some(payload)).await?)
     }
 
@@ -539,7 +553,9 @@ impl Transport {
     ) -> anyhow::Result<(StatusCode, HeaderMap, Bytes)> {
         let origin = url.origin().ascii_serialization();
         let request = match &body {
-            Some(payload) => Request::post(url.as_str())
+            Some(payload) => Request::builder()
+                .method(&payload.method)
+                .uri(url.as_str())
                 .header(CSRF_HEADER, "1")
                 .header(header::CONTENT_TYPE, payload.media_type),
             None => Request::get(url.as_str()),

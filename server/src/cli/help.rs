@@ -48,6 +48,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "undo",
             "mute",
             "unmute",
+            "settings",
         ],
     ),
     ("Give access", &["link", "invite", "hash-password"]),

@@ -93,6 +93,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         ProblemState::Open => painted(problem.finding.severity),
         ProblemState::Unconfirmed => Tone::Muted.paint("unconfirmed"),
         ProblemState::Unwatched => Tone::Muted.paint("unwatched"),
+        ProblemState::EndedBySetting => Tone::Muted.paint("ended by a setting"),
         ProblemState::Resolved => Tone::Muted.paint("resolved"),
     };
     let title = match problem.count {
@@ -186,7 +187,7 @@ fn election_hint(problem: &ProblemRow) -> Option<String> {
 
     (!locks.is_empty()).then(|| {
         format!(
-            "If {} elects a leader, mark it in the console, or with kind = \"election\" in a [[recipe]].",
+            "If {} elects a leader, say so with `zooscope settings set PATH --kind election`.",
             locks.join(" or ")
         )
     })

@@ -6,7 +6,6 @@ use std::time::Instant;
 
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
 use zooscope_host::tasks::Tasks;
-use zooscope_model::Declarations;
 use zooscope_protocol::Refusal;
 use zooscope_protocol::cluster_settings::ClusterOrigin;
 use zooscope_protocol::gap::GapCause;
@@ -317,8 +316,8 @@ impl RunningClusters {
 
         // The tasks end if the start fails, and a replay also if the caller stops waiting for it.
         let stop_on_drop = services.stop.clone().drop_guard();
-        let declarations = app.recipes.declarations();
-        let mut options = app.config.cluster_options(config, declarations.clone());
+        let declarations = app.recipes.declarations(&config.name);
+        let mut options = app.config.cluster_options(config, declarations);
         options.gap_cause = gap_cause.unwrap_or(options.gap_cause);
 
         let cluster = match &self.source {
@@ -336,7 +335,7 @@ impl RunningClusters {
         }
         app.tasks.spawn(async move { tasks.wait().await });
 
-        self.add(config, cluster, services, &declarations);
+        self.add(config, cluster, services);
         Ok(())
     }
 
@@ -346,21 +345,15 @@ impl RunningClusters {
             .map(|running| (running.cluster.clone(), running.services.clone()))
     }
 
-    /// For a console with one cluster, which has no tasks. `declarations` are those of the new one.
-    pub(super) fn replace(&mut self, cluster: Cluster, declarations: &Arc<Declarations>) {
+    /// For a console with one cluster, which has no tasks.
+    pub(super) fn replace(&mut self, cluster: Cluster) {
         if let Some(old) = self.all.pop() {
-            self.add(&old.mirrored.config, cluster, old.services, declarations);
+            self.add(&old.mirrored.config, cluster, old.services);
             self.publish(None);
         }
     }
 
-    fn add(
-        &mut self,
-        config: &config::Cluster,
-        cluster: Cluster,
-        services: Services,
-        declarations: &Arc<Declarations>,
-    ) {
+    fn add(&mut self, config: &config::Cluster, cluster: Cluster, services: Services) {
         let app = &self.app;
         let rules = ClusterRules {
             production: config.environment.production,
@@ -369,7 +362,7 @@ impl RunningClusters {
         app.authorizer
             .add_cluster(&config.name, rules, cluster.mirror().clone());
         app.recipes
-            .add_mirror(&config.name, cluster.mirror().clone(), declarations);
+            .add_mirror(&config.name, cluster.mirror().clone());
         if let Some(server) = config.unencrypted_server() {
             tracing::warn!(cluster = config.name, %server, "the password travels unencrypted");
         }

@@ -1,4 +1,4 @@
-//! Reads `[[recipe]]`, in the configuration and in the file of saved recipes.
+//! Reads `[[recipe]]`.
 
 use std::sync::Arc;
 
@@ -8,18 +8,20 @@ use zooscope_protocol::Declaration;
 
 use super::Error;
 
-#[derive(Debug, Default, Serialize, Deserialize)]
-#[serde(deny_unknown_fields)]
-pub(crate) struct RecipeFile {
-    #[serde(default)]
-    pub(crate) recipe: Vec<Declaration>,
+#[derive(Debug, Serialize, Deserialize)]
+struct RecipeFile {
+    recipe: Vec<Declaration>,
 }
 
 pub(super) fn parse_recipes(tables: Vec<Declaration>) -> Result<Arc<Declarations>, Error> {
     let all = tables
         .into_iter()
         .try_fold(Declarations::default(), |declarations, table| {
-            let name = table.name.clone();
+            let name = if table.name.is_empty() {
+                table.path.clone()
+            } else {
+                table.name.clone()
+            };
             let invalid = |error: DeclarationError| match error.key() {
                 "name" => Error::value("recipe.name", format!("`{name}`: {error}")),
                 key => Error::value(format!("recipe.{name}.{key}"), error.to_string()),

@@ -1,23 +1,26 @@
-//! Tries, saves and deletes declared recipes.
+//! Tries, saves and deletes the settings of paths, and tests receivers.
 
 use axum::Json;
 use axum::extract::{Path, State};
+use tokio::sync::MutexGuard;
 use zooscope_model::views::TrialQuery;
 use zooscope_model::{DeclarationError, DeclaredRecipe};
-use zooscope_protocol::Declaration;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::recipe::RecipeTrial;
 use zooscope_protocol::request::RecipesRequest;
+use zooscope_protocol::settings::{Author, ReceiverTest};
+use zooscope_protocol::{Declaration, Refusal, ZnodePath};
 
 use super::HttpError;
 use super::extractors::Body;
 use crate::access::{Permission, Principal};
-use crate::app::read::read_console;
+use crate::app::read::{invalid_path, read_console};
 use crate::app::{App, ClusterContext};
-use crate::audit;
+use crate::audit::{self, ALL_CLUSTERS};
+use crate::clock;
 use crate::config::recipe::to_toml;
 use crate::recipes::ChangeError;
 
@@ -53,70 +56,157 @@ fn validate(declaration: &Declaration) -> Result<String, HttpError> {
     Ok(toml)
 }
 
-/// Saves a declaration. It applies to all clusters, also after a restart.
+/// Without a name, or from an operator, it replaces the saved setting of its path.
 pub(super) async fn create(
     State(app): State<App>,
     principal: Principal,
-    Body(declaration): Body<Declaration>,
+    Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
-    let toml = validate(&declaration)?;
-    let detail = AuditDetail::RecipeSaved {
-        name: Verbatim::new(&declaration.name),
-        toml: Verbatim::new(toml),
+    let _changing = begin_change(&app, &principal).await?;
+    validate(&wanted)?;
+    wanted.cluster = Some(choose_cluster(&app, wanted.cluster.as_deref())?);
+
+    let keeps_name = !wanted.name.is_empty() && app.may_declare(&principal, &wanted);
+    let saved = app
+        .recipes
+        .saved_at(wanted.cluster.as_deref(), &wanted.path);
+    let nothing = || Declaration {
+        name: String::new(),
+        ..wanted.emptied()
     };
-    change(app, &principal, detail, |app| app.recipes.add(declaration)).await
+    let earlier = saved.filter(|_| !keeps_name).unwrap_or_else(nothing);
+    change(&app, &principal, earlier, wanted).await
 }
 
-/// Replaces a saved declaration. The new one may have another name.
+/// The setting keeps its name and its cluster unless the body has others.
 pub(super) async fn replace(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
-    Body(declaration): Body<Declaration>,
+    Body(mut wanted): Body<Declaration>,
 ) -> Result<Json<RecipesBody>, HttpError> {
-    let toml = validate(&declaration)?;
-    let detail = AuditDetail::RecipeChanged {
-        name: Verbatim::new(&name),
-        toml: Verbatim::new(toml),
+    let _changing = begin_change(&app, &principal).await?;
+    let earlier = find_saved(&app, &principal, &name)?;
+    validate(&wanted)?;
+
+    wanted.cluster = match wanted.cluster {
+        Some(cluster) => Some(choose_cluster(&app, Some(&cluster))?),
+        None => earlier.cluster.clone(),
     };
-    change(app, &principal, detail, move |app| {
-        app.recipes.replace(&name, declaration)
-    })
-    .await
+    change(&app, &principal, earlier, wanted).await
 }
 
+/// An operator removes only the limits and the note.
 pub(super) async fn delete(
     State(app): State<App>,
     principal: Principal,
     Path(name): Path<String>,
 ) -> Result<Json<RecipesBody>, HttpError> {
-    let detail = AuditDetail::RecipeDeleted {
-        name: Verbatim::new(&name),
-    };
-    change(app, &principal, detail, move |app| {
-        app.recipes.remove(&name)
-    })
-    .await
+    let _changing = begin_change(&app, &principal).await?;
+    let earlier = find_saved(&app, &principal, &name)?;
+
+    let nothing = earlier.emptied();
+    change(&app, &principal, earlier, nothing).await
 }
 
-/// Changes the recipes, with an entry in the audit log before and after.
-async fn change(
-    app: App,
+/// Refuses a viewer, and a console that is read-only or frozen.
+async fn begin_change<'a>(
+    app: &'a App,
     principal: &Principal,
-    detail: AuditDetail,
-    change: impl FnOnce(&App) -> Result<(), ChangeError> + Send + 'static,
-) -> Result<Json<RecipesBody>, HttpError> {
-    app.authorize_change(principal, Permission::DeclareRecipe, AuditKind::Recipe)
+) -> Result<MutexGuard<'a, ()>, Refusal> {
+    let checked =
+        app.authorizer
+            .check_anywhere(principal, &[Permission::SetLimits].into(), ALL_CLUSTERS);
+    app.audit
+        .record_if_denied(principal, AuditKind::Recipe, None, None, checked)
         .await?;
+    Ok(app.recipes.changing.lock().await)
+}
+
+fn choose_cluster(app: &App, wanted: Option<&str>) -> Result<String, RequestRefusal> {
+    let clusters = app.clusters();
+    let names: Vec<&str> = clusters
+        .iter()
+        .map(|cluster| cluster.config.name.as_str())
+        .collect();
+
+    match (wanted, names.as_slice()) {
+        (None, &[only]) => Ok(only.to_owned()),
+        (Some(name), _) if names.contains(&name) => Ok(name.to_owned()),
+        _ => Err(RequestRefusal::InvalidRecipe {
+            key: Verbatim::new("cluster"),
+            error: Verbatim::new(format!(
+                "a setting belongs to one cluster; set `cluster` to one of: {}",
+                names.join(", ")
+            )),
+        }),
+    }
+}
+
+fn find_saved(app: &App, principal: &Principal, name: &str) -> Result<Declaration, Refusal> {
+    let is_wanted =
+        |setting: &Declaration| setting.name == name && app.shows_setting(principal, setting);
+    let setting = app
+        .recipes
+        .active()
+        .into_iter()
+        .find(is_wanted)
+        .ok_or(ReadRefusal::NoSuchRecipe)?;
+
+    match app.recipes.is_configured(name) {
+        true => Err(RequestRefusal::RecipeInConfiguration.into()),
+        false => Ok(setting),
+    }
+}
+
+/// Has an entry in the audit log before and after. An empty setting stands for none, on both sides.
+async fn change(
+    app: &App,
+    principal: &Principal,
+    earlier: Declaration,
+    mut wanted: Declaration,
+) -> Result<Json<RecipesBody>, HttpError> {
+    let cluster = wanted.cluster.clone();
+    let path = ZnodePath::parse(&wanted.path).map_err(invalid_path)?;
+    if wanted.name.is_empty() {
+        wanted.name.clone_from(&earlier.name);
+    }
+
+    let allowed = app.authorize_setting(principal, &earlier, wanted);
+    let setting = app
+        .audit
+        .record_if_denied(
+            principal,
+            AuditKind::Recipe,
+            cluster.as_deref(),
+            Some(&path),
+            allowed,
+        )
+        .await?;
+    let detail = audit_detail(&path, &earlier, &setting).map_err(|error| internal_error(&error))?;
     let event = app
         .audit
-        .record_event_intent(principal, AuditKind::Recipe, detail)
+        .record_intent_at(
+            principal,
+            AuditKind::Recipe,
+            cluster.as_deref(),
+            &path,
+            detail,
+        )
         .await?;
 
+    let author = Author {
+        user: principal.name.clone(),
+        at: clock::now(),
+    };
+    let removed = (!earlier.is_empty()).then_some(earlier.name);
+    let added = (!setting.is_empty()).then_some((setting, author));
     let own = app.clone();
-    let changed = tokio::task::spawn_blocking(move || change(&own))
-        .await
-        .map_err(|error| internal_error(&error))?;
+    let changed =
+        tokio::task::spawn_blocking(move || own.recipes.change(removed.as_deref(), added))
+            .await
+            .map_err(|error| internal_error(&error))?;
+
     app.audit
         .record_event_outcome(event, changed.as_ref().err().map(audit::failure))
         .await;
@@ -125,14 +215,71 @@ async fn change(
             HttpError::from(RequestRefusal::RecipeNameTaken)
         }
         ChangeError::Invalid(error) => bad_recipe(error),
-        ChangeError::Unknown => HttpError::from(ReadRefusal::NoSuchRecipe),
-        ChangeError::Configured => HttpError::from(RequestRefusal::RecipeInConfiguration),
         ChangeError::File(error) => internal_error(&error),
     })?;
 
-    Ok(Json(
-        read_console(&app, principal, RecipesRequest {}).await?,
-    ))
+    Ok(Json(read_console(app, principal, RecipesRequest {}).await?))
+}
+
+fn audit_detail(
+    path: &ZnodePath,
+    earlier: &Declaration,
+    setting: &Declaration,
+) -> Result<AuditDetail, toml::ser::Error> {
+    if setting.is_empty() {
+        return Ok(AuditDetail::SettingRemoved { path: path.into() });
+    }
+
+    let defaults = toml::Table::try_from(Declaration {
+        claims: setting.claims.clone(),
+        ..setting.emptied()
+    })?;
+    let mut fields = toml::Table::try_from(setting)?;
+    fields.retain(|key, value| defaults.get(key) != Some(value));
+    let fields: Vec<String> = fields
+        .iter()
+        .map(|(key, value)| format!("{key} = {value}"))
+        .collect();
+
+    Ok(AuditDetail::SettingSaved {
+        path: path.into(),
+        moved_from: ZnodePath::parse(&earlier.path)
+            .ok()
+            .filter(|earlier| earlier != path)
+            .map(Into::into),
+        fields: Verbatim::new(fields.join(", ")),
+        claims: setting.claims_of(path).map(Into::into),
+    })
+}
+
+/// The answer has only a status, because an error may quote the receiver's URL.
+pub(super) async fn test_receiver(
+    context: ClusterContext,
+    Path((_, number)): Path<(String, String)>,
+) -> Result<Json<ReceiverTest>, HttpError> {
+    let ClusterContext { app, principal, .. } = &context;
+    app.require_administrator(principal, AuditKind::Configuration)
+        .await?;
+    let channel = number
+        .parse()
+        .ok()
+        .and_then(|number: usize| app.alerts.channels.get(number));
+    let channel = channel.ok_or(RequestRefusal::NoSuchReceiver)?;
+    app.authorizer.count_connection_test(principal)?;
+
+    let detail = AuditDetail::ReceiverTested {
+        host: Verbatim::new(channel.receiver.host.as_str()),
+    };
+    app.audit
+        .record_cluster_event(
+            principal,
+            AuditKind::Configuration,
+            context.name(),
+            None,
+            detail,
+        )
+        .await?;
+    Ok(Json(channel.test(context.name()).await))
 }
 
 #[expect(clippy::needless_pass_by_value, reason = "used with map_err")]

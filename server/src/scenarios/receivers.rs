@@ -251,7 +251,9 @@ impl Endpoint {
                 self.open.extend([(id, (problem, severity))]);
             }
             // An opening is not delivered after its problem has been resolved.
-            ("resolved" | "unwatched", open) if open.is_some() || self.has_failed => {
+            ("resolved" | "unwatched" | "ended_by_setting", open)
+                if open.is_some() || self.has_failed =>
+            {
                 self.ended.extend([id]);
             }
             (_, open) => panic!("{} knew {open:?}, and got {body}", self.config.host),
@@ -313,6 +315,7 @@ impl Delivery {
             ("opened", _) => "Warning",
             ("escalated", _) => "Now critical",
             ("resolved", _) => "Resolved",
+            ("ended_by_setting", _) => "Ended by a setting",
             _ => "No longer watched",
         }
     }

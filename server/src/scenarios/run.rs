@@ -8,6 +8,7 @@ use tempfile::TempDir;
 use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
 use zooscope_model::views::{self, Query as _};
+use zooscope_model::{Declarations, DeclaredRecipe};
 use zooscope_protocol::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::view::ProblemFilter;
@@ -34,6 +35,7 @@ pub(super) struct Run {
     /// `None` while it is stopped.
     console: Option<Console>,
     folder: TempDir,
+    settings: Arc<Declarations>,
     is_connected: bool,
     next_read: Option<i64>,
     next_tick: i64,
@@ -65,6 +67,7 @@ impl Run {
             receivers: Receivers::new(),
             console: None,
             folder: tempfile::tempdir().unwrap(),
+            settings: Arc::default(),
             is_connected: true,
             next_read: None,
             next_tick: 0,
@@ -328,6 +331,7 @@ impl Run {
                 let alerts = Arc::new(self.receivers.connect(self.folder.path()));
                 let cluster =
                     SimulatedCluster::start(self.folder.path(), &clock, alerts.clone()).unwrap();
+                cluster.mirror.declare(&self.settings);
 
                 self.console = Some(Console { cluster, alerts });
                 self.tick();
@@ -350,6 +354,13 @@ impl Run {
                 }
             }
             Command::Answer { receiver, status } => self.receivers.answer_with(receiver, *status),
+            Command::Setting(setting) => {
+                let declared = DeclaredRecipe::new(*setting.clone()).unwrap();
+                self.settings = Arc::new(Declarations::default().with(declared).unwrap());
+                if let Some(console) = &self.console {
+                    console.cluster.mirror.declare(&self.settings);
+                }
+            }
             Command::Look => {
                 let rows: Vec<String> = self.problems().iter().map(describe).collect();
                 let shown = if rows.is_empty() {

@@ -2,6 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use zooscope_protocol::Declaration;
+
 pub(super) const SECOND: i64 = 1_000;
 pub(super) const MINUTE: i64 = 60 * SECOND;
 
@@ -73,6 +75,8 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
+    /// Replaces the only setting.
+    Setting(Box<Declaration>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString)]
@@ -138,6 +142,10 @@ impl Script {
             }
             ["mute", length] => Command::Mute(parse_time(length)),
             ["unmute"] => Command::Mute(0),
+            ["setting", path, ref fields @ ..] => {
+                let table = format!("path = '{path}'\n{}", fields.join("\n"));
+                Command::Setting(toml::from_str(&table).expect(&table))
+            }
             ["look"] => Command::Look,
             [receiver, "answers", status] => Command::Answer {
                 receiver: receiver.to_owned(),

@@ -10,9 +10,10 @@ use super::draft::{Authentication, Draft, ENVIRONMENTS};
 use super::test_result::test_result;
 use crate::api;
 use crate::browser::{find_element, set_focus};
-use crate::components::{Submission, button, form_footer, segmented_control, when};
+use crate::components::{
+    Submission, button, checkbox, form_footer, segmented_control, select_field, when,
+};
 use crate::memo::memo;
-use crate::pages::recipe_form::{checkbox, select_field};
 use crate::router::{Page, Route, Router};
 use crate::state::Toasts;
 
@@ -80,10 +81,11 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         }
     };
 
-    let cancel = (!draft.is_new()).then(|| {
+    let cancel = (!draft.is_new() || clusters.is_adding.get_untracked()).then(|| {
         Effect::new(|| set_focus(find_element(".cluster-form input")));
         button("cluster-cancel", "Cancel", move || {
             clusters.edited.set(None);
+            clusters.is_adding.set(false);
         })
     });
 

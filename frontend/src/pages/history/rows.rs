@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditOutcome};
+use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::{ProblemRow, ProblemState};
 
@@ -142,13 +142,16 @@ fn incident_cells(problem: ProblemMemo, page: Page) -> Cells {
         ProblemState::Resolved => {
             view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any()
         }
+        ProblemState::EndedBySetting => icon(Icon::SETTINGS).into_any(),
         ProblemState::Unconfirmed | ProblemState::Unwatched => icon(Icon::UNKNOWN).into_any(),
     });
     let end = problem_part(problem, state, move |(state, level)| {
         let (class, label) = match state {
             ProblemState::Open => (format!("pill {}", level_class(level)), "Open for "),
             ProblemState::Resolved => ("pill".to_owned(), "Lasted "),
-            ProblemState::Unconfirmed | ProblemState::Unwatched => return state_pill(problem),
+            ProblemState::Unconfirmed | ProblemState::Unwatched | ProblemState::EndedBySetting => {
+                return state_pill(problem);
+            }
         };
         view! { <span class=class><span>{label} {problem_age(problem)}</span></span> }.into_any()
     });
@@ -197,7 +200,14 @@ fn action_cells(action: &AuditEntry) -> Cells {
         _ => (action_title(action), action.path.as_deref().map(path_text)),
     };
 
-    let cells = Cells::plain(Icon::PERSON, title, reason);
+    let change = action
+        .detail
+        .as_ref()
+        .filter(|_| action.kind == AuditKind::Recipe);
+    let change = change
+        .map(|change| text::plain(&text::as_sentence(&escape_invisible(&change.to_string()))));
+
+    let cells = Cells::plain(Icon::PERSON, title, reason.or(change));
     let path = path.map(|path| view! { <span class="problem-path mono">{path}</span> });
 
     let is_done = action.outcome == Some(AuditOutcome::Done);

@@ -7,7 +7,7 @@ use zooscope_protocol::{Finding, Lock, LockKind, Member, ZnodePath};
 use crate::components::{
     Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
     level_class, level_mark, level_of, lock_mute_pill, path_links, recipe_facts, release_lock,
-    when,
+    settings_button, when,
 };
 use crate::format::{Level, location_facts, member_name};
 use crate::memo::memo;
@@ -115,6 +115,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
             {lock_mute_pill(path.clone())}
             <span class="spacer"></span>
             {dynamic(family_link)}
+            {settings_button(path)}
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
         </header>
     }

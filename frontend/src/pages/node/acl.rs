@@ -9,11 +9,10 @@ use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
 use crate::browser::{find_element, set_focus};
 use crate::components::{
     EDIT_ACL, ReviewForm, action_button, dynamic, footnote, keyed_rows, prose, review_form,
-    section, unreadable_note, when,
+    section, select_field, unreadable_note, when,
 };
 use crate::memo::memo;
 use crate::pages::node::FetchedNode;
-use crate::pages::recipe_form::select_field;
 use crate::router::Router;
 use crate::state::{Load, Review, expected_node, use_view};
 use crate::text;

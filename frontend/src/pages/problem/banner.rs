@@ -11,7 +11,7 @@ use crate::format::Level;
 use crate::memo::memo;
 use crate::pages::problem::headline::{headline, headline_detail, names_path};
 use crate::pages::problem::parts::{
-    ProblemMemo, main_action, page_of, problem_name, problem_part, problem_subject,
+    ProblemMemo, main_action, normal_button, page_of, problem_name, problem_part, problem_subject,
 };
 use crate::pages::problem::timeline::problem_trend;
 use crate::router::{Page, Router};
@@ -54,6 +54,7 @@ pub(crate) fn problem_banner() -> AnyView {
                 <div class="banner-trend">{problem_trend(worst)}</div>
                 <div class="problem-tools banner-tools">
                     <a class="button small" href=href data-testid="problem-open">"Open"</a>
+                    {normal_button(worst)}
                     <span class="main-fix">{main_action(worst)}</span>
                 </div>
                 {next_problems(problems)}

@@ -2,17 +2,17 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
-use zooscope_protocol::problem::{Fix, ProblemKey, ProblemRow, ProblemState};
+use zooscope_protocol::problem::{ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState};
+use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::request::ProblemRequest;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{
-    Icon, copy_text, duration, dynamic, fix_button, guarded_button, icon, level_pill, name_text,
-    path_text, problem_level, text_of,
+    Icon, SettingStart, copy_text, duration, dynamic, election_buttons, fix_button, guarded_button,
+    guess_buttons, icon, level_pill, name_text, path_text, problem_level, setting_button, text_of,
 };
 use crate::format::{Level, UNKNOWN, format_number, identity_name};
 use crate::memo::memo;
-use crate::pages::lock::mark::{ElectionLabel, election_buttons};
 use crate::pages::selection::left_over_button;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, Permissions, Toasts};
@@ -65,6 +65,7 @@ pub(crate) fn state_pill(problem: ProblemMemo) -> AnyView {
         ProblemState::Open => level_pill(level),
         ProblemState::Unconfirmed => unsure("Unconfirmed", text::PROBLEM_UNCONFIRMED),
         ProblemState::Unwatched => unsure("Not watched", text::PROBLEM_UNWATCHED),
+        ProblemState::EndedBySetting => unsure("Ended by a setting", ENDED_BY_SETTING),
         ProblemState::Resolved => {
             view! { <span class="pill ok">{icon(Icon::CHECK)} "Resolved"</span> }.into_any()
         }
@@ -144,10 +145,6 @@ pub(super) fn scope_link(problem: ProblemMemo) -> AnyView {
 
 #[derive(Clone, Copy, PartialEq)]
 enum MainAction {
-    /// A stuck lock looks like an election, so both answers are offered.
-    FixOrMark,
-    /// No action is safe until the operator knows whether it is an election.
-    OpenOrMark,
     Fix,
     OpenScope,
     CopyReport,
@@ -155,49 +152,58 @@ enum MainAction {
 
 /// The fix, or else the way to the subject. A problem that has ended offers its report.
 pub(crate) fn main_action(problem: ProblemMemo) -> AnyView {
-    let choose = |problem: &ProblemRow| {
-        let is_deadlock = problem.harm.level == HarmLevel::Deadlock;
-
-        match problem.state {
-            ProblemState::Open if !is_deadlock && !problem.possible_elections.is_empty() => {
-                match problem.fix {
-                    Some(_) => MainAction::FixOrMark,
-                    None => MainAction::OpenOrMark,
-                }
-            }
-            ProblemState::Open if problem.fix.is_some() => MainAction::Fix,
-            ProblemState::Open => MainAction::OpenScope,
-            ProblemState::Unconfirmed | ProblemState::Unwatched | ProblemState::Resolved => {
-                MainAction::CopyReport
-            }
-        }
+    let choose = |problem: &ProblemRow| match problem.state {
+        ProblemState::Open if problem.fix.is_some() => MainAction::Fix,
+        ProblemState::Open => MainAction::OpenScope,
+        _ => MainAction::CopyReport,
     };
 
     problem_part(problem, choose, move |action| match action {
-        MainAction::FixOrMark => fix(problem),
-        MainAction::OpenOrMark => (election_marks(problem), scope_link(problem)).into_any(),
         MainAction::Fix => fix_action(problem),
         MainAction::OpenScope => scope_link(problem),
         MainAction::CopyReport => report_button(problem),
     })
 }
 
-/// The buttons that end the problem: its action, and a mark for each lock that may be an election.
-pub(crate) fn fix(problem: ProblemMemo) -> AnyView {
-    (election_marks(problem), fix_actions(problem)).into_any()
-}
-
-pub(super) fn election_marks(problem: ProblemMemo) -> AnyView {
-    let elections = |problem: &ProblemRow| {
-        let label = match problem.harm.level {
-            HarmLevel::Deadlock => ElectionLabel::WithLockName,
-            _ => ElectionLabel::Plain,
-        };
-        (problem.possible_elections.clone(), label)
+/// Opens the setting of its lock or queue. Empty unless a limit has decided the problem.
+pub(super) fn normal_button(problem: ProblemMemo) -> AnyView {
+    let start = |problem: &ProblemRow| {
+        let is_alarm =
+            problem.harm.level.is_problem() && problem.state != ProblemState::EndedBySetting;
+        let limit = problem.finding.limit().filter(|_| is_alarm)?;
+        Some(SettingStart {
+            proposes: Some(limit),
+            ..SettingStart::at(problem.finding.about.path()?)
+        })
     };
 
-    problem_part(problem, elections, |(locks, label)| {
-        election_buttons(&locks, label).into_any()
+    problem_part(problem, start, |start| {
+        start
+            .map(|start| setting_button("this-is-normal", "This is normal…", start))
+            .into_any()
+    })
+}
+
+/// For a guessed lock, and for the possible elections in a deadlock.
+pub(super) fn kind_buttons(problem: ProblemMemo) -> AnyView {
+    let locks = |problem: &ProblemRow| {
+        let guessed = problem
+            .finding
+            .about
+            .path()
+            .filter(|_| problem.is_guess)
+            .cloned();
+        let elections =
+            (problem.harm.level == HarmLevel::Deadlock).then(|| problem.possible_elections.clone());
+        (guessed, elections.unwrap_or_default())
+    };
+
+    problem_part(problem, locks, |(guessed, elections)| {
+        (
+            guessed.map(|lock| guess_buttons(&lock, DeclaredKind::Mutex)),
+            election_buttons(&elections),
+        )
+            .into_any()
     })
 }
 
@@ -264,7 +270,7 @@ pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let is_fix =
         move |problem: &ProblemRow| problem.fix.as_ref().is_some_and(|fix| fix.path == queue);
-    fix(memo(move |_| problems.find(&is_fix)))
+    fix_actions(memo(move |_| problems.find(&is_fix)))
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

@@ -7,7 +7,8 @@ use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
 use crate::components::{
     Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
-    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, text_of, when,
+    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button, text_of,
+    when,
 };
 use crate::format::{Level, member_name};
 use crate::memo::memo;
@@ -67,6 +68,7 @@ pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
             {dynamic(state_pill)}
             {mute_pill(picture.problem)}
             <span class="spacer"></span>
+            {settings_button(&path)}
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
         </header>
     }

@@ -8,13 +8,13 @@ use zooscope_protocol::{Action, ActionKind, Node, Permission, Target, View, Znod
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::{after_dialog_closes, focus_clicked_button};
 use crate::components::{
-    Icon, Point, card_dialog, dynamic, icon, is_too_long, menu_choice, popup_menu_at,
-    too_long_state, write_clipboard,
+    Icon, Point, SettingDialog, SettingStart, card_dialog, dynamic, icon, is_too_long, menu_choice,
+    popup_menu_at, too_long_state, write_clipboard,
 };
 use crate::memo::memo;
 use crate::pages::transfer::TransferDraft;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Reviews, expected_node, shows_files, use_view};
+use crate::state::{ClusterState, Permissions, Reviews, expected_node, shows_files, use_view};
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
     view! {
@@ -135,10 +135,25 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
         {menu_choice("znode-copy", "Copy path", memo(|_| None), copy_path)}
         {menu_choice("znode-export", "Export…", memo(|_| None), export)}
         {(!shows_files()).then(|| transfer_choices(dialogs, znode, cannot_create, cannot_delete))}
+        {(!shows_files()).then(|| setting_choice(dialogs, path.get_value()))}
         <div class="destructive live-only">{dynamic(delete)}</div>
     };
 
     popup_menu_at(pointer, "Actions", "znode-menu", close, choices.into_any())
+}
+
+fn setting_choice(dialogs: TreeDialogs, path: String) -> AnyView {
+    let SettingDialog(dialog) = expect_context();
+    let permissions = expect_context::<Permissions>();
+    let start = SettingStart::at(&path);
+
+    let open = move || {
+        let start = start.clone();
+        dialogs.set(None);
+        after_dialog_closes(move || dialog.set(Some(start)));
+    };
+    let disabled_reason = memo(move |_| permissions.disabled_reason(&path, Permission::SetLimits));
+    menu_choice("znode-setting", "Settings…", disabled_reason, open)
 }
 
 fn transfer_choices(

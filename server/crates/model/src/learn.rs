@@ -11,7 +11,9 @@ use crate::learn::families::Families;
 use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
-use crate::recognize::recipes::{DetectedLock, DetectedQueue, Symptom, outer_directory, within};
+use crate::recognize::recipes::{
+    DetectedLock, DetectedQueue, Detection, Symptom, outer_directory, stated_while_empty, within,
+};
 use crate::set_entry;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, DifferenceKind, Tree};
@@ -158,7 +160,8 @@ impl Observations {
             let is_known = self.locks.contains_key(path)
                 || self.queues.contains_key(path)
                 || catalog.locks.contains_key(path)
-                || catalog.queues.contains_key(path);
+                || catalog.queues.contains_key(path)
+                || catalog.declarations.stated_leaf_kind(path).is_some();
 
             if is_known || self.observe_unseen_member(path, change) {
                 self.observe_idle(path, change);
@@ -229,19 +232,37 @@ impl Observations {
             })
             .map(|lock| lock.idle());
         let lock = lock.filter(|lock| znode.is_some_and(|znode| lock.is_empty(znode)));
-        let lock = lock.or_else(|| self.free_single_lock(path, change));
-        set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
 
-        if znode.is_none_or(|znode| znode.child_count() != 0) {
-            set_entry(&mut self.idle_queues, path, None);
-        } else if let Some(queue) = before
+        let queue = before
             .queues
             .get(path)
-            .filter(|queue| queue.recipe.declared.is_none())
-        {
-            self.idle_queues
-                .insert(path.clone(), Arc::new(queue.idle()));
-        }
+            .filter(|queue| queue.recipe.declared.is_none());
+        let queue = queue
+            .or_else(|| self.idle_queues.get(path))
+            .map(|queue| queue.idle());
+        let queue = queue.filter(|_| znode.is_some_and(|znode| znode.child_count() == 0));
+
+        // What the console remembers may rest on a setting that has changed.
+        let is_restated = !Arc::ptr_eq(&before.declarations, &catalog.declarations)
+            && before.declarations.stated_kind(path) != catalog.declarations.stated_kind(path);
+        let stated = || {
+            stated_while_empty(
+                &catalog.directory(tree, znode.and(Some(path))?)?,
+                &catalog.declarations,
+            )
+        };
+        let (lock, queue) = if is_restated || lock.is_none() && queue.is_none() {
+            match stated() {
+                Some(Detection::Lock(lock)) => (Some(lock), None),
+                Some(Detection::Queue(queue)) => (None, Some(queue)),
+                None => (self.free_single_lock(path, change), None),
+            }
+        } else {
+            (lock, queue)
+        };
+
+        set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
+        set_entry(&mut self.idle_queues, path, queue.map(Arc::new));
     }
 
     /// A lock of one znode stays listed between two holders. In a large family its name may never be used again.

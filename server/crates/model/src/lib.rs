@@ -22,7 +22,7 @@ pub use plan::{
 pub use recognize::catalog::Catalog;
 pub use recognize::family_patterns::family_pattern;
 pub use recognize::footprint::Footprint;
-pub use recognize::members::{DeclarationError, Declarations, DeclaredRecipe};
+pub use recognize::members::{DeclarationError, Declarations, DeclaredRecipe, PathRules};
 pub use recognize::outline::{Outline, OutlineBuilder, PendingDirectory};
 pub use recognize::private_znodes::has_unique_name;
 pub use recognize::recipes::{

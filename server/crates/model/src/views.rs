@@ -11,6 +11,7 @@ use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
 use crate::recognize::recipes::DetectedRecipe;
 use crate::revision::Revision;
 
+mod activity;
 mod applications;
 mod backlogs;
 mod causes;

@@ -202,7 +202,7 @@ pub type ClientSessionDetail = SessionDetail<ClientSessionBody>;
 pub struct RecipesBody {
     /// The built-in recipes.
     pub known: Vec<BuiltInRecipe>,
-    /// The declared recipes in the order in which they are tried.
+    /// The settings of all clusters: first those of the configuration, then the saved ones.
     pub declared: Vec<Declaration>,
     /// The names of the declared recipes that were added in the console and can be removed there.
     pub kept: Vec<String>,

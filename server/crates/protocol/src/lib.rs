@@ -52,6 +52,7 @@ pub mod request;
 pub mod schema;
 pub mod search;
 pub mod session;
+pub mod settings;
 pub mod size;
 pub mod startup;
 pub mod stat;

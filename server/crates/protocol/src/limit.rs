@@ -29,6 +29,91 @@ pub enum LimitBasis {
     TimeOfDay,
     /// Twice the mean hold by the counters of the lock's directory.
     Estimate,
+    /// A setting for its path.
+    Stated,
+}
+
+/// A number that a setting can state. Times are in seconds.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum Limit {
+    Hold,
+    Claim,
+    Pause,
+    Depth,
+    Wait,
+}
+
+impl Limit {
+    pub const ALL: [Self; 5] = [
+        Self::Hold,
+        Self::Claim,
+        Self::Pause,
+        Self::Depth,
+        Self::Wait,
+    ];
+    /// A longer time needs an administrator.
+    pub const MAX_OPERATOR_S: u32 = 86_400;
+
+    /// Its field in a setting.
+    pub fn key(self) -> &'static str {
+        match self {
+            Self::Hold => "hold_s",
+            Self::Claim => "claim_s",
+            Self::Pause => "pause_s",
+            Self::Depth => "max_depth",
+            Self::Wait => "wait_s",
+        }
+    }
+
+    /// `500 items` or `20 minutes`, without rounding. [`Self::parse`] reads it.
+    pub fn format(self, value: u32) -> String {
+        const UNITS: [(u32, &str); 3] = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
+
+        let whole_unit = UNITS
+            .into_iter()
+            .find(|(size, _)| value > 0 && value.is_multiple_of(*size));
+        let (size, unit) = match self {
+            Self::Depth => (1, "item"),
+            _ => whole_unit.unwrap_or((1, "second")),
+        };
+        let plural = if value == size { "" } else { "s" };
+        format!("{} {unit}{plural}", value / size)
+    }
+
+    /// # Errors
+    /// Says what to write instead.
+    pub fn parse(self, text: &str) -> Result<u32, &'static str> {
+        let text = text.trim().to_lowercase();
+        if self == Self::Depth {
+            let number = text
+                .strip_suffix("items")
+                .or(text.strip_suffix("item"))
+                .unwrap_or(&text);
+            return number
+                .trim()
+                .parse()
+                .map_err(|_| "write a number of items, such as 500");
+        }
+
+        let time = humantime::parse_duration(&text).ok();
+        let time = time.filter(|time| !time.is_zero() && time.subsec_nanos() == 0);
+        time.and_then(|time| u32::try_from(time.as_secs()).ok())
+            .ok_or("write a time in whole seconds or more, such as 90s or 20 minutes")
+    }
+
+    /// Twice a value, rounded up to one that a person would write.
+    pub fn proposal(self, seen: u32) -> u32 {
+        let twice = seen.clamp(1, u32::MAX / 4) * 2;
+        let step = match (self, twice) {
+            (Self::Depth, _) => 10_u32.pow(twice.ilog10().saturating_sub(1)),
+            (_, ..120) => 1,
+            (_, 120..21_600) => 60,
+            _ => 3_600,
+        };
+        twice.next_multiple_of(step)
+    }
 }
 
 impl TimeLimit {
@@ -54,10 +139,40 @@ impl TimeLimit {
             LimitBasis::TimeOfDay => format!(
                 "Around this time of day, two took {ordinary} or more and ended by themselves."
             ),
+            LimitBasis::Stated => "A setting says so.".to_owned(),
             LimitBasis::Estimate => {
                 format!("By the counters of its directory, one takes up to {ordinary} on average.")
             }
         };
         format!("{subject} is a warning after {warn}, and {critical}. {reason}")
+    }
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn formatted_limit_is_read_back() {
+        for limit in Limit::ALL {
+            for value in [1, 59, 60, 90, 3_600, 5_400, 86_400, u32::MAX] {
+                assert_eq!(limit.parse(&limit.format(value)), Ok(value));
+            }
+        }
+
+        assert_eq!(Limit::Hold.parse(" 20M "), Ok(1_200), "minutes, not months");
+        for text in ["", "20", "-1s", "0s", "1500ms", "soon", "999 years"] {
+            assert!(Limit::Hold.parse(text).is_err(), "{text}");
+        }
+    }
+
+    #[test]
+    fn proposal_is_twice_the_value_rounded_up() {
+        let times = [0, 35, 80, 600, 11_000].map(|seconds| Limit::Hold.proposal(seconds));
+        assert_eq!(times, [2, 70, 180, 1_200, 25_200]);
+        assert_eq!(
+            [3, 74, 1_234].map(|items| Limit::Depth.proposal(items)),
+            [6, 150, 2_500]
+        );
     }
 }

@@ -74,6 +74,11 @@ impl PathPattern {
         Self::parse(&format!("{text}{descendants}"))
     }
 
+    /// Its text, in which each star is an ordinary character.
+    pub fn as_path(&self) -> &ZnodePath {
+        &self.text
+    }
+
     pub fn matches(&self, path: &ZnodePath) -> bool {
         self.accepts(
             path.segments()

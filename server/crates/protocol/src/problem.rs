@@ -185,8 +185,14 @@ pub enum ProblemState {
     Unconfirmed,
     /// The console can no longer see it, so it may still exist.
     Unwatched,
+    /// A setting now calls it normal, or says that its path is something else. The console has not seen it recover.
+    EndedBySetting,
     Resolved,
 }
+
+/// Explains [`ProblemState::EndedBySetting`].
+pub const ENDED_BY_SETTING: &str =
+    "A changed setting ended this problem. That does not mean that it has recovered.";
 
 /// A cause with all its incidents.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -222,6 +228,8 @@ pub struct ProblemRow {
     pub item: Option<ProblemItem>,
     /// `None` unless it is open.
     pub fix: Option<Fix>,
+    /// Whether its lock is known only by the behaviour of its clients.
+    pub is_guess: bool,
     /// Its locks that may be elections. Declaring one with `kind = "election"` ends the problem. Empty unless it is open.
     pub possible_elections: Vec<ZnodePath>,
     /// The state of its queue, while the problem is open.
@@ -347,6 +355,7 @@ pub enum StepKind {
     /// A blocker's session expired.
     HolderExpired,
     Unwatched,
+    EndedBySetting,
     Resolved,
 }
 
@@ -539,7 +548,13 @@ impl Cause {
 impl ProblemRow {
     /// The order of the list: the open ones by harm, then the others, the most recent first.
     pub fn order(&self, other: &Self) -> Ordering {
-        let rank = |row: &Self| (row.state, Reverse(row.until), Reverse(row.harm));
+        let rank = |row: &Self| {
+            (
+                row.state.min(ProblemState::EndedBySetting),
+                Reverse(row.until),
+                Reverse(row.harm),
+            )
+        };
         (rank(self), &self.key).cmp(&(rank(other), &other.key))
     }
 
@@ -561,7 +576,11 @@ impl ProblemRow {
             _ => None,
         });
 
-        let is_end_seen = self.ended_after.is_none() && self.state != ProblemState::Unwatched;
+        let is_end_seen = self.ended_after.is_none()
+            && !matches!(
+                self.state,
+                ProblemState::Unwatched | ProblemState::EndedBySetting
+            );
         let bound = match hold_bound.unwrap_or(Bound::Exact) {
             bound if is_end_seen => bound,
             Bound::Exact | Bound::AtLeast => Bound::AtLeast,

@@ -76,6 +76,8 @@ pub enum QueueState {
     Stopped,
     /// Items leave, but more arrive.
     FallingBehind,
+    /// It has more items, or a longer wait, than its setting allows.
+    OverLimit,
     /// Its backlog shrinks.
     CatchingUp,
     /// Items wait, and then leave together.
@@ -98,6 +100,7 @@ impl QueueState {
             Self::PoisonItem => "Poison item",
             Self::Stopped => "Stopped",
             Self::FallingBehind => "Falling behind",
+            Self::OverLimit => "Over its limit",
             Self::CatchingUp => "Catching up",
             Self::DrainingInBatches => "Draining in batches",
             Self::KeepingUp => "Keeping up",

@@ -1,8 +1,9 @@
-//! Recipes: built-in ones, and those that the configuration declares.
+//! Recipes: the built-in ones, and the settings in which users declare what a path is and how long its work may take.
 
 use serde::{Deserialize, Serialize};
 
 use crate::fact::{RecipeText, Statement, Verbatim, fact};
+use crate::limit::Limit;
 use crate::protection::Protection;
 use crate::team_note::TeamNote;
 use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
@@ -29,23 +30,45 @@ fact!(
             /// The regular expression for the names of members.
             members: Verbatim,
         },
+        /// A setting states its kind, but not the names of its znodes.
+        Stated,
     }
 );
 
-/// A declared layout: a `[[recipe]]` of the configuration, or the body of `POST /clusters/C/recipes/try`.
+/// The setting of a path or a pattern: a `[[recipe]]` of the configuration, or the body of `POST /recipes`.
 ///
-/// Without `members` it only annotates the locks and queues that are detected anyway.
+/// If several match, each field comes from the configuration file first, and then from the most specific path.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct Declaration {
-    /// Its name: 1 to 64 letters, digits, `-`, `_` and `.`. The recipe is called `declared.NAME`.
+    /// 1 to 64 letters, digits, `-`, `_` and `.`. By default it is made from the path. With `members`, the recipe is called
+    /// `declared.NAME`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
     pub name: String,
+    /// Without it, a setting of the configuration applies to all clusters. A new one needs it if the console has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
     /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
     pub path: String,
-    /// The kind of lock or queue. Required with `members`. Without them, `mutex` or `election` says what a detected lock is used for.
+    /// Required with `members`. Without them, it can be `mutex`, `election`, `queue` or `none`.
     #[serde(default)]
     pub kind: Option<DeclaredKind>,
+    /// After how many seconds a hold is a warning, if others want the lock. It can be critical at one and a half times that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_s: Option<u32>,
+    /// The same for the time that a consumer has an item.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim_s: Option<u32>,
+    /// The same for the time in which no item leaves although one is due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_s: Option<u32>,
+    /// After how many seconds an item that is due but not taken is a warning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_s: Option<u32>,
+    /// A queue with more items is a warning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_depth: Option<u32>,
     /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`.
     /// Priority queues sort by the group `priority` first. Without a number they are sorted by creation.
     #[serde(default)]
@@ -91,7 +114,13 @@ impl Declaration {
         Self {
             name,
             path,
+            cluster: None,
             kind: None,
+            hold_s: None,
+            claim_s: None,
+            pause_s: None,
+            wait_s: None,
+            max_depth: None,
             members: None,
             readers: None,
             persistent: false,
@@ -103,6 +132,44 @@ impl Declaration {
             note: None,
             runbook: None,
         }
+    }
+
+    /// In seconds, or in items for the depth.
+    pub fn limit(&self, limit: Limit) -> Option<u32> {
+        match limit {
+            Limit::Hold => self.hold_s,
+            Limit::Claim => self.claim_s,
+            Limit::Pause => self.pause_s,
+            Limit::Wait => self.wait_s,
+            Limit::Depth => self.max_depth,
+        }
+    }
+
+    pub fn set_limit(&mut self, limit: Limit, value: Option<u32>) {
+        match limit {
+            Limit::Hold => self.hold_s = value,
+            Limit::Claim => self.claim_s = value,
+            Limit::Pause => self.pause_s = value,
+            Limit::Wait => self.wait_s = value,
+            Limit::Depth => self.max_depth = value,
+        }
+    }
+
+    /// Whether it says nothing about its path.
+    pub fn is_empty(&self) -> bool {
+        *self == self.emptied()
+    }
+
+    /// Only its name, its cluster and its path.
+    pub fn emptied(&self) -> Self {
+        Self {
+            cluster: self.cluster.clone(),
+            ..Self::new(self.name.clone(), self.path.clone())
+        }
+    }
+
+    pub fn applies_to(&self, cluster: &str) -> bool {
+        self.cluster.as_ref().is_none_or(|own| own == cluster)
     }
 
     /// The directory of the claims of a queue. `None` if none is declared, or if the result is not a path.
@@ -130,7 +197,8 @@ impl Declaration {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(rename_all = "snake_case")]
 pub enum DeclaredKind {
-    /// The first member holds.
+    /// The first member holds. `lock` means the same.
+    #[serde(alias = "lock")]
     Mutex,
     /// Readers and writers.
     ReadWrite,
@@ -146,6 +214,40 @@ pub enum DeclaredKind {
     PriorityQueue,
     /// A lock or lease of one znode: its creator holds. `path` matches that znode, and `members` its name.
     SingleZnode,
+    /// Neither a lock, an election nor a queue, whatever it looks like.
+    #[serde(rename = "none")]
+    Plain,
+}
+
+impl DeclaredKind {
+    pub fn is_queue(self) -> bool {
+        matches!(self, Self::Queue | Self::PriorityQueue)
+    }
+
+    pub fn has(self, limit: Limit) -> bool {
+        match self {
+            Self::Mutex | Self::ReadWrite | Self::Semaphore | Self::SingleZnode => {
+                limit == Limit::Hold
+            }
+            Self::Queue | Self::PriorityQueue => limit != Limit::Hold,
+            Self::Election | Self::Group | Self::Plain => false,
+        }
+    }
+
+    /// Completes the words "It is".
+    pub fn phrase(self) -> &'static str {
+        match self {
+            Self::Mutex => "a lock",
+            Self::ReadWrite => "a read-write lock",
+            Self::Semaphore => "a semaphore",
+            Self::Election => "an election",
+            Self::Group => "a group",
+            Self::Queue => "a queue",
+            Self::PriorityQueue => "a priority queue",
+            Self::SingleZnode => "a lock of one znode",
+            Self::Plain => "not a lock or a queue",
+        }
+    }
 }
 
 /// How the identity of a member is read from its data.

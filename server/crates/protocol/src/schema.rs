@@ -36,6 +36,7 @@ use crate::recipe::{Declaration, RecipeTrial};
 use crate::request::*;
 use crate::search::SearchPage;
 use crate::session::SessionSource;
+use crate::settings::{PathSetting, ReceiverTest, Settings};
 use crate::startup::StartCheck;
 use crate::view::{ApplicationDetail, ApplicationList, Deadlock, FindingList, WaitGraph};
 
@@ -124,6 +125,8 @@ schemas! {
     QueueRequest,
     QueuesRequest,
     RecipesRequest,
+    PathSettingRequest,
+    SettingsRequest,
     RecordedPeriodRequest,
     SavedZnodesRequest,
     SearchRequest,
@@ -204,6 +207,9 @@ schemas! {
     QueueBody,
     QueueHistory,
     RecipeTrial,
+    PathSetting,
+    ReceiverTest,
+    Settings,
     RecipesBody,
     RecordedPeriod,
     SearchPage,

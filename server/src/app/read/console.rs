@@ -37,11 +37,9 @@ impl ConsoleRead for RecipesRequest {
         })
     }
 
-    /// Omits declarations for paths that are hidden from the caller in any cluster.
+    /// Omits declarations for paths that are hidden from the caller in any of their clusters.
     fn redact(RecipesBody { declared, kept, .. }: &mut RecipesBody, caller: &Caller<'_>) {
-        for cluster in caller.app.visible_clusters(caller.principal) {
-            declared.retain(|declaration| cluster.visibility.can_see_declaration(declaration));
-        }
+        declared.retain(|declaration| caller.app.shows_setting(caller.principal, declaration));
         kept.retain(|name| declared.iter().any(|declaration| declaration.name == *name));
     }
 }

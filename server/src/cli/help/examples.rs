@@ -136,6 +136,11 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("By its lock", "zooscope unmute /locks/billing"),
         ("By the key in its alert", "zooscope unmute low_disk_space"),
     ]),
+    ("settings", &[
+        ("All of them", "zooscope settings"),
+        ("A lock that a batch holds for long", "zooscope settings set /locks/export --hold 20m"),
+        ("Return to the learned limits", "zooscope settings remove /locks/export"),
+    ]),
     ("link", &[
         ("For the console of the Debian package", "zooscope link --data-dir /var/lib/zooscope"),
     ]),

@@ -142,7 +142,7 @@ impl Alert {
 
         if self.incident.until.is_none() {
             AlertState::Firing
-        } else if self.record.is_flapping && !self.incident.is_unwatched && may_return() {
+        } else if self.record.is_flapping && self.incident.is_resolved() && may_return() {
             AlertState::Cooling
         } else {
             AlertState::Ended { at: now }

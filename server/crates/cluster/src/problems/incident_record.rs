@@ -3,10 +3,11 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
+use zooscope_model::PathRules;
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
-use zooscope_protocol::{Finding, SessionId, Severity, Timestamp};
+use zooscope_protocol::{Finding, SessionId, Severity, Timestamp, ZnodePath};
 
 const MAX_BLOCKERS: usize = 16;
 /// What has changed after a longer time without a sample has no exact time.
@@ -25,6 +26,11 @@ pub struct IncidentRecord {
     /// It has ended only because the console can no longer see its fault.
     #[serde(default)]
     pub is_unwatched: bool,
+    /// It has ended only because `rules` have changed.
+    #[serde(default)]
+    pub is_ended_by_setting: bool,
+    /// What the settings said about each of its [subjects](Self::subjects) at the last sample. `None` before the first one.
+    pub rules: Option<Vec<PathRules>>,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
     /// The worst finding of each other code and scope that has belonged to it.
@@ -54,6 +60,8 @@ impl IncidentRecord {
             until: None,
             seen_at: None,
             is_unwatched: false,
+            is_ended_by_setting: false,
+            rules: None,
             sessions: Vec::new(),
             muted_until: None,
             symptoms: Vec::new(),
@@ -72,6 +80,19 @@ impl IncidentRecord {
 
     pub fn key(&self) -> ProblemKey {
         ProblemKey::of(&self.finding)
+    }
+
+    /// Its lock, queue or directory, or the locks of its deadlock.
+    pub fn subjects(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.finding
+            .deadlocked_locks()
+            .into_iter()
+            .chain(self.finding.about.path())
+    }
+
+    /// Whether it has ended because its fault has.
+    pub fn is_resolved(&self) -> bool {
+        self.until.is_some() && !self.is_unwatched && !self.is_ended_by_setting
     }
 
     /// The finding, then its symptoms.
@@ -93,7 +114,7 @@ impl IncidentRecord {
 
     /// Set if it ended while the console had no live data: between this time and `until`.
     pub fn ended_after(&self) -> Option<Timestamp> {
-        let until = self.until.filter(|_| !self.is_unwatched)?;
+        let until = self.until.filter(|_| self.is_resolved())?;
         self.seen_at
             .filter(|seen| seen.millis_until(until) > MAX_SAMPLE_GAP_MS)
     }

@@ -5,12 +5,14 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_model::Thresholds;
+use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::finding::holds::Demand;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
-use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{
+    Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid,
+};
 
 use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
 use crate::recorder::EndedHold;
@@ -165,6 +167,26 @@ impl Incidents {
         }
     }
 
+    /// After a restart a pause is measured anew, and its limit may be above all thresholds. Its incident lasts until the queue moves.
+    pub(super) fn follow_pauses(
+        &mut self,
+        is_stalled: impl Fn(&ZnodePath) -> bool,
+        now: ClockReading,
+    ) {
+        for (id, open) in &mut self.open {
+            if let Some(Relearning {
+                deadline: Some(deadline),
+                ..
+            }) = &mut open.relearning
+                && let Some(record) = self.records.get(id)
+                && record.finding.code() == FindingCode::NoConsumer
+                && record.subjects().any(&is_stalled)
+            {
+                *deadline = (*deadline).max(now.instant + Duration::from_secs(1));
+            }
+        }
+    }
+
     /// Opens, changes and closes incidents. Unless the mirror `is_live`, there are only the ensemble's causes, and other incidents stay
     /// as they are. One that closes while its fault `is_out_of_sight` is not called resolved.
     pub(super) fn update(
@@ -216,6 +238,47 @@ impl Incidents {
         }
 
         self.close_old(&present, is_live, is_out_of_sight, now);
+    }
+
+    /// Ends the incidents whose cause has gone with a change of their settings, also across a restart. Call it after each update
+    /// with live data. A lock that is out of sight because its setting was removed is unwatched instead.
+    pub(super) fn follow_settings(
+        &mut self,
+        declarations: &Declarations,
+        is_out_of_sight: impl Fn(&IncidentRecord) -> bool,
+        now: Timestamp,
+    ) {
+        self.open.retain(|id, open| {
+            let Some(record) = self.records.get_mut(id) else {
+                return false;
+            };
+            let rules: Vec<_> = record
+                .subjects()
+                .map(|path| declarations.rules(path))
+                .collect();
+            if record.rules.as_ref() == Some(&rules) {
+                return true;
+            }
+
+            let has_kind = rules.iter().any(|rules| rules.kind.is_some());
+            let was_gone =
+                open.relearning.is_none() && open.gone_since.is_some_and(|gone| gone.time < now);
+            let has_recovered =
+                was_gone || record.holder().is_some_and(|holder| holder.end.is_some());
+            let is_ended = record.rules.is_some()
+                && record.seen_at != Some(now)
+                && !has_recovered
+                && (has_kind || !is_out_of_sight(record));
+
+            let record = Arc::make_mut(record);
+            record.rules = Some(rules);
+            self.unsaved.insert(*id);
+            if is_ended {
+                record.close(now);
+                record.is_ended_by_setting = true;
+            }
+            !is_ended
+        });
     }
 
     fn open_if_lasting(

@@ -269,6 +269,12 @@ impl Monitor {
                 Mirror::contains(revision, &blocker.client.znode, blocker.czxid)
             };
             incidents.follow_holds(is_held, now.time);
+            incidents.follow_pauses(
+                |queue| {
+                    views::queue(revision, queue).is_some_and(|queue| queue.stalled_since.is_some())
+                },
+                now,
+            );
             incidents.keep_open(|finding| is_paused(finding, revision), now);
         }
         incidents.record_expiries(&expired);
@@ -278,6 +284,9 @@ impl Monitor {
                 || revision.is_some_and(|revision| is_out_of_sight(record, revision))
         };
         incidents.update(&causes, revision.is_some(), is_unwatched, now);
+        if let Some(revision) = revision {
+            incidents.follow_settings(revision.declarations(), is_unwatched, now.time);
+        }
         self.alerts.lock().update(&incidents, now.time);
         drop(incidents);
 

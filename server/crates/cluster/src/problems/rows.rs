@@ -5,9 +5,10 @@ use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
 
 use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::problem::{
-    Blocker, Cause, Caveats, HoldEnd, ProblemClient, ProblemKey, ProblemList, ProblemRow,
-    ProblemState,
+    Blocker, Cause, Caveats, ENDED_BY_SETTING, HoldEnd, ProblemClient, ProblemKey, ProblemList,
+    ProblemRow, ProblemState,
 };
 use zooscope_protocol::summary::{Phrase, Summary};
 use zooscope_protocol::view::ProblemFilter;
@@ -253,6 +254,7 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
         let newest = records[0];
         let state = match newest.until {
             Some(_) if newest.is_unwatched => ProblemState::Unwatched,
+            Some(_) if newest.is_ended_by_setting => ProblemState::EndedBySetting,
             Some(_) => ProblemState::Resolved,
             // It is a symptom in another row.
             None if absorbed.contains(&key) => continue,
@@ -323,6 +325,10 @@ fn row(
         blocker,
         blocking_client,
         cycle: cause.finding.cycle(),
+        is_guess: cause
+            .finding
+            .long_hold()
+            .is_some_and(|hold| hold.doubt == Some(HoldDoubt::Guess)),
         finding: cause.finding,
         symptoms: cause.symptoms,
         harm: cause.harm,
@@ -357,6 +363,10 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
             format!("{blocker} Now: {}", finding.statement)
         }
         (ProblemState::Open, Some(blocker)) => format!("{} Earlier: {blocker}", finding.statement),
+        (ProblemState::EndedBySetting, _) => format!(
+            "{} {ENDED_BY_SETTING}",
+            finding.past_sentence_with(main_blocker(role, blockers))
+        ),
         _ => finding.past_sentence_with(main_blocker(role, blockers)),
     }
 }

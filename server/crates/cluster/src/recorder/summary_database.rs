@@ -33,6 +33,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         PAUSED,
         ALERTS,
         LESSONS,
+        SETTINGS,
     ],
 };
 
@@ -169,6 +170,9 @@ INSERT INTO lesson SELECT path, max(at), json_set(
 ) FROM baseline GROUP BY path;
 DROP TABLE hold;
 ";
+
+/// Incidents gain the optional fields `rules` and `is_ended_by_setting`.
+const SETTINGS: &str = "";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;

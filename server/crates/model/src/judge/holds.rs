@@ -1,7 +1,7 @@
 //! Describes the holds of a lock as stalls: who suffers from them, and how sure that is.
 
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::limit::{LimitBasis, TimeLimit};
+use zooscope_protocol::limit::{Limit, LimitBasis, TimeLimit};
 use zooscope_protocol::{Member, Severity, Timestamp, ZnodePath};
 
 use super::stall::{Past, Stall, Victims};
@@ -43,7 +43,7 @@ impl<'a> JudgedLock<'a> {
             .limit(&self.state.thresholds)
     }
 
-    pub(super) fn tenures(self) -> &'a [Tenure] {
+    pub(crate) fn tenures(self) -> &'a [Tenure] {
         self.state
             .observations
             .locks
@@ -77,6 +77,7 @@ impl<'a> JudgedLock<'a> {
             lasted_ms: since.millis_until(state.at),
             victims,
             past,
+            stated_s: state.declarations().limit(path, Limit::Hold),
             ceiling: if is_unsure {
                 Severity::Warn
             } else {
@@ -86,7 +87,7 @@ impl<'a> JudgedLock<'a> {
     }
 
     /// After a restart or a gap, the console knows only when the holder queued. It may have waited through a line like the present one.
-    fn held_since(self, tenure: &Tenure) -> Timestamp {
+    pub(crate) fn held_since(self, tenure: &Tenure) -> Timestamp {
         let live_since = self.state.observations.acquisitions.live_since;
         let Some(live_since) = live_since.filter(|_| !tenure.seen) else {
             return tenure.since;

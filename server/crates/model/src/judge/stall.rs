@@ -19,6 +19,8 @@ pub(crate) struct Stall {
     pub(super) lasted_ms: u64,
     pub(super) victims: Victims,
     pub(super) past: Past,
+    /// The seconds that a setting allows. They replace the past and the thresholds.
+    pub(super) stated_s: Option<u32>,
     /// Lower than critical if the victims may be none, as in a possible election.
     pub(super) ceiling: Severity,
 }
@@ -88,7 +90,7 @@ impl Stall {
     fn minimum_s(&self, thresholds: &Thresholds) -> (u64, Option<u64>) {
         let Thresholds { held, waiting, .. } = thresholds;
 
-        match (self.victims, self.past.is_known) {
+        match (self.victims, self.past.is_known || self.stated_s.is_some()) {
             (Victims::Waiting(_), _) | (Victims::Backlog, true) => {
                 (waiting.warn, Some(waiting.critical))
             }
@@ -108,10 +110,19 @@ impl Stall {
             critical_s = critical_s.min(Some(thresholds.held.critical));
         }
 
+        let critical_s = critical_s.filter(|_| self.ceiling == Severity::Critical);
+
+        if let Some(seconds) = self.stated_s.map(u64::from) {
+            return TimeLimit {
+                warn_ms: seconds * 1_000,
+                critical_ms: critical_s.and(Some(seconds * 1_500)),
+                basis: LimitBasis::Stated,
+            };
+        }
+
         let limit_ms =
             |seconds: u64, factor| seconds.saturating_mul(1_000).max(self.past.times(factor));
         let warn_ms = limit_ms(warn_s, WARN_FACTOR);
-        let critical_s = critical_s.filter(|_| self.ceiling == Severity::Critical);
 
         TimeLimit {
             warn_ms,
@@ -136,13 +147,14 @@ impl Stall {
         let seconds = |ms: u64| ms.min(self.lasted_ms) / 1_000;
         let suffered = |ms| severity(seconds(ms), self.minimum_s(thresholds));
         let by_victims = match self.victims {
+            _ if self.stated_s.is_some() && by_length.is_some() => by_length,
             // A very long hold counts as soon as anybody waits.
             Victims::Waiting(ms) => suffered(ms).max(thresholds.held.severity(seconds(u64::MAX))),
             Victims::TurnedAway(ms) => suffered(ms).max(thresholds.held.severity(seconds(ms))),
             Victims::Unknown | Victims::Backlog | Victims::DueItems => by_length,
         };
 
-        let is_ordinary = self.lasted_ms < self.past.times(WARN_FACTOR);
+        let is_ordinary = self.stated_s.is_none() && self.lasted_ms < self.past.times(WARN_FACTOR);
         Some(Verdict {
             severity: by_victims?
                 .min(by_length.unwrap_or(Severity::Info))

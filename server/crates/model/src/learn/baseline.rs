@@ -119,6 +119,12 @@ impl Baseline {
         (durations.len() >= MIN_RECENT).then(|| durations[durations.len() / 2])
     }
 
+    /// Of those that it remembers, however they ended.
+    pub(crate) fn longest_ms(&self) -> Option<u64> {
+        let recent = self.recent_ms.iter().copied().map(u64::from);
+        recent.chain(self.peaks.first().map(|peak| peak.ms)).max()
+    }
+
     /// Whether most of the last durations were shorter than a limit.
     pub(crate) fn are_short(&self, limit_ms: u64) -> bool {
         let short = self

@@ -7,6 +7,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
+use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid};
 
 use crate::recognize::family_patterns::family_pattern;
@@ -134,6 +135,7 @@ impl Catalog {
                 && !path.name().ends_with(INNER_LOCK_SUFFIX)
                 && !may_be_single_lock(&path, znode)
                 && catalog.declarations.claims_of(&path).is_none()
+                && catalog.declarations.stated_leaf_kind(&path).is_none()
             {
                 continue;
             }
@@ -153,7 +155,7 @@ impl Catalog {
         znode.child_count() > 0
             || stat.children_created() > 0
             || stat.owner().is_some()
-            || self.declarations.has_layouts()
+            || self.declarations.has_kinds()
             || name.ends_with(INNER_LOCK_SUFFIX)
             || is_single_lock_name(name)
             || is_lease_name(name)
@@ -181,6 +183,7 @@ impl Catalog {
                 .keys()
                 .chain(self.queues.keys())
                 .cloned()
+                .chain(self.declarations.directories(after))
                 .collect();
         }
 
@@ -195,7 +198,7 @@ impl Catalog {
                 self.evidence.remove(path);
             }
 
-            if self.declarations.has_layouts() {
+            if self.declarations.has_kinds() {
                 // An empty directory is a lock or a queue if it is declared.
                 children.entry(path.clone()).or_default();
             }
@@ -237,11 +240,7 @@ impl Catalog {
     ) -> BTreeSet<ZnodePath> {
         let mut changed = BTreeSet::new();
         let mut directories = declarations.directories(tree);
-        let declared = self
-            .member_indexes
-            .iter()
-            .filter(|(_, index)| index.declared.is_some());
-        directories.extend(declared.map(|(path, _)| path.clone()));
+        directories.extend(self.declarations.directories(tree));
 
         for path in &directories {
             let new = declarations.of(path);
@@ -258,10 +257,11 @@ impl Catalog {
             }
         }
 
-        let has_new_mark = |path: &&ZnodePath| {
-            self.declarations.marked_kind(path) != declarations.marked_kind(path)
-        };
-        changed.extend(self.locks.keys().filter(has_new_mark).cloned());
+        let kinds = |all: &Declarations, path| (all.stated_kind(path), all.stated_leaf_kind(path));
+        let restated = directories
+            .iter()
+            .filter(|path| kinds(&self.declarations, path) != kinds(&declarations, path));
+        changed.extend(restated.cloned());
 
         let has_new_claims =
             |path: &&ZnodePath| self.declarations.claims_of(path) != declarations.claims_of(path);
@@ -307,6 +307,10 @@ impl Catalog {
     /// Whether a path is known as a lock of one znode, which is free while it does not exist.
     pub(crate) fn is_single_lock(&self, path: &ZnodePath) -> bool {
         let role = self.roles.get(&family_pattern(path));
+        if let Some(kind) = self.declarations.stated_leaf_kind(path) {
+            return kind == DeclaredKind::Mutex;
+        }
+
         matches!(role, Some(Role::EphemeralLock | Role::PersistentLock))
             || self
                 .declarations
@@ -471,7 +475,9 @@ impl Catalog {
         if let Some(claims) = self.claim_places.of(directory.path) {
             // The entry of the place in `locks` may not be updated yet.
             let place = Directory::at(directory.tree, &self.member_indexes, claims);
-            let detected = place.and_then(|place| detect(&place, &self.applications, &self.roles));
+            let detected = place.and_then(|place| {
+                detect(&place, &self.applications, &self.roles, &self.declarations)
+            });
             let is_shared = self.claim_places.queues(claims).nth(1).is_some()
                 || matches!(detected, Some(Detection::Lock(lock)) if !lock.may_be_claims());
             queue.taken_items =
@@ -501,7 +507,12 @@ impl Catalog {
         for path in directories.iter() {
             let directory = Directory::at(tree, &self.member_indexes, path);
             let detected = directory.and_then(|directory| {
-                let detection = detect(&directory, &self.applications, &self.roles)?;
+                let detection = detect(
+                    &directory,
+                    &self.applications,
+                    &self.roles,
+                    &self.declarations,
+                )?;
                 let is_real_lock =
                     matches!(&detection, Detection::Lock(lock) if !lock.may_be_claims());
                 (is_real_lock || !self.holds_claims(path)).then_some((detection, directory))

@@ -16,7 +16,7 @@ mod protobuf;
 pub(crate) mod sequence;
 
 pub(crate) use declared::invalid_regex;
-pub use declared::{DeclarationError, Declarations, DeclaredRecipe};
+pub use declared::{DeclarationError, Declarations, DeclaredRecipe, PathRules};
 pub(crate) use identity::{
     address_in, decode_identity, displayable, id_in_data, id_in_name, is_payload, is_symfony_token,
 };
@@ -152,9 +152,15 @@ pub(crate) fn classify_child(
     name: &Name,
     znode: &Znode,
 ) -> Option<ClassifiedChild> {
-    declared
-        .and_then(|declared| declared.classify(name, znode))
-        .or_else(|| names::classify(directory, name, znode))
+    let Some(declared) = declared else {
+        return names::classify(directory, name, znode);
+    };
+
+    declared.classify(name, znode).or_else(|| {
+        let by_name = names::classify(directory, name, znode);
+        let kind = by_name.as_ref().map(|child| child.kind);
+        declared.classify_any_item(name, znode, kind).or(by_name)
+    })
 }
 
 impl Members {

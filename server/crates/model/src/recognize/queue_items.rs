@@ -12,7 +12,7 @@ use crate::recognize::members::{
     CLAIM_SUFFIXES, ClassifiedChild, ItemNameShape, MemberIndex, MemberIndexes, MemberKind,
     Members, Position, request_priority,
 };
-use crate::recognize::recipes::{DetectedQueue, item_lock_holder};
+use crate::recognize::recipes::{DetectedQueue, TakenItems, item_lock_holder};
 use crate::tree::{Name, Tree, Znode};
 
 pub(crate) struct QueueItems<'a> {
@@ -76,6 +76,23 @@ impl<'a> QueueItems<'a> {
         self.window(0, 1).pop()
     }
 
+    /// The item that has waited longest for a consumer, and since when it is due. `None` if very many older ones are taken.
+    pub(crate) fn longest_waiting(&self) -> Option<(ZnodePath, Timestamp)> {
+        let mut names = match self.queue.kind {
+            QueueKind::Delay => {
+                Box::new(self.members.ordered.iter().map(|position| &position.name))
+            }
+            _ => self.members.in_creation_order(),
+        }
+        .take(TakenItems::MAX_SCANNED);
+
+        let item = self.item(names.find(|name| self.claim(name).is_none())?)?;
+        Some((
+            item.path,
+            item.created.max(item.not_before.unwrap_or_default()),
+        ))
+    }
+
     /// The items after the one with this name, which may no longer exist. Starts with the first item if the position of the name is
     /// unknown.
     pub(crate) fn after(&self, name: Option<&str>, limit: usize) -> Vec<Item> {
@@ -117,8 +134,8 @@ impl<'a> QueueItems<'a> {
         let stat = znode.stat();
         let taken_by = self.claim(name).and_then(|(_, session)| session);
         let declared = self.queue.recipe.declared.as_ref();
-        let is_numbered =
-            self.queue.item_kind.is_numbered() && declared.is_none_or(|recipe| recipe.is_numbered);
+        let is_numbered = self.queue.item_kind.is_numbered()
+            && declared.is_none_or(|recipe| recipe.has_number(name));
         let data = item_data(self.queue.item_kind, visible.data());
 
         Some(Item {

@@ -12,8 +12,8 @@ use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, 
 
 use crate::recognize::holders::{HolderRule, ReaderRule};
 use crate::recognize::members::{
-    Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS, WatchPattern,
-    is_symfony_token, request_kind,
+    Declarations, Directory, INNER_LOCK_SUFFIX, LOCK_PATH_SUFFIXES, MemberKind, REQUESTS,
+    WatchPattern, is_symfony_token, request_kind,
 };
 use crate::recognize::roles::Roles;
 use crate::tree::{Tree, Znode};
@@ -39,6 +39,7 @@ pub(crate) use applications::{
     within,
 };
 pub use applications::{may_mark_secrets, secrets_marked_by};
+pub(crate) use declared::stated_while_empty;
 pub(crate) use detected::{
     DetectedLock, DetectedQueue, DetectedRecipe, Detection, OrphanedClaim, TakenItems,
     item_lock_holder,
@@ -397,7 +398,7 @@ pub(crate) fn lock_by_recipe(
         (!rule.applies_to(directory), recipe.confidence != confidence)
     })?;
     let mut lock = DetectedLock::new(directory, recipe, kind, rule);
-    if confidence == Confidence::Observed {
+    if matches!(confidence, Confidence::Observed | Confidence::Declared) {
         return Some(lock.confirmed());
     }
 
@@ -413,10 +414,11 @@ pub(crate) fn detect(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
     roles: &Roles,
+    declarations: &Declarations,
 ) -> Option<Detection> {
     let declared = declared::detect(directory).map(|detected| (None, detected));
     let (application, mut detected) =
-        declared.or_else(|| detect_built_in(directory, applications, roles))?;
+        declared.or_else(|| detect_built_in(directory, applications, roles, declarations))?;
     if detected.is_left_out(directory) {
         return None;
     }
@@ -438,6 +440,7 @@ fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
     roles: &Roles,
+    declarations: &Declarations,
 ) -> Option<(Option<&'static KnownApplication>, Detection)> {
     if is_part(directory) {
         return None;
@@ -468,7 +471,7 @@ fn detect_built_in(
             if !roles.is_empty() && is_unowned() {
                 found = observed::detect(directory, roles, found);
             }
-            Some((None, found?))
+            Some((None, declared::correct(directory, declarations, found)?))
         })
         .filter(|(_, detected)| detected.is_visible(directory))
 }

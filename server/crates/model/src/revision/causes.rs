@@ -429,6 +429,11 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
         !is_explanation,
         is_routine(finding),
         Reverse(severity),
+        // Any other fault of a queue explains its depth and its waits.
+        matches!(
+            finding.code(),
+            FindingCode::QueueTooDeep | FindingCode::ItemWaitsLong
+        ),
         is_wait(finding),
         !is_hold,
         // A hung consumer goes before a poison item, as in the state of their queue.

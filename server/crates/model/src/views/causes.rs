@@ -1,7 +1,9 @@
 //! The causes of a revision with their clients and their fixes.
 
+use zooscope_protocol::Severity;
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::{FindingRole, FixKind};
+use zooscope_protocol::limit::Limit;
 use zooscope_protocol::problem::{
     Blocker, Cause, CausesQuery, Caveats, CaveatsQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };
@@ -356,9 +358,11 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
 
 /// Not for an ordinary hold, a possible leader or a guess.
 fn is_release_advisable(state: &Revision, path: &ZnodePath, finding: &Finding) -> bool {
-    let may_be_healthy = finding
-        .long_hold()
-        .is_some_and(|hold| hold.ordinary_ms.is_some() || state.may_be_election(path));
+    let is_within_limit = finding.severity == Severity::Info
+        && state.declarations().limit(path, Limit::Hold).is_some();
+    let may_be_healthy = finding.long_hold().is_some_and(|hold| {
+        is_within_limit || hold.ordinary_ms.is_some() || state.may_be_election(path)
+    });
     !may_be_healthy
         && JudgedLock::at(state, path)
             .and_then(JudgedLock::doubt)

@@ -12,7 +12,7 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
 
 /// The findings that decide a state, each from a severity on. The first that applies wins.
-const FAULTS: [(FindingCode, Severity, QueueState); 7] = [
+const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
     (FindingCode::TakenLong, Severity::Info, QueueState::Stuck),
     (FindingCode::BlockedQueue, Severity::Info, QueueState::Stuck),
     (
@@ -27,6 +27,16 @@ const FAULTS: [(FindingCode, Severity, QueueState); 7] = [
         FindingCode::QueueGrows,
         Severity::Info,
         QueueState::FallingBehind,
+    ),
+    (
+        FindingCode::QueueTooDeep,
+        Severity::Info,
+        QueueState::OverLimit,
+    ),
+    (
+        FindingCode::ItemWaitsLong,
+        Severity::Info,
+        QueueState::OverLimit,
     ),
 ];
 
@@ -140,7 +150,9 @@ fn movement(
             ..QueueVerdict::from(QueueState::DrainingInBatches)
         });
     }
-    if limit.basis == LimitBasis::Default && rhythm.pause_ms() >= thresholds.long_pause_ms() {
+    if matches!(limit.basis, LimitBasis::Default | LimitBasis::Stated)
+        && rhythm.pause_ms() >= thresholds.long_pause_ms()
+    {
         return None;
     }
 

@@ -51,7 +51,7 @@ pub fn trial(
     declared: DeclaredRecipe,
     toml: String,
 ) -> Result<RecipeTrial, DeclarationError> {
-    if !declared.is_layout() {
+    if !declared.has_names() {
         return Ok(annotation_trial(revision, &declared, toml));
     }
 
@@ -145,6 +145,7 @@ fn protection(revision: &Revision, path: &ZnodePath) -> Option<Protection> {
         &directory,
         &revision.catalog.applications,
         &revision.catalog.roles,
+        &Declarations::default(),
     )? {
         Detection::Lock(lock) => lock.recipe.protection(),
         Detection::Queue(queue) => queue.recipe.protection(),
@@ -182,6 +183,7 @@ fn match_directory(
         &directory,
         &revision.catalog.applications,
         &revision.catalog.roles,
+        &Declarations::default(),
     ) {
         Some(Detection::Lock(lock)) if lock.recipe.declared.is_some() => {
             found.members = lock.counts.held_by + lock.counts.waiter_count;

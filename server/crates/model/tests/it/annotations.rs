@@ -7,10 +7,11 @@ use zooscope_protocol::action::{SessionTarget, WarningCode};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Action, Declaration, FindingCode, LockKind, LockMode, RefusalCode, SessionId, Severity,
-    Timestamp,
+    Action, Confidence, Declaration, FindingCode, LockKind, LockMode, RefusalCode, SessionId,
+    Severity, Timestamp,
 };
 
+use crate::recorder::{assert_same_views, recorded_znodes};
 use crate::support::{
     all_locks, assert_contains, at, codes, declarations, expect_finding, findings, lock_at, target,
     try_plan,
@@ -241,9 +242,9 @@ fn invalid_annotation_names_its_key() {
         );
     }
 
-    let kind = Some(DeclaredKind::Queue);
+    let kind = Some(DeclaredKind::Group);
     let members = Some(".*".to_owned());
-    assert_eq!(key(annotation("/a")), "members");
+    assert_eq!(key(annotation("/a")), "kind");
     assert_eq!(
         key(Declaration {
             kind,
@@ -296,4 +297,172 @@ fn list_of_processes_is_no_election() {
     ] {
         assert_ne!(kind(role), LockKind::Group, "{role}");
     }
+}
+
+fn stated(path: &str, kind: DeclaredKind) -> Declaration {
+    Declaration {
+        kind: Some(kind),
+        ..Declaration::new(String::new(), path.to_owned())
+    }
+}
+
+/// Also checks that a restart finds the same, and that a removal of the setting leaves no trace.
+fn state_kind(zk: &TestTree, path: &str, kind: DeclaredKind) -> Revision {
+    let now = declare(zk, stated(path, kind));
+    assert_eq!(
+        now.catalog,
+        Catalog::of(&zk.tree, now.declarations().clone())
+    );
+
+    let removed = now.with_declarations(Arc::default(), now.at);
+    assert_eq!(removed.catalog, zk.revision().catalog);
+    assert_eq!(
+        removed.coordination_paths(),
+        zk.revision().coordination_paths()
+    );
+    now
+}
+
+#[test]
+fn stated_lock_is_certain_in_each_form() {
+    for (znodes, can_release) in [
+        (
+            &["/app/stock/lock-0000000000", "/app/stock/lock-0000000001"][..],
+            true,
+        ),
+        (
+            &["/app/stock/web-a-0000000000", "/app/stock/web-b-0000000001"],
+            true,
+        ),
+        (&["/app/stock/ann", "/app/stock/bob"], false),
+        (&["/app/stock"], true),
+    ] {
+        let mut zk = TestTree::default();
+        for (session, znode) in (1..).zip(znodes) {
+            zk.ephemeral(znode, session);
+        }
+
+        let now = state_kind(&zk, "/app/*", DeclaredKind::Mutex);
+        let lock = lock_at(&now, "/app/stock");
+        assert_eq!(
+            (lock.confidence, lock.holders[0].path.as_str()),
+            (Confidence::Declared, znodes[0])
+        );
+        assert_eq!(
+            try_plan(&now, &release(&now, "/app/stock")).is_ok(),
+            can_release,
+            "{znodes:?}"
+        );
+        assert_same_views(&now, &recorded_znodes(&now), znodes[0]);
+
+        assert_eq!(
+            all_locks(&state_kind(&zk, "/app/stock", DeclaredKind::Plain)),
+            []
+        );
+    }
+}
+
+#[test]
+fn stated_queue_needs_numbers_only_for_actions() {
+    for (names, can_requeue) in [
+        (["log-0000000000", "log-0000000001"], true),
+        (["zebra", "aardvark"], false),
+        (["job-1767400099", "job-1767400001"], false),
+        (["order-0004711000", "order-0004711001"], false),
+    ] {
+        let mut zk = TestTree::default();
+        for name in names {
+            zk.dir(&format!("/work/{name}"));
+        }
+
+        let now = state_kind(&zk, "/work", DeclaredKind::Queue);
+        let queue = views::queue(&now, &at("/work")).unwrap();
+        assert_eq!((queue.confidence, queue.depth), (Confidence::Declared, 2));
+
+        let first = format!("/work/{}", names[0]);
+        let requeue = Action::Requeue(target(&now, &first).into());
+        assert_eq!(try_plan(&now, &requeue).is_ok(), can_requeue, "{names:?}");
+
+        let later = (0..400).fold(now, |now, _| now.tick(Timestamp(now.at.0 + 1_000)).unwrap());
+        let finding = expect_finding(&later, FindingCode::NoConsumer);
+        assert_eq!(
+            (finding.severity, &finding.members[0]),
+            (Severity::Warn, &at(&first))
+        );
+    }
+}
+
+#[test]
+fn stated_kind_keeps_a_library_and_shows_an_empty_directory() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/locks/pay", &[1, 2]);
+    for path in [
+        "/locks/new",
+        "/jobs/new",
+        "/jobs/mail/entries/entry-100-0000000000",
+        "/jobs/mail/taken",
+    ] {
+        zk.dir(path);
+    }
+
+    let now = state_kind(&zk, "/locks/*", DeclaredKind::Mutex);
+    assert_eq!(lock_at(&now, "/locks/pay").confidence, Confidence::Certain);
+    assert!(lock_at(&now, "/locks/new").is_free());
+    assert_eq!(
+        all_locks(&state_kind(&zk, "/locks/**", DeclaredKind::Mutex)).len(),
+        1
+    );
+
+    let now = state_kind(&zk, "/jobs/*", DeclaredKind::Queue);
+    let queue = |path| views::queue(&now, &at(path)).map(|queue| (queue.confidence, queue.depth));
+    assert_eq!(queue("/jobs/mail"), Some((Confidence::Certain, 1)));
+    assert_eq!(queue("/jobs/new"), Some((Confidence::Declared, 0)));
+}
+
+#[test]
+fn no_kind_lifts_the_protection_of_an_application() {
+    let mut zk = TestTree::default();
+    zk.dir("/kafka/brokers/topics");
+    zk.dir("/kafka/controller_epoch");
+    let znodes = ["/kafka/brokers/ids/7", "/kafka/controller"];
+    for znode in znodes {
+        zk.ephemeral(znode, 1);
+    }
+
+    for kind in [
+        DeclaredKind::Mutex,
+        DeclaredKind::Election,
+        DeclaredKind::Queue,
+        DeclaredKind::Plain,
+    ] {
+        for (path, znode) in [
+            ("/kafka/brokers/ids", znodes[0]),
+            (znodes[0], znodes[0]),
+            (znodes[1], znodes[1]),
+        ] {
+            let now = state_kind(&zk, path, kind);
+            assert!(
+                try_plan(&now, &Action::Release(target(&now, znode))).is_err(),
+                "{kind:?} at {path}"
+            );
+
+            let deletion = try_plan(&now, &Action::Delete(target(&now, znode))).ok();
+            assert!(
+                deletion.is_none_or(|plan| codes(&plan.warnings).contains(&"protection")),
+                "{kind:?} at {path}"
+            );
+        }
+    }
+}
+
+#[test]
+fn stated_queue_counts_items_with_children_but_not_its_lock() {
+    let mut zk = TestTree::default();
+    zk.dir("/work/a/payload");
+    zk.dir("/work/b");
+    zk.ephemeral("/work/b/lock", 1);
+    zk.ephemeral("/work/lock", 1);
+
+    let now = state_kind(&zk, "/work", DeclaredKind::Queue);
+    assert_eq!(views::queue(&now, &at("/work")).unwrap().depth, 2);
 }

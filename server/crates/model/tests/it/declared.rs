@@ -48,8 +48,7 @@ fn names(members: &[zooscope_protocol::Member]) -> Vec<&str> {
 fn invalid_declaration_names_its_key() {
     type Change = fn(&mut Declaration);
 
-    let cases: [(Change, &str); 20] = [
-        (|d| d.name = String::new(), "name"),
+    let cases: [(Change, &str); 19] = [
         (|d| d.name = "a b".into(), "name"),
         (|d| d.name = "a".repeat(65), "name"),
         (|d| d.path = "app/locks".into(), "path"),
@@ -179,7 +178,7 @@ fn declared_mutex_uses_signed_numbers_and_identity() {
         .unwrap()
         .to_string();
     assert!(
-        because.starts_with("The configuration declares it as `orders`: "),
+        because.starts_with("A setting declares it as `orders`: "),
         "{because}"
     );
     let idle = views::lock(&revision, &locks[1], 10).unwrap();

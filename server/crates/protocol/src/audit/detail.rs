@@ -101,16 +101,19 @@ fact!(
             znodes: u64,
             with_acls: bool,
         },
-        RecipeSaved {
-            name: Verbatim,
-            toml: Verbatim,
+        /// `fields` are in the syntax of TOML. Patterns are redacted like paths.
+        SettingSaved {
+            path: FactPath,
+            /// Set if it had another path before.
+            moved_from: Option<FactPath>,
+            fields: Verbatim,
+            claims: Option<FactPath>,
         },
-        RecipeChanged {
-            name: Verbatim,
-            toml: Verbatim,
+        SettingRemoved {
+            path: FactPath,
         },
-        RecipeDeleted {
-            name: Verbatim,
+        ReceiverTested {
+            host: Verbatim,
         },
         ClusterTested {
             cluster: AuditedCluster,

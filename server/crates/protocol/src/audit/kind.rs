@@ -41,11 +41,11 @@ pub enum AuditKind {
     Mute,
     /// Znodes were exported.
     Export,
-    /// A recipe was saved, changed or deleted.
+    /// The setting of a path was saved or removed.
     Recipe,
     /// A cluster was tested, added, changed or removed.
     Cluster,
-    /// The configuration was reloaded.
+    /// The configuration was reloaded, or one of its receivers was tested.
     Configuration,
     /// A user signed in, signed out, or authenticated again.
     Login,

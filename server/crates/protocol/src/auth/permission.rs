@@ -33,7 +33,10 @@ pub enum Permission {
     SetAcl,
     /// Only an empty batch needs it. The name stays valid in configurations.
     Other,
+    /// Change any field of the setting of any path.
     DeclareRecipe,
+    /// Change the times, the depth and the note of a lock that the user may release, or of a queue in which they may requeue.
+    SetLimits,
     TryRecipe,
     Freeze,
     Unfreeze,
@@ -57,6 +60,7 @@ impl Permission {
             | Self::GiveBack
             | Self::DeadLetter
             | Self::Replay
+            | Self::SetLimits
             | Self::TryRecipe
             | Self::Freeze
             | Self::Mute => Role::Operator,
@@ -95,6 +99,7 @@ impl Permission {
             Self::View
             | Self::Data
             | Self::DeclareRecipe
+            | Self::SetLimits
             | Self::TryRecipe
             | Self::Freeze
             | Self::Unfreeze

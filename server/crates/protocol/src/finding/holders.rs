@@ -352,8 +352,8 @@ impl FindingType for LeaderFlapping {
         change the limit, set `thresholds.leader_changes`.";
     const FIX: &str = "\
         Check the candidates' logs, and look for long pauses and ZooKeeper outages. If the \
-        election belongs to your own application and its clients take turns on purpose, mark it \
-        as a mutex.";
+        election belongs to your own application and its clients take turns on purpose, say in its \
+        settings that it is a lock.";
 
     fn sentence(&self) -> String {
         let Self { min_terms, since } = *self;

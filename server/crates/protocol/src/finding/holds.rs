@@ -186,8 +186,8 @@ impl FindingType for HeldLongOrElection {
         Curator create the same znodes for both. This problem is never critical.";
     const FIX: &str = "\
         Find out which it is, from the application's code or the holder's log. If the clients use \
-        this path to elect a leader, mark it as an election: a release would make two leaders. If \
-        it is a lock, mark it as a mutex, and stop the holder's process if it is hung.";
+        this path to elect a leader, say so in its settings: a release would make two leaders. If \
+        it is a lock, say that, and stop the holder's process if it is hung.";
 
     fn sentence(&self) -> String {
         // A leader does not block its standbys.

@@ -1,4 +1,4 @@
-//! Queues that stand still or grow.
+//! Queues that stand still, grow, or exceed a stated limit.
 
 use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
@@ -6,6 +6,7 @@ use super::examples::{ITEM, SINCE, path, protection};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{FactPath, Wording, counted, fact};
+use crate::limit::Limit;
 use crate::protection::Protection;
 use crate::summary::Summary;
 
@@ -279,6 +280,120 @@ impl FindingType for StuckHead {
         };
 
         vec![example(None), example(Some(protection()))]
+    }
+}
+
+fact!(
+    /// A queue has more items than its setting allows.
+    pub struct QueueTooDeep {
+        pub max_depth: u32,
+    }
+);
+
+impl FindingType for QueueTooDeep {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Tree,
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "queue with too many items",
+        plural: "queues with too many items",
+        label: "too many items",
+    };
+    const MEANING: &str = "\
+        The queue has more items than the setting for its path allows, including those that are \
+        taken or not due yet. This is never critical. Without such a setting, any depth is fine.";
+    const FIX: &str = "\
+        Add consumers, or find out why they are slow. If this depth is normal, raise the limit in \
+        the queue's settings.";
+
+    fn sentence(&self) -> String {
+        format!(
+            "This queue has more than {}, the limit in its setting.",
+            Limit::Depth.format(self.max_depth)
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        FindingType::sentence(self)
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "This queue had more than {}.",
+            Limit::Depth.format(self.max_depth)
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self { max_depth: 500 }]
+    }
+}
+
+fact!(
+    /// An item has waited for a consumer for longer than the setting of its queue allows.
+    pub struct ItemWaitsLong {
+        pub wait_s: u32,
+    }
+);
+
+impl FindingType for ItemWaitsLong {
+    const PROFILE: Profile = Profile {
+        figure: Some(Figure::OldestItem),
+        ..QueueTooDeep::PROFILE
+    };
+    const NAMES: Names = Names {
+        singular: "queue with a long wait",
+        plural: "queues with a long wait",
+        label: "items wait too long",
+    };
+    const MEANING: &str = "\
+        An item is due, and no consumer has taken it for longer than the setting for its queue \
+        allows. This is never critical. Without such a setting, it is not reported.";
+    const FIX: &str = "\
+        Add consumers, or find out why they are slow. If this wait is normal, raise the limit in \
+        the queue's settings.";
+
+    fn sentence(&self) -> String {
+        format!(
+            "An item has waited for more than {}, the limit in this queue's setting.",
+            Limit::Wait.format(self.wait_s)
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        FindingType::sentence(self)
+    }
+
+    fn past(&self) -> Past {
+        Past::brief(format!(
+            "Items waited for more than {}.",
+            Limit::Wait.format(self.wait_s)
+        ))
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        vec![Self { wait_s: 120 }]
     }
 }
 

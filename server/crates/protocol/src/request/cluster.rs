@@ -7,6 +7,7 @@ use crate::api::{JournalPage, PermissionsBody};
 use crate::ensemble::{ClientHosts, Ensemble, HostSort};
 use crate::memory::Oversize;
 use crate::redact::{Reader, Redact};
+use crate::settings::{PathSetting, Settings};
 use crate::{Timestamp, ZnodePath};
 
 /// The health of the ZooKeeper servers.
@@ -102,4 +103,29 @@ impl Redact for JournalPage {
     fn redact(&mut self, reader: &dyn Reader) {
         self.events.redact(reader);
     }
+}
+
+/// The receivers, the settings of paths and the mutes.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct SettingsRequest {}
+
+impl Request for SettingsRequest {
+    const PATH: &str = "/clusters/{cluster}/settings";
+    type Answer = Settings;
+}
+
+/// The setting of one path, and what the console has seen there.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct PathSettingRequest {
+    /// A path or a pattern. It need not exist.
+    pub path: ZnodePath,
+}
+
+impl Request for PathSettingRequest {
+    const PATH: &str = "/clusters/{cluster}/settings/at";
+    type Answer = PathSetting;
 }

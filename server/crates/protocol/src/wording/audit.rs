@@ -107,9 +107,14 @@ impl Wording for AuditDetail {
                 lock.text()
             ),
             Self::Exported { znodes, with_acls } => export(*znodes, *with_acls),
-            Self::RecipeSaved { name, toml } => recipe("save", name, toml),
-            Self::RecipeChanged { name, toml } => recipe("change", name, toml),
-            Self::RecipeDeleted { name } => format!("delete the recipe `{}`", name.text()),
+            Self::SettingSaved {
+                path,
+                moved_from,
+                fields,
+                claims,
+            } => setting(path, moved_from.as_ref(), fields, claims.as_ref()),
+            Self::SettingRemoved { path } => format!("remove the setting of `{}`", path.text()),
+            Self::ReceiverTested { host } => format!("send a test alert to {}", host.text()),
             Self::ClusterTested { cluster } => cluster_change("test", cluster),
             Self::ClusterAdded { cluster } => cluster_change("add", cluster),
             Self::ClusterChanged { cluster } => cluster_change("change", cluster),
@@ -163,8 +168,23 @@ fn export(znodes: u64, with_acls: bool) -> String {
     format!("{znodes} {noun}{acls}")
 }
 
-fn recipe(verb: &str, name: &Verbatim, toml: &Verbatim) -> String {
-    format!("{verb} the recipe `{}`:\n{}", name.text(), toml.text())
+fn setting(
+    path: &FactPath,
+    moved_from: Option<&FactPath>,
+    fields: &Verbatim,
+    claims: Option<&FactPath>,
+) -> String {
+    let earlier = moved_from.map(|path| format!(", which was for `{}`", path.text()));
+    let claims = claims.map(|claims| format!("claims in `{}`", claims.text()));
+    let mut parts = vec![fields.text(), claims.as_deref().unwrap_or_default()];
+    parts.retain(|part| !part.is_empty());
+
+    format!(
+        "save the setting of `{}`{}: {}",
+        path.text(),
+        earlier.unwrap_or_default(),
+        parts.join(", ")
+    )
 }
 
 fn cluster_change(verb: &str, cluster: &AuditedCluster) -> String {

@@ -21,12 +21,13 @@ impl Wording for DetectionReason {
             Self::ItemsLeftInOrder => {
                 "The console has seen at least ten of its items leave in order.".to_owned()
             }
+            Self::Stated => "A setting says what it is.".to_owned(),
             Self::Declared {
                 recipe,
                 path,
                 members,
             } => format!(
-                "The configuration declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
+                "A setting declares it as `{}`: the path matches `{}`, and its members are named `{}`.",
                 recipe.text(),
                 path.text(),
                 members.text()

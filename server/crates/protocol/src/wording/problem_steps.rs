@@ -27,6 +27,9 @@ impl ProblemRow {
         steps.extend(self.until.map(|at| {
             match self.state {
                 ProblemState::Unwatched => step(at, StepKind::Unwatched, "No longer watched"),
+                ProblemState::EndedBySetting => {
+                    step(at, StepKind::EndedBySetting, "Ended by a setting")
+                }
                 _ => ProblemStep {
                     after: self.ended_after,
                     note: self

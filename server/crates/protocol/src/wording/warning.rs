@@ -186,7 +186,7 @@ impl Wording for Protection {
             Self::ActionsOff { path, recipe, note } => {
                 let note = note.as_ref().map(|note| format!(" {}", note.text()));
                 format!(
-                    "The declared recipe `{}` disables actions on `{}`.{}",
+                    "The setting `{}` disables actions on `{}`.{}",
                     recipe.text(),
                     path.text(),
                     note.unwrap_or_default()

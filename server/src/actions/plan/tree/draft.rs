@@ -57,7 +57,7 @@ pub(super) fn finish_job(
     let has_undo = !draft.rules_out_undo();
     let salt = format!("{}/{}/{has_undo}", caller.digest_salt(), principal.subject);
 
-    let declarations = caller.app.recipes.declarations();
+    let declarations = caller.app.recipes.declarations(caller.name());
     let notes = declarations.notes(draft.job.item_paths());
     let selected = draft.job.item_paths().take(MAX_SELECTED_LISTED);
     draft.action.remove_password_hashes();

@@ -350,7 +350,7 @@ async fn single_plan(caller: &Caller, draft: TreeDraft) -> Result<(Plan, Payload
     plan.notes = caller
         .app
         .recipes
-        .declarations()
+        .declarations(caller.name())
         .notes(draft.job.item_paths());
     plan.excluded = draft.excluded;
 

@@ -9,6 +9,7 @@ use zooscope_protocol::finding::holds::{
     Demand, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
+use zooscope_protocol::limit::Limit;
 use zooscope_protocol::{Finding, FindingFact, Member, Severity, ZnodePath};
 
 use super::Check;
@@ -68,7 +69,15 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let JudgedLock { path, lock, .. } = judged;
     let thresholds = &state.thresholds;
 
-    let min_seconds = thresholds.held.info.min(thresholds.waiting.warn);
+    let stated_s = state
+        .declarations()
+        .limit(path, Limit::Hold)
+        .map_or(u64::MAX, u64::from);
+    let min_seconds = thresholds
+        .held
+        .info
+        .min(thresholds.waiting.warn)
+        .min(stated_s);
     let old = judged
         .tenures()
         .iter()

@@ -5,8 +5,11 @@ use zooscope_protocol::finding::items::{
     ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
     TakenLong,
 };
-use zooscope_protocol::finding::queues::{NoConsumer, QueueGrows, StuckHead};
-use zooscope_protocol::limit::TimeLimit;
+use zooscope_protocol::finding::queues::{
+    ItemWaitsLong, NoConsumer, QueueGrows, QueueTooDeep, StuckHead,
+};
+use zooscope_protocol::limit::{Limit, TimeLimit};
+use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{
     ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
     Timestamp, ZnodePath,
@@ -28,6 +31,7 @@ pub(super) const CHECKS: &[Check] = &[
     no_consumer,
     stuck_head,
     queue_grows,
+    over_limits,
     taken_long,
     poison_loop,
 ];
@@ -91,13 +95,19 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
     state.seconds_since(since) >= state.thresholds.queue
 }
 
+/// Why a queue should be left alone. A declared one is protected only because the console cannot move its items.
+fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
+    let is_own = queue.recipe.declared.is_some() && queue.recipe.application.is_none();
+    queue.recipe.protection().filter(|_| !is_own)
+}
+
 /// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
     // The entries of a purged log also leave in order, but without a rhythm.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
         && Past::of(state, path, Measure::Pause, state.at).is_known;
 
-    match queue.recipe.protection() {
+    match hands_off(queue) {
         // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
         Some(_)
             if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
@@ -187,13 +197,16 @@ pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &Detect
     let since = rhythm
         .and_then(|rhythm| rhythm.pause)
         .map_or(state.at, |pause| pause.since);
+    let stated_s = state.declarations().limit(path, Limit::Pause);
+    let lowest = stated_s.map_or(Severity::Info, |_| Severity::Warn);
 
     Stall {
         blocker: None,
         lasted_ms: rhythm.map_or(0, |rhythm| rhythm.pause_ms()),
         victims: Victims::DueItems,
         past: Past::of(state, path, Measure::Pause, since),
-        ceiling: ceiling(state, path, queue),
+        stated_s,
+        ceiling: ceiling(state, path, queue).max(lowest),
     }
 }
 
@@ -208,6 +221,7 @@ fn claim_stall(
         lasted_ms: since.millis_until(state.at),
         victims: Victims::Backlog,
         past: Past::of(state, path, Measure::Claim, since),
+        stated_s: state.declarations().limit(path, Limit::Claim),
         ceiling: ceiling(state, path, queue).max(Severity::Warn),
     }
 }
@@ -247,7 +261,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
             since,
             first_item: (&item.path).into(),
             created: item.created,
-            protection: queue.recipe.protection(),
+            protection: hands_off(queue),
         };
 
         // After a long claim, the next consumer needs a moment to take the returned item.
@@ -286,7 +300,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
         let fact = StuckHead {
             item: (&item.path).into(),
             since,
-            protection: queue.recipe.protection(),
+            protection: hands_off(queue),
         };
         let severity = stall_severity(state, path, queue);
         found.push(queue_finding(path, fact, severity, vec![item.path]));
@@ -314,7 +328,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             until: last.at,
             added: last.created.wrapping_sub(first.created),
             removed: last.deleted.wrapping_sub(first.deleted),
-            protection: queue.recipe.protection(),
+            protection: hands_off(queue),
         };
         found.push(queue_finding(
             path,
@@ -322,6 +336,35 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
             stall_severity(state, path, queue),
             Vec::new(),
         ));
+    }
+}
+
+/// Dead letters count, too: a setting may allow none.
+fn over_limits(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, queue) in &state.catalog.queues {
+        let limit = |limit| state.declarations().limit(path, limit);
+
+        if let Some(max_depth) = limit(Limit::Depth).filter(|max| queue.depth > *max) {
+            found.push(queue_finding(
+                path,
+                QueueTooDeep { max_depth },
+                Severity::Warn,
+                Vec::new(),
+            ));
+        }
+
+        if let Some(wait_s) = limit(Limit::Wait)
+            && let Some((item, since)) =
+                state.items(queue).and_then(|items| items.longest_waiting())
+            && state.seconds_since(since) >= wait_s.into()
+        {
+            found.push(queue_finding(
+                path,
+                ItemWaitsLong { wait_s },
+                Severity::Warn,
+                vec![item],
+            ));
+        }
     }
 }
 

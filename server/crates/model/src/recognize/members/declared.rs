@@ -1,7 +1,8 @@
-//! Declared recipes: layouts that the configuration describes.
+//! The settings of paths, and the layouts that they declare.
 //!
 //! Declarations match only on paths and names, so a change of one znode never affects others.
 
+use std::cmp::Reverse;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -12,30 +13,32 @@ use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Declaration, LockMode, PathPattern, RecipeNames, ZnodePath};
 
 use super::identity::{as_text, displayable};
-use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, sequence};
+use super::{ClassifiedChild, ItemNameShape, MemberKind, Position, claimed_item, sequence};
 use crate::tree::{Name, Tree, Znode};
 
 mod annotation;
+
+pub use annotation::PathRules;
 
 /// A validated declaration with its compiled patterns.
 #[derive(Debug)]
 pub struct DeclaredRecipe {
     declaration: Declaration,
     path: PathPattern,
-    /// `None` for an annotation.
+    /// `None` if the console recognises the members by itself.
     members: Option<Regex>,
     readers: Option<Regex>,
     /// Whether the names of members contain their number.
     pub(crate) is_numbered: bool,
 }
 
-/// The declarations in their order: the first one whose pattern matches a directory applies.
+/// The declarations in their order: each field comes from the first that has it and matches the path.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Declarations(Vec<Arc<DeclaredRecipe>>);
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 pub enum DeclarationError {
-    #[error("a recipe with this name already exists; choose another name")]
+    #[error("a setting with this name already exists; choose another name, or join the two")]
     NameTaken,
     #[error("{reason}")]
     Invalid { key: &'static str, reason: String },
@@ -63,7 +66,10 @@ impl DeclaredRecipe {
     ///
     /// # Errors
     /// Names the first field that is invalid or does not fit the declared kind.
-    pub fn new(declaration: Declaration) -> Result<Self, DeclarationError> {
+    pub fn new(mut declaration: Declaration) -> Result<Self, DeclarationError> {
+        if declaration.name.is_empty() {
+            declaration.name = default_name(&declaration);
+        }
         let Declaration {
             name,
             kind,
@@ -72,7 +78,6 @@ impl DeclaredRecipe {
             ..
         } = &declaration;
 
-        let is_name_char = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
         if !(1..=64).contains(&name.len()) || !name.chars().all(is_name_char) {
             return Err(DeclarationError::invalid(
                 "name",
@@ -167,8 +172,16 @@ impl DeclaredRecipe {
         &self.declaration
     }
 
-    /// Whether it describes members. Otherwise it only annotates what is detected anyway.
+    pub fn pattern(&self) -> &PathPattern {
+        &self.path
+    }
+
+    /// Whether it decides which children are members. The items of a queue may have any names, so its kind is enough.
     pub(crate) fn is_layout(&self) -> bool {
+        self.has_names() || self.declaration.kind == Some(DeclaredKind::Queue)
+    }
+
+    pub(crate) fn has_names(&self) -> bool {
         self.members.is_some()
     }
 
@@ -189,7 +202,10 @@ impl DeclaredRecipe {
     }
 
     pub(crate) fn recipe(&self) -> RecipeNames {
-        RecipeNames::one(&format!("declared.{}", self.declaration.name))
+        match self.has_names() {
+            true => RecipeNames::one(&format!("declared.{}", self.declaration.name)),
+            false => RecipeNames::one("unknown.Queue"),
+        }
     }
 
     pub(crate) fn member_kind(&self) -> MemberKind {
@@ -241,6 +257,45 @@ impl DeclaredRecipe {
         })
     }
 
+    /// In a queue without declared names, each child is an item unless a library has named it. `by_name` is its usual class.
+    pub(crate) fn classify_any_item(
+        &self,
+        name: &Name,
+        znode: &Znode,
+        by_name: Option<MemberKind>,
+    ) -> Option<ClassifiedChild> {
+        let has_free_name = by_name.is_none_or(|kind| {
+            MemberKind::REGISTRATIONS.contains(&kind) || kind == MemberKind::NumberedItem
+        });
+        let is_claim = znode.is_ephemeral() && claimed_item(name).is_some();
+
+        // An item may have children. With `**`, such a child is a queue of its own.
+        let is_directory = znode.stat().children_created() > 0
+            && self.declaration.path.ends_with("**")
+            || matches!(&**name, "entries" | "taken" | "lock" | "locks");
+        if self.has_names() || !has_free_name || is_claim || is_directory {
+            return None;
+        }
+
+        let number = likely_number(name);
+        Some(ClassifiedChild {
+            kind: MemberKind::DeclaredItem,
+            shape: ItemNameShape::Plain,
+            position: Position {
+                primary: number.map_or(znode.stat().czxid.0, |_| 0),
+                sequence: number.unwrap_or(0),
+                mode: LockMode::Exclusive,
+                name: name.clone(),
+            },
+            session: znode.stat().owner(),
+            is_persistent: znode.is_persistent(),
+        })
+    }
+
+    pub(crate) fn has_number(&self, name: &str) -> bool {
+        self.is_numbered || !self.has_names() && likely_number(name).is_some()
+    }
+
     fn mode(&self, name: &str) -> LockMode {
         let is_reader = || {
             self.readers
@@ -276,7 +331,11 @@ impl DeclaredRecipe {
 
     /// The prefix of a new item like this one, if ZooKeeper can append the number.
     pub(crate) fn prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
-        let groups = self.members.as_ref()?.captures(name)?;
+        let Some(members) = &self.members else {
+            return sequence::split(name).map(|(prefix, _)| prefix);
+        };
+
+        let groups = members.captures(name)?;
         let number = groups.name("sequence")?;
         (number.end() == name.len() && sequence::parse(number.as_str()).is_some())
             .then(|| &name[..number.start()])
@@ -284,7 +343,7 @@ impl DeclaredRecipe {
 }
 
 impl Declarations {
-    const MAX_DECLARATIONS: usize = 100;
+    const MAX_DECLARATIONS: usize = 500;
 
     /// Adds a declaration.
     ///
@@ -300,7 +359,7 @@ impl Declarations {
         }
         if self.0.len() >= Self::MAX_DECLARATIONS {
             let reason = format!(
-                "there can be at most {} declared recipes",
+                "there can be at most {} settings; remove some, or join them with a pattern",
                 Self::MAX_DECLARATIONS
             );
             return Err(DeclarationError::invalid("name", reason));
@@ -308,6 +367,32 @@ impl Declarations {
         self.0.push(Arc::new(declared));
 
         Ok(self)
+    }
+
+    pub fn without(mut self, name: &str) -> Self {
+        self.0.retain(|declared| declared.declaration.name != name);
+        self
+    }
+
+    /// Those that apply to a cluster, by their rank: the configured ones first, and then the most specific path.
+    pub fn ranked(&self, cluster: &str, is_configured: impl Fn(&Declaration) -> bool) -> Self {
+        let mut ranked = self.0.clone();
+        ranked.retain(|declared| declared.declaration.applies_to(cluster));
+
+        ranked.sort_by_cached_key(|declared| {
+            let Declaration { path, cluster, .. } = &declared.declaration;
+            let specificity = (
+                Reverse(declared.path.literal_length()),
+                path.matches("**").count(),
+                path.matches('*').count(),
+            );
+            (
+                !is_configured(&declared.declaration),
+                specificity,
+                cluster.is_none(),
+            )
+        });
+        Self(ranked)
     }
 
     pub fn iter(&self) -> impl Iterator<Item = &Declaration> {
@@ -322,17 +407,45 @@ impl Declarations {
         self.0.iter().filter(|declared| declared.is_layout())
     }
 
-    pub(crate) fn has_layouts(&self) -> bool {
-        self.layouts().next().is_some()
+    /// Whether a znode without children may be a lock or a queue.
+    pub(crate) fn has_kinds(&self) -> bool {
+        self.iter().any(|declaration| declaration.kind.is_some())
+    }
+
+    /// Those that say what a path is.
+    fn with_kind_at<'a>(
+        &'a self,
+        path: &ZnodePath,
+    ) -> impl Iterator<Item = &'a Arc<DeclaredRecipe>> {
+        self.0.iter().filter(|declared| {
+            declared.declaration.kind.is_some()
+                && declared.path.matches(path)
+                && (!declared.is_single_znode() || declared.is_member_name(path.name()))
+        })
     }
 
     /// The declared layout of a directory. The members of a declared directory are never declared themselves, even if a pattern with `**`
     /// matches them: otherwise each item of a queue would be an empty queue.
     pub(crate) fn of(&self, path: &ZnodePath) -> Option<&Arc<DeclaredRecipe>> {
-        let found = self.layouts().find(|declared| {
-            declared.path.matches(path)
-                && (!declared.is_single_znode() || declared.is_member_name(path.name()))
-        })?;
+        let mut matching = self.with_kind_at(path).peekable();
+        let first = *matching
+            .peek()
+            .filter(|first| first.kind() != DeclaredKind::Plain)?;
+
+        // The names may come from a less specific setting than the kind.
+        let has_fitting_names = |other: &&Arc<DeclaredRecipe>| {
+            other.has_names()
+                && match first.kind() {
+                    DeclaredKind::Queue => other.kind().is_queue(),
+                    DeclaredKind::Mutex | DeclaredKind::Election => {
+                        !other.kind().is_queue() && other.kind() != DeclaredKind::Group
+                    }
+                    _ => true,
+                }
+        };
+        let found = matching
+            .find(has_fitting_names)
+            .or(first.is_layout().then_some(first))?;
 
         let is_member = path.parent().is_some_and(|parent| {
             let is_name = |declared: &Arc<DeclaredRecipe>| {
@@ -344,12 +457,14 @@ impl Declarations {
         (!is_member).then_some(found)
     }
 
-    /// The directories of a tree whose layout or claims are declared. Subtrees that no pattern can match are skipped.
+    /// The directories of a tree whose kind or claims are declared. Subtrees that no pattern can match are skipped.
     pub(crate) fn directories(&self, tree: &Tree) -> BTreeSet<ZnodePath> {
         let patterns = || {
             self.0
                 .iter()
-                .filter(|declared| declared.is_layout() || declared.declaration.claims.is_some())
+                .filter(|declared| {
+                    declared.declaration.kind.is_some() || declared.declaration.claims.is_some()
+                })
                 .map(|declared| &declared.path)
         };
         let mut found = BTreeSet::new();
@@ -373,13 +488,42 @@ impl Declarations {
             let matches = patterns()
                 .zip(&progress)
                 .any(|(pattern, progress)| pattern.accepts(*progress));
-            if matches && (self.of(&path).is_some() || self.claims_of(&path).is_some()) {
+            if matches
+                && (self.of(&path).is_some()
+                    || self.stated_kind(&path).is_some()
+                    || self.claims_of(&path).is_some())
+            {
                 found.insert(path);
             }
         }
 
         found
     }
+}
+
+/// A time or an id may end in ten digits, too. The digits of a sequence number begin with a zero for the first billion items.
+fn likely_number(name: &str) -> Option<i32> {
+    let (_, number) = sequence::split(name)?;
+    (0..1_000_000_000).contains(&number).then_some(number)
+}
+
+fn is_name_char(c: char) -> bool {
+    c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
+}
+
+/// It ends with a hash, because many locks have the same name.
+fn default_name(Declaration { cluster, path, .. }: &Declaration) -> String {
+    let bytes = cluster.iter().chain([path]).flat_map(|text| text.bytes());
+    let hash = bytes.fold(0_u32, |hash, byte| {
+        hash.wrapping_mul(131).wrapping_add(byte.into())
+    });
+
+    let last = path
+        .rsplit('/')
+        .find(|name| name.contains(is_name_char))
+        .unwrap_or("path");
+    let stem: String = last.chars().filter(|c| is_name_char(*c)).take(48).collect();
+    format!("{}-{hash:08x}", stem.trim_end_matches('-'))
 }
 
 /// `role` is `member` or `reader`, for the error.

@@ -1,26 +1,27 @@
-//! Layouts that the configuration declares.
+//! Locks and queues that a setting declares.
 //!
 //! The members are the children whose whole name matches; the rest follows from the declared kind. A declared directory without
 //! children is a lock or a queue, too. One that has children but no member is recognised like any other directory.
+//!
+//! A kind without names corrects what the console recognises by itself, so that a known library keeps its recipe.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
-use super::release::{IdentityPin, ReleaseRule};
-use super::{Detection, QueueLayout, Recipe, Structure};
+use super::release::{IdentityPin, NO_UNIQUE_NAMES, ReleaseRule};
+use super::{Detection, QueueLayout, Recipe, Structure, observed};
 use crate::recognize::holders::{HolderRule, lease_end};
-use crate::recognize::members::{DeclaredRecipe, Directory, MemberKind};
+use crate::recognize::members::{Declarations, DeclaredRecipe, Directory, MemberKind, sequence};
 use crate::tree::Znode;
 
-pub(super) const NO_UNIQUE_NAMES: Guidance = Guidance::Description(
-    "The next holder's znode could have the same name and be mistaken for this one. If names are never used twice, set \
-     `unique_names` in the declared recipe. If they contain a sequence number, add the group `sequence` to `members`.",
+pub(super) const NO_SEQUENCE: Guidance = Guidance::Description(
+    "The console cannot give an item a new number, because it finds none in some names. If ZooKeeper \
+     numbers the items, add the group `sequence` to `members` in the queue's setting.",
 );
 
-pub(super) const NO_SEQUENCE: Guidance = Guidance::Description(
-    "The console cannot give an item a new number, because the declared recipe does not say where the number is. If ZooKeeper \
-     numbers the items, add the group `sequence` to `members`.",
+pub(super) const EPHEMERAL_ITEMS: Guidance = Guidance::Description(
+    "Its items are ephemeral. A moved item would no longer end with the session of its producer.",
 );
 
 pub(super) const HAS_CLAIMS: Guidance = Guidance::Description(
@@ -46,11 +47,81 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         let is_empty = znode.child_count() == 0 && !znode.is_ephemeral() && znode.readable();
         is_empty || directory.members(declared.member_kind()).is_some()
     };
-    if !is_match {
-        return None;
-    }
+    (is_match && declared.has_names()).then(|| apply(directory, declared))?
+}
 
-    let structure = structure(declared, znode);
+/// Applies a kind without names to what was `found` without it. It changes nothing that is protected.
+pub(super) fn correct(
+    directory: &Directory<'_>,
+    declarations: &Declarations,
+    found: Option<Detection>,
+) -> Option<Detection> {
+    let Some(kind) = declarations.stated_kind(directory.path) else {
+        return found;
+    };
+
+    match (kind, found) {
+        (_, Some(found)) if found.recipe().is_protected() => Some(found),
+        (DeclaredKind::Plain, _) => None,
+        (DeclaredKind::Queue, Some(Detection::Queue(mut queue))) => {
+            if queue.recipe.confidence == Confidence::Likely {
+                queue.recipe.confidence = Confidence::Declared;
+            }
+            Some(Detection::Queue(queue))
+        }
+        (DeclaredKind::Queue, found) => match directory.members(MemberKind::DeclaredItem) {
+            Some(_) => apply(directory, directory.declared()?),
+            None => found,
+        },
+        (_, Some(Detection::Lock(lock))) if lock.kind != LockKind::Group => {
+            Some(Detection::Lock(lock))
+        }
+        (_, found) => {
+            let may_be_single = declarations.stated_leaf_kind(directory.path).is_some();
+            observed::any_lock(directory, may_be_single)
+                .map(Detection::Lock)
+                .or(found)
+        }
+    }
+}
+
+/// An empty directory whose kind is stated. It stands in until a client shows the recipe.
+pub(crate) fn stated_while_empty(
+    directory: &Directory<'_>,
+    declarations: &Declarations,
+) -> Option<Detection> {
+    match declarations.stated_leaf_kind(directory.path)? {
+        _ if directory.znode.child_count() > 0 || directory.znode.is_ephemeral() => None,
+        DeclaredKind::Plain => None,
+        DeclaredKind::Queue => apply(directory, directory.declared()?),
+        // It may be held as long as it exists, so it must not be called free.
+        _ if !directory.znode.data().is_empty()
+            && directory.znode.stat().children_created() == 0 =>
+        {
+            None
+        }
+        _ => Some(Detection::Lock(
+            observed::numbered_lock(directory)?
+                .confirmed()
+                .judged(declarations, directory),
+        )),
+    }
+}
+
+/// Why the items of a queue without declared names cannot be moved.
+fn item_protection(directory: &Directory<'_>, declared: &DeclaredRecipe) -> Option<Guidance> {
+    let items = directory.members(MemberKind::DeclaredItem)?;
+
+    // Items without a number are sorted last.
+    let last = items.ordered.get_max()?;
+    if !declared.has_number(&last.name) || !sequence::fits_counter(last.sequence, directory.znode) {
+        return Some(NO_SEQUENCE);
+    }
+    (items.persistent_count < items.len()).then_some(EPHEMERAL_ITEMS)
+}
+
+fn apply(directory: &Directory<'_>, declared: &DeclaredRecipe) -> Option<Detection> {
+    let structure = structure(declared, directory.znode)?;
     let unique_names = declared.declaration().unique_names;
     let protection = match structure {
         Structure::Lock(LockKind::Group, _) | Structure::Lock(_, HolderRule::Znode { .. }) => None,
@@ -58,6 +129,7 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
         Structure::Queue(..) if directory.members(MemberKind::ItemClaim).is_some() => {
             Some(HAS_CLAIMS)
         }
+        Structure::Queue(..) if !declared.has_names() => item_protection(directory, declared),
         Structure::Queue(..) => (!declared.is_numbered).then_some(NO_SEQUENCE),
     };
 
@@ -82,10 +154,11 @@ pub(super) fn detect(directory: &Directory<'_>) -> Option<Detection> {
     .apply(directory)
 }
 
-fn structure(declared: &DeclaredRecipe, znode: &Znode) -> Structure {
+fn structure(declared: &DeclaredRecipe, znode: &Znode) -> Option<Structure> {
     let members = declared.member_kind();
     let queue = |kind| Structure::Queue(kind, QueueLayout::WithClaims(members));
-    match declared.kind() {
+    Some(match declared.kind() {
+        DeclaredKind::Plain => return None,
         DeclaredKind::Mutex => Structure::mutex(members),
         DeclaredKind::Election => Structure::election(members),
         DeclaredKind::ReadWrite => Structure::read_write(members),
@@ -103,5 +176,5 @@ fn structure(declared: &DeclaredRecipe, znode: &Znode) -> Structure {
             Structure::single(LockKind::Lease, LockMode::Lease)
         }
         DeclaredKind::SingleZnode => Structure::single(LockKind::Mutex, LockMode::Exclusive),
-    }
+    })
 }

@@ -84,6 +84,13 @@ pub(crate) struct OrphanedClaim {
 }
 
 impl Detection {
+    pub(crate) fn recipe(&self) -> &DetectedRecipe {
+        match self {
+            Self::Lock(lock) => &lock.recipe,
+            Self::Queue(queue) => &queue.recipe,
+        }
+    }
+
     /// Whether the console may list its members. Otherwise they are unknown, not absent.
     pub(super) fn is_visible(&self, directory: &Directory<'_>) -> bool {
         let directories = match self {
@@ -184,7 +191,13 @@ impl DetectedRecipe {
     }
 
     pub(crate) fn detection_reason(&self) -> DetectionReason {
-        match self.declared.as_deref().map(DeclaredRecipe::declaration) {
+        let layout = self
+            .declared
+            .as_deref()
+            .filter(|declared| declared.has_names());
+
+        match layout.map(DeclaredRecipe::declaration) {
+            None if self.confidence == Confidence::Declared => DetectionReason::Stated,
             None if self.confidence == Confidence::Observed => DetectionReason::Handovers,
             None => DetectionReason::Layout {
                 libraries: self.names.iter().copied().map(Verbatim::new).collect(),

@@ -10,9 +10,24 @@ use crate::recognize::holders::HolderRule;
 use crate::recognize::members::{Declarations, Directory, MemberKind};
 
 impl DetectedLock {
-    /// Makes a mutex an election, or the reverse, by the strongest evidence. Both have the same holder.
+    /// Makes a lock certain if a setting says that it is one. Makes a mutex an election, or the reverse, by the strongest evidence. Both have the same holder.
     pub(crate) fn judged(mut self, declarations: &Declarations, directory: &Directory<'_>) -> Self {
-        if !matches!(self.kind, LockKind::Mutex | LockKind::Election) {
+        // No setting says whether the contenders of several libraries exclude each other.
+        let is_uncertain = matches!(
+            self.recipe.confidence,
+            Confidence::Likely | Confidence::Observed
+        ) && self.rule != HolderRule::SeveralLibraries
+            && !matches!(self.kind, LockKind::Group | LockKind::Barrier)
+            && self.recipe.application.is_none();
+        if is_uncertain && declarations.marked_kind(directory.path).is_some() {
+            self = self.confirmed();
+            self.recipe.confidence = Confidence::Declared;
+            self.kind_evidence = KindEvidence::Declaration;
+        }
+
+        let is_stated_election = self.capacity == Some(1)
+            && declarations.marked_kind(directory.path) == Some(LockKind::Election);
+        if !matches!(self.kind, LockKind::Mutex | LockKind::Election) && !is_stated_election {
             return self;
         }
 
@@ -35,14 +50,11 @@ impl DetectedLock {
         declarations: &Declarations,
         directory: &Directory<'_>,
     ) -> (LockKind, KindEvidence) {
-        // A declaration of one znode does not say whether its owner holds or leads.
-        if self.recipe.confidence == Confidence::Declared
-            && (self.rule.shows_waiters() || declarations.marked_kind(directory.path).is_none())
-        {
-            return (self.kind, KindEvidence::Declaration);
-        }
         if let Some(kind) = declarations.marked_kind(directory.path) {
             return (kind, KindEvidence::Declaration);
+        }
+        if self.recipe.confidence == Confidence::Declared {
+            return (self.kind, KindEvidence::Declaration);
         }
 
         let mut names = directory.path.segments().rev().take(2);

@@ -4,6 +4,7 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
 
 use super::lock_or_election::says_election;
+use super::release::NO_UNIQUE_NAMES;
 use super::zookeeper::{first_label, has_lock_word, kind_of_label, kind_of_name};
 use super::{DetectedLock, Detection, IdentityPin, Recipe, ReleaseRule, Structure, shapes, within};
 use crate::recognize::family_patterns::family_pattern;
@@ -14,6 +15,13 @@ use crate::tree::Znode;
 
 const NUMBERED_LOCK: Recipe = Recipe {
     names: &["unknown.Lock"],
+    ..Recipe::DEFAULT
+};
+
+/// Only a setting makes such a directory a lock. Its oldest znode holds.
+const UNNUMBERED_LOCK: Recipe = Recipe {
+    names: &["unknown.UnnumberedLock"],
+    protection: Some(NO_UNIQUE_NAMES),
     ..Recipe::DEFAULT
 };
 
@@ -134,14 +142,47 @@ pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option
         return apply(&RESOURCE_LOCKS, directory).map(DetectedLock::confirmed);
     }
 
+    if UNNUMBERED_LOCK.names.iter().eq(&names.0) {
+        return unnumbered_lock(directory).map(DetectedLock::confirmed);
+    }
+
     let is_named = NUMBERED_LOCK.names.iter().eq(&names.0);
     is_named
         .then(|| numbered_lock(directory))?
         .map(DetectedLock::confirmed)
 }
 
-fn numbered_lock(directory: &Directory<'_>) -> Option<DetectedLock> {
-    let members = numbered_kind(directory).unwrap_or(MemberKind::Sequential);
+/// The form that a znode has if it is a lock. `None` if it has no holder, or the order of its contenders is unknown.
+pub(super) fn any_lock(directory: &Directory<'_>, may_be_single: bool) -> Option<DetectedLock> {
+    let lock = if directory.znode.is_ephemeral() {
+        apply(&shapes::SINGLE_LOCK, directory).filter(|_| may_be_single)
+    } else if numbered_kind(directory).is_some() || directory.all_are(MemberKind::NumberedItem) {
+        numbered_lock(directory)
+    } else {
+        unnumbered_lock(directory).filter(|lock| lock.counts.held_by > 0)
+    };
+    lock.map(DetectedLock::confirmed)
+}
+
+fn unnumbered_lock(directory: &Directory<'_>) -> Option<DetectedLock> {
+    let members = MemberKind::REGISTRATIONS
+        .into_iter()
+        .find(|kind| directory.all_are(*kind));
+    let structure = Structure::mutex(members.unwrap_or(MemberKind::Ephemeral));
+    apply(
+        &Recipe {
+            structure,
+            ..UNNUMBERED_LOCK
+        },
+        directory,
+    )
+}
+
+pub(super) fn numbered_lock(directory: &Directory<'_>) -> Option<DetectedLock> {
+    let persistent = Some(MemberKind::NumberedItem).filter(|kind| directory.all_are(*kind));
+    let members = numbered_kind(directory)
+        .or(persistent)
+        .unwrap_or(MemberKind::Sequential);
     let structure = Structure::mutex(members);
     apply(
         &Recipe {

@@ -2,6 +2,11 @@
 
 use zooscope_protocol::fact::Guidance;
 
+pub(super) const NO_UNIQUE_NAMES: Guidance = Guidance::Description(
+    "The next holder's znode could have the same name and be mistaken for this one. If names are never used twice, set \
+     `members` and `unique_names` in its setting. If they contain a sequence number, add the group `sequence` to `members`.",
+);
+
 /// How a holder can be released, and how its library reacts.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReleaseRule {

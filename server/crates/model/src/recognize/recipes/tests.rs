@@ -50,7 +50,8 @@ fn recipes_have_sentences() {
     listing.add_release(&ReleaseRule::GROUP_MEMBER);
 
     listing.start("declared");
-    listing.add("protection", declared::NO_UNIQUE_NAMES);
+    listing.add("protection", super::release::NO_UNIQUE_NAMES);
+    listing.add("protection", declared::EPHEMERAL_ITEMS);
     listing.add("protection", declared::NO_SEQUENCE);
     listing.add("protection", declared::HAS_CLAIMS);
     listing.add_release(&declared::RELEASE);

@@ -84,9 +84,7 @@ fn approvals() -> Vec<AuditDetail> {
 }
 
 fn settings() -> Vec<AuditDetail> {
-    let deletion = RecipeDeleted {
-        name: text("billing"),
-    };
+    let deletion = SettingRemoved { path: path("jobs") };
 
     vec![
         Frozen {
@@ -115,13 +113,14 @@ fn settings() -> Vec<AuditDetail> {
             znodes: 5000,
             with_acls: false,
         },
-        RecipeSaved {
-            name: text("billing"),
-            toml: text("[[recipe]]"),
+        SettingSaved {
+            path: path("jobs"),
+            moved_from: Some(path("tasks")),
+            fields: Verbatim::new("max_depth = 500"),
+            claims: Some(path("claims")),
         },
-        RecipeChanged {
-            name: text("billing"),
-            toml: text("[[recipe]]"),
+        ReceiverTested {
+            host: text("chat.example.com"),
         },
         deletion.clone(),
         ConfigurationReloaded { hash: text("91ab") },

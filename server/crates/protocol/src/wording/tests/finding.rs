@@ -168,6 +168,7 @@ fn detection_reasons_have_sentences() {
             )),
         },
         DetectionReason::Handovers,
+        DetectionReason::Stated,
         DetectionReason::ItemsLeftInOrder,
         DetectionReason::Declared {
             recipe: Verbatim::new("orders"),

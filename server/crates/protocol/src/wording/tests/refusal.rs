@@ -103,6 +103,12 @@ fn request_refusals() {
             error: Verbatim::new("the path pattern is invalid"),
         },
         RecipeNameTaken,
+        FieldNeedsAdministrator {
+            key: Verbatim::new("kind"),
+        },
+        TimeNeedsAdministrator,
+        PathNeedsAdministrator,
+        NoSuchReceiver,
         RecipeInConfiguration,
         TooManySearches,
         TooManyExports,

@@ -1,8 +1,10 @@
-//! The parts of declarations that describe no layout: notes, runbooks, `actions = false`, the kind of a detected lock, and the claims of a queue.
+//! The parts of declarations that describe no layout: limits, notes, `actions = false`, a kind without names, and the claims of a queue.
 //!
 //! Only the last two are stored in the catalogue. The others are looked up by path, so they also apply to idle locks and to plain znodes.
 
+use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::limit::Limit;
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Declaration, LockKind, TeamNote, ZnodePath};
@@ -22,33 +24,36 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
     } = declaration;
 
     let is_layout = declaration.members.is_some();
-    let is_mark = matches!(kind, Some(DeclaredKind::Mutex | DeclaredKind::Election));
+    let needs_names = !matches!(
+        kind,
+        None | Some(
+            DeclaredKind::Mutex
+                | DeclaredKind::Election
+                | DeclaredKind::Queue
+                | DeclaredKind::Plain
+        )
+    );
     let describes_members = declaration.persistent
         || declaration.unique_names
         || declaration.identity != IdentityDecoder::default();
-    let has_effect =
-        is_mark || !declaration.actions || note.is_some() || runbook.is_some() || claims.is_some();
-    let may_be_queue = matches!(
-        kind,
-        None | Some(DeclaredKind::Queue | DeclaredKind::PriorityQueue)
-    );
+    let may_be_queue = kind.is_none_or(DeclaredKind::is_queue);
 
     let problems = [
         (
-            is_layout && kind.is_none(),
+            is_layout && matches!(kind, None | Some(DeclaredKind::Plain)),
             "kind",
             "choose the type of lock or queue, for example `mutex`",
         ),
         (
-            !is_layout && (describes_members || kind.is_some() && !is_mark),
+            !is_layout && (describes_members || needs_names),
             "members",
-            "enter a pattern for the member names. Without one, the type can only be a mutex or an election, and no other \
+            "enter a pattern for the member names. Without one, the type can only be a lock, an election, a queue or none, and no other \
              option for members can be set",
         ),
         (
-            !is_layout && !has_effect,
-            "members",
-            "the recipe has no effect; add member names, a type, a note or a runbook, or disable actions",
+            declaration.is_empty(),
+            "kind",
+            "the setting has no effect; say what the path is, or enter a limit or a note",
         ),
         (
             claims.is_some() && !may_be_queue,
@@ -75,8 +80,36 @@ pub(super) fn validate(declaration: &Declaration) -> Result<(), DeclarationError
 
     match problems.into_iter().find(|(is_wrong, ..)| *is_wrong) {
         Some((_, key, reason)) => Err(DeclarationError::invalid(key, reason)),
-        None => Ok(()),
+        None => Limit::ALL
+            .into_iter()
+            .try_for_each(|limit| validate_limit(declaration, limit)),
     }
+}
+
+fn validate_limit(declaration: &Declaration, limit: Limit) -> Result<(), DeclarationError> {
+    const MAX_S: u32 = 365 * 86_400;
+
+    let Some(value) = declaration.limit(limit) else {
+        return Ok(());
+    };
+
+    let reason = if limit != Limit::Depth && !(1..=MAX_S).contains(&value) {
+        "a time must be between a second and a year"
+    } else if declaration.kind.is_none_or(|kind| kind.has(limit)) {
+        return Ok(());
+    } else if limit == Limit::Hold {
+        "only a lock has a time for its holds; remove it, or change the type"
+    } else {
+        "only a queue has claims, pauses, waits and a depth; remove that limit, or change the type"
+    };
+    Err(DeclarationError::invalid(limit.key(), reason))
+}
+
+/// The fields of all settings that decide the verdicts at one path. Incidents save them as JSON.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct PathRules {
+    pub kind: Option<DeclaredKind>,
+    limits: Vec<(Limit, u32)>,
 }
 
 fn has_valid_claims(declaration: &Declaration) -> bool {
@@ -163,15 +196,47 @@ impl Declarations {
             .filter(|claims| claims != queue)
     }
 
-    /// The kind with which the first annotation marks the lock at exactly this path.
-    pub(crate) fn marked_kind(&self, lock: &ZnodePath) -> Option<LockKind> {
-        let annotations = self.0.iter().filter(|declared| !declared.is_layout());
-        let mut matching = annotations.filter(|declared| declared.path.matches(lock));
+    /// In seconds, or in items for the depth.
+    pub(crate) fn limit(&self, path: &ZnodePath, limit: Limit) -> Option<u32> {
+        let mut all = self.0.iter();
+        all.find_map(|declared| {
+            declared
+                .declaration
+                .limit(limit)
+                .filter(|_| declared.path.matches(path))
+        })
+    }
 
-        matching.find_map(|declared| match declared.declaration.kind? {
+    pub fn rules(&self, path: &ZnodePath) -> PathRules {
+        let stated = |limit| Some((limit, self.limit(path, limit)?));
+        PathRules {
+            kind: self
+                .with_kind_at(path)
+                .next()
+                .map(|declared| declared.kind()),
+            limits: Limit::ALL.into_iter().filter_map(stated).collect(),
+        }
+    }
+
+    /// The kind at exactly this path, unless it comes with the names of members. That of one znode leaves open if it is an election.
+    pub(crate) fn stated_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
+        let first = self
+            .with_kind_at(path)
+            .find(|declared| !declared.is_single_znode())?;
+        (!first.has_names()).then(|| first.kind())
+    }
+
+    /// Like [`Self::stated_kind`], for a znode without children. A pattern that ends in `**` also matches all members, so it does not count.
+    pub(crate) fn stated_leaf_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
+        let first = self.with_kind_at(path).next()?;
+        (!first.has_names() && !first.declaration.path.ends_with("**")).then(|| first.kind())
+    }
+
+    pub(crate) fn marked_kind(&self, lock: &ZnodePath) -> Option<LockKind> {
+        match self.stated_kind(lock)? {
             DeclaredKind::Election => Some(LockKind::Election),
             DeclaredKind::Mutex => Some(LockKind::Mutex),
             _ => None,
-        })
+        }
     }
 }

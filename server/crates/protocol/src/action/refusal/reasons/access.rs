@@ -102,6 +102,7 @@ fn activity(permission: Permission) -> &'static str {
         Permission::SetAcl => "change ACLs",
         Permission::Other => "run other actions",
         Permission::DeclareRecipe => "declare recipes",
+        Permission::SetLimits => "change settings",
         Permission::TryRecipe => "try out recipes",
         Permission::Freeze => "freeze actions",
         Permission::Unfreeze => "unfreeze actions",

@@ -17,7 +17,7 @@ reasons! {
         #[refusal(
             NotAllowed,
             "`{queue}` only looks like a queue: other applications use the same layout, and may react differently if an item moves. If \
-             you know the application, declare its recipe"
+             you know the application, say in its settings that it is a queue"
         )]
         LikelyQueue { queue: FactPath },
 

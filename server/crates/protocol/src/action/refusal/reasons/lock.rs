@@ -87,7 +87,7 @@ reasons! {
         #[refusal(
             HolderWaits,
             "{} appears to hold this lock, but ZooKeeper's watches show that it is waiting for another client. So the lock does not work \
-             like `{recipe}`, and its holder is unknown. Declare a recipe for `{lock}` in Settings → Recipes first",
+             like `{recipe}`, and its holder is unknown. Enter the names of its znodes in the settings of `{lock}` first",
             client.text()
         )]
         HolderWaits { client: Client, recipe: Verbatim, lock: FactPath },
@@ -95,7 +95,7 @@ reasons! {
         #[refusal(
             NotAllowed,
             "`{lock}` only looks like a lock: other applications use the same layout, and the console has not yet seen it change hands \
-             ten times. Stop the holder's process, or have an administrator declare its recipe: on the lock's page, or as `[[recipe]]` in \
+             ten times. Stop the holder's process, or have an administrator confirm that it is a lock: on the lock's page, or as `[[recipe]]` in \
              the configuration"
         )]
         LikelyLock { lock: FactPath },

@@ -59,7 +59,7 @@ reasons! {
         #[refusal(NotFound, "this application was not found; choose one from the list of applications")]
         NoSuchApplication,
 
-        #[refusal(NoRecipe, "there is no recipe with this name")]
+        #[refusal(NoRecipe, "there is no setting with this name")]
         NoSuchRecipe,
 
         #[refusal(NotFound, "the audit log has no action with this ID")]

@@ -88,11 +88,23 @@ reasons! {
         #[refusal(BadRecipe, "{error}")]
         InvalidRecipe { key: Verbatim, error: Verbatim },
 
-        #[refusal(RecipeExists, "a recipe with this name already exists; edit that one, or choose another name")]
+        #[refusal(RecipeExists, "a setting with this name or this path already exists; edit that one")]
         RecipeNameTaken,
 
-        #[refusal(NotAllowed, "this recipe is defined in the configuration file; change it there, and restart the console")]
+        #[refusal(NotAllowed, "this setting is in the configuration file; change it there, and restart the console")]
         RecipeInConfiguration,
+
+        #[refusal(Forbidden, "only an administrator can change `{key}`; operators change times, depths and notes")]
+        FieldNeedsAdministrator { key: Verbatim },
+
+        #[refusal(Forbidden, "only an administrator can set a time of more than a day")]
+        TimeNeedsAdministrator,
+
+        #[refusal(Forbidden, "only an administrator can change this setting; operators change those of one lock, queue or family in one cluster")]
+        PathNeedsAdministrator,
+
+        #[refusal(NotFound, "there is no receiver with this number; the first `[[alert]]` has the number 0")]
+        NoSuchReceiver,
 
         #[refusal(Busy, "too many searches are running; try again in a moment")]
         TooManySearches,

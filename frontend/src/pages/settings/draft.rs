@@ -1,0 +1,156 @@
+//! A setting while it is typed.
+
+use leptos::prelude::*;
+use zooscope_protocol::Declaration;
+use zooscope_protocol::limit::Limit;
+use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+
+use crate::text;
+
+#[derive(Clone, Copy, Default)]
+pub(super) struct Draft {
+    pub(super) path: RwSignal<String>,
+    pub(super) kind: RwSignal<Option<DeclaredKind>>,
+    limits: [RwSignal<String>; Limit::ALL.len()],
+    pub(super) note: RwSignal<String>,
+    pub(super) members: RwSignal<String>,
+    pub(super) readers: RwSignal<String>,
+    pub(super) capacity: RwSignal<String>,
+    pub(super) claims: RwSignal<String>,
+    /// The pointer of `Json` is in its own field.
+    pub(super) identity: RwSignal<IdentityDecoder>,
+    pub(super) pointer: RwSignal<String>,
+    pub(super) persistent: RwSignal<bool>,
+    pub(super) unique: RwSignal<bool>,
+    pub(super) actions_off: RwSignal<bool>,
+    pub(super) runbook: RwSignal<String>,
+}
+
+impl Draft {
+    pub(super) fn limit(self, limit: Limit) -> RwSignal<String> {
+        self.limits[limit as usize]
+    }
+
+    /// Everything but the path.
+    pub(super) fn fill(self, setting: &Declaration) {
+        let (identity, pointer) = match setting.identity.clone() {
+            IdentityDecoder::Json(pointer) => (IdentityDecoder::Json(String::new()), Some(pointer)),
+            other => (other, None),
+        };
+
+        for (field, text) in [
+            (self.members, &setting.members),
+            (self.readers, &setting.readers),
+            (
+                self.capacity,
+                &setting.capacity.map(|capacity| capacity.to_string()),
+            ),
+            (self.claims, &setting.claims),
+            (self.pointer, &pointer),
+            (self.note, &setting.note),
+            (self.runbook, &setting.runbook),
+        ] {
+            field.set(text.clone().unwrap_or_default());
+        }
+        for limit in Limit::ALL {
+            self.limit(limit).set(
+                setting
+                    .limit(limit)
+                    .map(|value| limit.format(value))
+                    .unwrap_or_default(),
+            );
+        }
+
+        self.kind.set(setting.kind);
+        self.identity.set(identity);
+        self.persistent.set(setting.persistent);
+        self.unique.set(setting.unique_names);
+        self.actions_off.set(!setting.actions);
+    }
+
+    /// Shows the setting of another path, and keeps the kind, the limits and the note where the user has changed them.
+    pub(super) fn exchange(self, old: Option<&Declaration>, new: Option<&Declaration>) {
+        let empty = Declaration::new(String::new(), String::new());
+        let (old, mut shown) = (old.unwrap_or(&empty), new.unwrap_or(&empty).clone());
+
+        if let Ok(typed) = self.limits_and_note() {
+            for limit in Limit::ALL
+                .into_iter()
+                .filter(|limit| typed.limit(*limit) != old.limit(*limit))
+            {
+                shown.set_limit(limit, typed.limit(limit));
+            }
+            if typed.note != old.note {
+                shown.note = typed.note;
+            }
+        }
+        if self.kind.get() != old.kind {
+            shown.kind = self.kind.get();
+        }
+        self.fill(&shown);
+    }
+
+    /// Only the fields that an operator may change, as far as they fit the kind. Reactive.
+    pub(super) fn limits_and_note(self) -> Result<Declaration, String> {
+        let path = typed(self.path).ok_or("Enter a path.")?;
+        let mut setting = Declaration {
+            note: typed(self.note),
+            ..Declaration::new(String::new(), path)
+        };
+
+        for limit in Limit::ALL
+            .into_iter()
+            .filter(|limit| self.kind.get().is_none_or(|kind| kind.has(*limit)))
+        {
+            let value = typed(self.limit(limit))
+                .map(|text| limit.parse(&text))
+                .transpose();
+            setting.set_limit(
+                limit,
+                value.map_err(|reason| format!("In “{}”, {reason}.", text::limit_label(limit)))?,
+            );
+        }
+        Ok(setting)
+    }
+
+    /// Reactive.
+    pub(super) fn whole(self) -> Result<Declaration, String> {
+        let kind = self.kind.get();
+        let setting = Declaration {
+            kind,
+            claims: typed(self.claims).filter(|_| kind.is_none_or(DeclaredKind::is_queue)),
+            actions: !self.actions_off.get(),
+            runbook: typed(self.runbook),
+            ..self.limits_and_note()?
+        };
+        if !self.has_names() {
+            return Ok(setting);
+        }
+
+        // The server reports an invalid number.
+        let capacity = typed(self.capacity).map(|digits| digits.parse().unwrap_or(0));
+        Ok(Declaration {
+            members: typed(self.members),
+            readers: typed(self.readers).filter(|_| kind == Some(DeclaredKind::ReadWrite)),
+            capacity: capacity.filter(|_| kind == Some(DeclaredKind::Semaphore)),
+            persistent: self.persistent.get(),
+            unique_names: self.unique.get(),
+            identity: match self.identity.get() {
+                IdentityDecoder::Json(_) => {
+                    IdentityDecoder::Json(typed(self.pointer).unwrap_or_default())
+                }
+                other => other,
+            },
+            ..setting
+        })
+    }
+
+    /// Reactive.
+    pub(super) fn has_names(self) -> bool {
+        typed(self.members).is_some() && self.kind.get() != Some(DeclaredKind::Plain)
+    }
+}
+
+fn typed(field: RwSignal<String>) -> Option<String> {
+    Some(field.read().trim().to_owned()).filter(|text| !text.is_empty())
+}

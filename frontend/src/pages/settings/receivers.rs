@@ -1,0 +1,144 @@
+//! The receivers of alerts, each with its last delivery.
+
+use leptos::prelude::*;
+use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::settings::{ListedReceiver, NamedIncident, Settings};
+
+use super::row::{Cells, headings, moment, second_line};
+use crate::components::{
+    Icon, dynamic, guarded_button, icon, keyed_rows, level_mark, prose, text_of,
+};
+use crate::format::Level;
+use crate::memo::memo;
+use crate::router::{Page, Router};
+use crate::state::{CurrentUser, Fetch, Toasts};
+use crate::{api, text};
+
+pub(super) fn receivers_panel(settings: Fetch<Settings>) -> AnyView {
+    let count = memo(move |_| {
+        settings
+            .last_value(|settings| settings.receivers.len())
+            .unwrap_or(0)
+    });
+    let head = move || {
+        match count.get() {
+        0 => view! { <p class="cluster-note" data-testid="no-receiver">{level_mark(Level::Warn)} <span>{prose(text::NO_RECEIVER)}</span></p> }.into_any(),
+        _ => headings(&["Receiver", "Gets", "Delivery"]),
+    }
+    };
+
+    view! {
+        <section class="panel receivers" aria-label="Alerts">
+            <header class="panel-head"><h2>"Alerts"</h2> <span class="help">"From the configuration file"</span></header>
+            {dynamic(head)}
+            {keyed_rows(move || (0..count.get()).collect(), move |number, _| row(number, settings))}
+        </section>
+    }
+    .into_any()
+}
+
+pub(super) fn undelivered_pill(settings: Fetch<Settings>) -> AnyView {
+    let total = |settings: &Settings| {
+        settings
+            .receivers
+            .iter()
+            .map(|receiver| u64::from(receiver.undelivered))
+            .sum::<u64>()
+    };
+    let count = memo(move |_| settings.last_value(total).filter(|count| *count > 0));
+
+    dynamic(move || {
+        let label = text::many(count.get()?, "alert was not delivered", "alerts were not delivered");
+        Some(view! { <span class="pill warn" data-testid="undelivered">{level_mark(Level::Warn)} {label}</span> })
+    })
+    .into_any()
+}
+
+fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
+    let receiver =
+        memo(move |_| settings.last_value(|settings| settings.receivers.get(number).cloned())?);
+    let part = move |render: fn(&ListedReceiver) -> AnyView| {
+        dynamic(move || receiver.get().as_ref().map(render)).into_any()
+    };
+    let is_failing = move || {
+        receiver
+            .read()
+            .as_ref()
+            .is_some_and(|receiver| receiver.failing_since.is_some())
+    };
+
+    let cells = Cells {
+        symbol: part(
+            |receiver| match (receiver.failing_since, receiver.delivered_at) {
+                (Some(_), _) => level_mark(Level::Warn).into_any(),
+                (None, Some(_)) => {
+                    view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any()
+                }
+                (None, None) => icon(Icon::UNKNOWN).into_any(),
+            },
+        ),
+        subject: part(|receiver| {
+            view! { <b>{receiver.host.clone()}</b> {second_line(receiver.format.clone())} }
+                .into_any()
+        }),
+        rule: part(|receiver| prose(&text::receiver_filter(receiver)).into_any()),
+        state: part(delivery),
+        author: ().into_any(),
+        tools: test_button(
+            number,
+            text_of(receiver, |receiver| receiver.host.clone()),
+            settings,
+        ),
+    };
+    view! { <div class="setting-entry" class:failing=is_failing data-testid="receiver-row">{cells.view()}</div> }.into_any()
+}
+
+fn delivery(receiver: &ListedReceiver) -> AnyView {
+    let link = |NamedIncident { id, name, path, .. }: &NamedIncident| {
+        let href = expect_context::<Router>().live_href(Page::Incident(id.to_string()));
+        let label = path
+            .as_ref()
+            .map_or_else(|| name.clone(), |path| format!("{name} in {path}"));
+        second_line(view! { <a class="link" href=href>{escape_invisible(&label)}</a> })
+    };
+
+    match (receiver.failing_since, receiver.delivered_at) {
+        (Some(since), _) => view! { <b class="warn">"Failing since " {moment(since)}</b> {second_line(text::failure_status(receiver.status))} }.into_any(),
+        (None, Some(at)) => view! { "Delivered at " {moment(at)} {receiver.delivered.as_ref().map(link)} }.into_any(),
+        (None, None) => view! { <span class="soft">"Nothing delivered yet"</span> }.into_any(),
+    }
+}
+
+fn test_button(number: usize, host: Signal<String>, settings: Fetch<Settings>) -> AnyView {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let user = expect_context::<CurrentUser>();
+    let is_sending = RwSignal::new(false);
+
+    let send = move || {
+        let (cluster, host) = untrack(|| (router.cluster(), host.get()));
+        toasts.run_exclusive(is_sending, async move {
+            let test = api::test_receiver(&cluster, number).await?;
+            match test.is_delivered {
+                true => toasts.show_success(format!("{host} accepted the test.")),
+                false => toasts.show_message(
+                    Level::Warn,
+                    format!(
+                        "The test of {host} failed. {}.",
+                        text::failure_status(test.status)
+                    ),
+                ),
+            }
+            settings.refetch();
+            Ok(())
+        });
+    };
+
+    let disabled_reason = move || match user.is_administrator() {
+        true => is_sending
+            .get()
+            .then(|| "Waiting for its answer…".to_owned()),
+        false => Some("Only an administrator can send a test.".to_owned()),
+    };
+    guarded_button("receiver-test", "Send a test", disabled_reason, send)
+}

@@ -1,0 +1,237 @@
+//! The receivers, the settings of paths and the mutes of a cluster.
+
+use std::collections::HashSet;
+use std::sync::Arc;
+
+use zooscope_cluster::IncidentRecord;
+use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind};
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::limit::Limit;
+use zooscope_protocol::problem::Blocker;
+use zooscope_protocol::request::{PathSettingRequest, SettingsRequest};
+use zooscope_protocol::settings::{
+    ActivityQuery, Author, DefaultLimits, ListedMute, ListedSetting, NamedIncident, PastIncident,
+    PathActivity, PathSetting, Settings,
+};
+use zooscope_protocol::{Declaration, PathPattern, Permission, Refusal};
+
+use super::{Read, Source, in_background};
+use crate::app::{ClusterContext, VisibleCluster};
+use crate::audit::Filter;
+
+const MAX_INCIDENTS: usize = 100;
+const MAX_AUDIT_ENTRIES: usize = 1_000;
+
+impl Read for SettingsRequest {
+    async fn answer(self, source: Source) -> Result<Settings, Refusal> {
+        let Source {
+            visible, context, ..
+        } = &source;
+        let incidents = visible.incidents();
+
+        let find = |id| {
+            incidents
+                .iter()
+                .find(|record| record.id == id)
+                .map(|record| named(record))
+        };
+        let channels = context.app.alerts.channels.iter();
+        let receivers = channels
+            .map(|channel| channel.listed(context.name(), &visible.visibility, find))
+            .collect();
+
+        let thresholds = &context.app.config.thresholds;
+        Ok(Settings {
+            receivers,
+            mutes: mutes(&source, &incidents).await,
+            defaults: DefaultLimits {
+                hold_s: thresholds.waiting.warn.min(thresholds.held.warn),
+                claim_s: thresholds.taken,
+                pause_s: thresholds.queue,
+            },
+            paths: in_background(move || Ok(listed_settings(&source))).await?,
+        })
+    }
+}
+
+impl Read for PathSettingRequest {
+    async fn answer(self, source: Source) -> Result<PathSetting, Refusal> {
+        let pattern = PathPattern::parse(self.path.as_str()).map_err(|error| {
+            RequestRefusal::InvalidPath {
+                error: Verbatim::new(error.to_string()),
+            }
+        })?;
+        in_background(move || Ok(path_setting(&source, &pattern))).await
+    }
+}
+
+fn visible_settings(
+    ClusterContext {
+        app,
+        cluster,
+        principal,
+    }: &ClusterContext,
+) -> Vec<Declaration> {
+    let all = app.recipes.declarations(&cluster.config.name);
+    all.iter()
+        .filter(|setting| app.shows_setting(principal, setting))
+        .cloned()
+        .collect()
+}
+
+fn listed_settings(
+    Source {
+        visible, context, ..
+    }: &Source,
+) -> Vec<ListedSetting> {
+    let recipes = &context.app.recipes;
+    let listed = |setting: Declaration| {
+        Some(ListedSetting {
+            is_configured: recipes.is_configured(&setting.name),
+            author: recipes.author(&setting.name),
+            now: activity(visible, &PathPattern::parse(&setting.path).ok()?),
+            setting,
+        })
+    };
+
+    let mut settings = visible_settings(context);
+    settings.sort_by(|a, b| a.path.cmp(&b.path));
+    settings.into_iter().filter_map(listed).collect()
+}
+
+fn path_setting(
+    Source {
+        visible, context, ..
+    }: &Source,
+    pattern: &PathPattern,
+) -> PathSetting {
+    let ClusterContext { app, principal, .. } = context;
+    let new = Declaration {
+        cluster: Some(context.name().to_owned()),
+        ..Declaration::new(String::new(), pattern.to_string())
+    };
+
+    let may_declare = app.may_declare(principal, &new);
+    let check = || {
+        app.authorizer.check_anywhere(
+            principal,
+            &[Permission::SetLimits].into(),
+            context.name(),
+        )?;
+        app.check_limit_change(principal, &new)
+    };
+
+    let (mut configured, saved): (Vec<_>, Vec<_>) = visible_settings(context)
+        .into_iter()
+        .partition(|setting| app.recipes.is_configured(&setting.name));
+    configured.retain(|setting| {
+        PathPattern::parse(&setting.path).is_ok_and(|own| own.matches(pattern.as_path()))
+    });
+    let is_replaced = |setting: &Declaration| {
+        setting.path == new.path && (may_declare || setting.cluster.is_some())
+    };
+
+    let incidents = visible.incidents().into_iter();
+    let incidents = incidents.filter(|record| {
+        record.is_resolved() && record.subjects().any(|path| pattern.matches(path))
+    });
+
+    PathSetting {
+        saved: saved.into_iter().find(is_replaced),
+        configured,
+        activity: activity(visible, pattern),
+        incidents: incidents
+            .filter_map(|record| past_incident(&record))
+            .take(MAX_INCIDENTS)
+            .collect(),
+        may_declare,
+        refusal: if may_declare { None } else { check().err() },
+    }
+}
+
+fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
+    let mut activity = visible.revision().get(&ActivityQuery {
+        pattern,
+        now: visible.now(),
+    });
+
+    // A family shares its past, and the console does not remember which holder or item a duration belonged to.
+    let top = activity
+        .family
+        .as_ref()
+        .and_then(|family| family.parent())
+        .unwrap_or_else(|| pattern.literal_prefix());
+    if !visible.visibility.can_see_children(&top) {
+        activity
+            .seen
+            .iter_mut()
+            .for_each(|seen| seen.earlier = None);
+    }
+    activity
+}
+
+fn past_incident(record: &IncidentRecord) -> Option<PastIncident> {
+    let limit = record.finding.limit()?;
+    let longest_hold_ms = record.blockers.iter().map(Blocker::held_ms).max();
+
+    let lasted_ms = match longest_hold_ms.filter(|_| limit != Limit::Pause) {
+        Some(ms) => ms,
+        None => record.finding.began()?.millis_until(record.until?),
+    };
+    Some(PastIncident { limit, lasted_ms })
+}
+
+/// `incidents` has the newest first.
+async fn mutes(source: &Source, incidents: &[Arc<IncidentRecord>]) -> Vec<ListedMute> {
+    let mut keys = HashSet::new();
+    let mute = |record: &Arc<IncidentRecord>| {
+        let until = record.remaining_mute(source.visible.now())?;
+        Some(ListedMute {
+            incident: named(record),
+            until,
+            author: None,
+        })
+    };
+    let mut mutes: Vec<ListedMute> = incidents
+        .iter()
+        .filter(|record| keys.insert(record.key()))
+        .filter_map(mute)
+        .collect();
+    if mutes.is_empty() {
+        return mutes;
+    }
+
+    let filter = Filter {
+        cluster: Some(source.context.name().to_owned()),
+        kinds: vec![AuditKind::Mute],
+        ..Filter::default()
+    };
+    let page = source
+        .context
+        .app
+        .audit
+        .page(filter, MAX_AUDIT_ENTRIES)
+        .await;
+    let entries = page.map(|page| page.items).unwrap_or_default();
+
+    // A later incident inherits the mute, so only its end tells which entry it has.
+    for mute in &mut mutes {
+        let is_its = |entry: &&AuditEntry| matches!(entry.detail.as_ref().and_then(Statement::fact), Some(AuditDetail::Muted { until, .. }) if *until == mute.until);
+        mute.author = entries.iter().find(is_its).map(|entry| Author {
+            user: entry.who.clone(),
+            at: entry.at,
+        });
+    }
+    mutes
+}
+
+fn named(record: &IncidentRecord) -> NamedIncident {
+    NamedIncident {
+        id: record.id,
+        name: record.finding.name(),
+        path: record.subjects().next().cloned(),
+        severity: record.finding.severity,
+        is_open: record.until.is_none(),
+    }
+}

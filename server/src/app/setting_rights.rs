@@ -1,0 +1,191 @@
+//! Who may see and change the setting of a path.
+
+use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::limit::Limit;
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::settings::ActivityQuery;
+use zooscope_protocol::{Declaration, PathPattern, Refusal, ZnodePath};
+
+use super::AppState;
+use crate::access::{Permission, Principal};
+use crate::audit::ALL_CLUSTERS;
+
+impl AppState {
+    /// False if its path is hidden in any of its clusters.
+    pub fn shows_setting(&self, principal: &Principal, setting: &Declaration) -> bool {
+        let is_shown = |cluster: &String| {
+            self.authorizer
+                .visibility(principal, cluster)
+                .can_see_declaration(setting)
+        };
+
+        match &setting.cluster {
+            Some(cluster) => is_shown(cluster),
+            None => self
+                .clusters()
+                .iter()
+                .all(|cluster| is_shown(&cluster.config.name)),
+        }
+    }
+
+    /// Whether the caller may change all its fields.
+    pub fn may_declare(&self, principal: &Principal, setting: &Declaration) -> bool {
+        let cluster = setting.cluster.as_deref().unwrap_or(ALL_CLUSTERS);
+        let path = ZnodePath::parse(&setting.path).ok();
+
+        let checked =
+            self.authorizer
+                .check_at(principal, Permission::DeclareRecipe, path.as_ref(), cluster);
+        checked.is_ok() && self.shows_setting(principal, setting)
+    }
+
+    /// Fails unless it is for one lock, queue or family on which the caller may act. A hidden path gets the answer of a missing one.
+    pub fn check_limit_change(
+        &self,
+        principal: &Principal,
+        setting: &Declaration,
+    ) -> Result<(), Refusal> {
+        let cluster = setting
+            .cluster
+            .as_deref()
+            .and_then(|name| self.cluster(name));
+        let (cluster, pattern) = cluster
+            .zip(PathPattern::parse(&setting.path).ok())
+            .filter(|_| self.shows_setting(principal, setting))
+            .ok_or(RequestRefusal::PathNeedsAdministrator)?;
+        let name = &cluster.config.name;
+        let visible = self.visible(&cluster, principal);
+
+        // A setting may outlast its lock, and must then still be removable.
+        let activity = visible.revision().get(&ActivityQuery {
+            pattern: &pattern,
+            now: visible.now(),
+        });
+        let saved = self.recipes.saved_at(Some(name), &setting.path);
+        let is_left_over = saved.is_some_and(|saved| match saved.path.contains('*') {
+            true => self
+                .recipes
+                .author(&saved.name)
+                .is_some_and(|author| author.user == principal.name),
+            false => {
+                saved.note.is_some()
+                    || Limit::ALL
+                        .into_iter()
+                        .any(|limit| saved.limit(limit).is_some())
+            }
+        });
+        if !activity.is_one_subject && !is_left_over {
+            return Err(RequestRefusal::PathNeedsAdministrator.into());
+        }
+
+        let action = match activity.kind {
+            Some(DeclaredKind::Queue) => Permission::Requeue,
+            _ => Permission::Release,
+        };
+        let (policy, role) = (self.authorizer.policy(), principal.role);
+        for path in policy.examples_of(pattern.as_path()) {
+            if !visible.visibility.can_see(&path) {
+                return Err(AccessRefusal::PathsHidden { role }.into());
+            }
+            policy.check(role, Permission::SetLimits, name, &path)?;
+            policy.check(role, action, name, &path)?;
+        }
+        Ok(())
+    }
+
+    /// What is saved if the caller asks for a change. An empty setting stands for none, on both sides.
+    pub fn authorize_setting(
+        &self,
+        principal: &Principal,
+        earlier: &Declaration,
+        wanted: Declaration,
+    ) -> Result<Declaration, Refusal> {
+        if self.may_declare(principal, earlier) && self.may_declare(principal, &wanted) {
+            return Ok(wanted);
+        }
+
+        self.check_limit_change(principal, earlier)?;
+        Ok(with_limits_of(earlier, &wanted)?)
+    }
+}
+
+/// Takes over the limits and the note. Each other field of `wanted` must be unchanged or left out.
+fn with_limits_of(
+    earlier: &Declaration,
+    wanted: &Declaration,
+) -> Result<Declaration, RequestRefusal> {
+    let mut merged = Declaration {
+        note: wanted.note.clone(),
+        ..earlier.clone()
+    };
+    for limit in Limit::ALL {
+        let value = wanted.limit(limit);
+        if limit != Limit::Depth
+            && value > Some(Limit::MAX_OPERATOR_S)
+            && value != earlier.limit(limit)
+        {
+            return Err(RequestRefusal::TimeNeedsAdministrator);
+        }
+
+        // A family consists of locks, but its pattern may later match a queue.
+        if earlier.path.contains('*') && limit != Limit::Hold && value != earlier.limit(limit) {
+            match value {
+                Some(_) => return Err(RequestRefusal::PathNeedsAdministrator),
+                None => continue,
+            }
+        }
+        merged.set_limit(limit, value);
+    }
+
+    // All fields are named, so that a new one is not forgotten here.
+    let Declaration {
+        cluster,
+        path,
+        kind,
+        members,
+        readers,
+        persistent,
+        capacity,
+        claims,
+        identity,
+        unique_names,
+        actions,
+        runbook,
+        name: _,
+        hold_s: _,
+        claim_s: _,
+        pause_s: _,
+        wait_s: _,
+        max_depth: _,
+        note: _,
+    } = wanted;
+    let changes = [
+        ("cluster", is_changed(cluster, &earlier.cluster)),
+        ("path", is_changed(path, &earlier.path)),
+        ("kind", is_changed(kind, &earlier.kind)),
+        ("members", is_changed(members, &earlier.members)),
+        ("readers", is_changed(readers, &earlier.readers)),
+        ("persistent", is_changed(persistent, &earlier.persistent)),
+        ("capacity", is_changed(capacity, &earlier.capacity)),
+        ("claims", is_changed(claims, &earlier.claims)),
+        ("identity", is_changed(identity, &earlier.identity)),
+        (
+            "unique_names",
+            is_changed(unique_names, &earlier.unique_names),
+        ),
+        ("actions", !actions && earlier.actions),
+        ("runbook", is_changed(runbook, &earlier.runbook)),
+    ];
+
+    match changes.into_iter().find(|(_, is_changed)| *is_changed) {
+        Some((key, _)) => Err(RequestRefusal::FieldNeedsAdministrator {
+            key: Verbatim::new(key),
+        }),
+        None => Ok(merged),
+    }
+}
+
+fn is_changed<T: Default + PartialEq>(wanted: &T, earlier: &T) -> bool {
+    wanted != earlier && *wanted != T::default()
+}

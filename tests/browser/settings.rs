@@ -1,0 +1,288 @@
+//! The page Settings, and the dialog with the setting of a path.
+
+use fantoccini::key::Key;
+use harness::alert_receiver::AlertReceiver;
+use harness::browser::Browser;
+use harness::peers::ObjectState;
+use harness::service::unused_port;
+use harness::zookeeper::{self, EPHEMERAL, options};
+use harness::{Console, Fixture, TIMEOUT};
+use zookeeper_client::Client;
+use zooscope_protocol::api::RecipesBody;
+use zooscope_protocol::{Confidence, Lock, Severity};
+
+use crate::appearance::check_appearance;
+use crate::helpers::{open_as, open_screen, row_selector, tab_to, wait_for_focus};
+
+const FORM: &str = "[data-testid=setting-form]";
+const SAVE_BUTTON: &str = "[data-testid=setting-save]";
+
+#[tokio::test]
+async fn operator_ends_a_false_alarm_and_a_hang_still_pages() {
+    const LOCK: &str = "/billing/export";
+
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config = format!(
+        "[thresholds]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{port}/token'\n"
+    );
+    let mut fixture = Fixture::start_with_rules(&config).await;
+    let (kazoo, client, browser) = (
+        fixture.kazoo().await,
+        fixture.client().await,
+        Browser::start().await,
+    );
+    let ann = fixture.console.sign_in("ann").await;
+    open_as(&browser, &fixture.console, "ann", "overview").await;
+
+    kazoo
+        .queue_for_lock(&client, LOCK, &["batch", "next-batch", "hung", "waiter"])
+        .await;
+    receiver.wait_for_messages(1, TIMEOUT * 2).await;
+    browser.click("problem-open").await;
+    browser
+        .click_selector(".problem-page [data-testid=this-is-normal]")
+        .await;
+    browser.wait_for_text(FORM, "still running").await;
+    assert_eq!(browser.count("[data-testid=setting-kind]").await, 0);
+    browser.click("setting-save").await;
+
+    let ending = receiver.wait_for_messages(2, TIMEOUT).await.remove(1);
+    assert_eq!(ending["event"], "ended_by_setting");
+    assert!(browser.location().await.contains("/problem"));
+    kazoo.release("batch").await.unwrap();
+    kazoo
+        .wait_for_state("next-batch", ObjectState::Holding)
+        .await;
+
+    // Without the setting, this hold would be a warning.
+    let is_long = |lock: &Lock| {
+        lock.waiter_count == 2
+            && lock
+                .findings
+                .iter()
+                .any(|finding| finding.limit().is_some())
+    };
+    let lock = ann.wait_for_lock(LOCK, is_long).await;
+    assert!(
+        lock.findings
+            .iter()
+            .all(|finding| finding.severity == Severity::Info),
+        "{lock:?}"
+    );
+    kazoo.release("next-batch").await.unwrap();
+
+    open_screen(&browser, &fixture.console, "history").await;
+    browser
+        .wait_for_texts(
+            "main",
+            &["ann changed the setting of", "Ended by a setting"],
+        )
+        .await;
+    open_screen(&browser, &fixture.console, "settings").await;
+    let page = browser
+        .wait_for_texts("main", &["Delivered at", "Holds of up to", "ann, "])
+        .await;
+    assert!(!page.contains("token"), "{page}");
+    assert!(!browser.is_enabled("[data-testid=receiver-test]").await);
+    browser.close().await;
+
+    fixture.console.restart().await;
+    let alarm = receiver.wait_for_messages(3, TIMEOUT * 4).await.remove(2);
+    assert_eq!(
+        (&alarm["event"], &alarm["clients"][0]["name"]),
+        (&"opened".into(), &"hung".into())
+    );
+
+    let restarted = fixture
+        .console
+        .sign_in("ann")
+        .await
+        .wait_for_lock(LOCK, |_| true)
+        .await;
+    assert_eq!(restarted.hold_limit, lock.hold_limit);
+}
+
+#[tokio::test]
+async fn setting_is_tried_saved_changed_and_removed() {
+    let port = unused_port();
+    let config = format!(
+        "[[recipe]]\npath = '/ours'\nkind = 'none'\n[[alert]]\nurl = 'http://127.0.0.1:{port}'\n"
+    );
+    let fixture = Fixture::start_with(options(), &config).await;
+    let (console, client, browser) = (
+        &fixture.console,
+        fixture.client().await,
+        Browser::start().await,
+    );
+    create_lock_znodes(&client).await;
+
+    open_screen(&browser, console, "settings").await;
+    browser
+        .wait_for_text(&row("/ours"), "Configuration file")
+        .await;
+    assert_eq!(browser.count(&format!("{} button", row("/ours"))).await, 0);
+
+    browser.click("receiver-test").await;
+    browser.wait_for_text("body", "failed. No answer.").await;
+    let receiver = AlertReceiver::start(port).await;
+    browser.click("receiver-test").await;
+    browser
+        .wait_for_text("[data-testid=receiver-row]", "Delivered at")
+        .await;
+    assert_eq!(receiver.messages()[0]["type"], "test");
+
+    add_layout(&browser, console).await;
+    move_and_remove(&browser, console).await;
+    assert_catalogue_is_complete(&browser, console).await;
+    confirm_guess(&browser, console).await;
+
+    open_screen(&browser, console, "tree?path=/app/orders/b").await;
+    browser
+        .click_selector("[data-testid=znode-menu-button][tabindex='0']")
+        .await;
+    browser.click("znode-setting").await;
+    browser
+        .click_selector("[data-testid=setting-kind] [value=queue]")
+        .await;
+    browser.fill("max_depth", "500").await;
+    check_appearance(&browser, "setting-dialog").await;
+    save(&browser).await;
+    assert!(console.queue("/app/orders/b").await.is_some());
+    browser.close().await;
+}
+
+async fn add_layout(browser: &Browser, console: &Console) {
+    // The form also tries half-typed input.
+    browser.ignore_failed_requests(
+        "/recipes/try - Failed to load resource: the server responded with a status of 4",
+    );
+    browser.click("setting-add").await;
+    browser
+        .click_selector("[data-testid=setting-kind] [value=mutex]")
+        .await;
+    browser.click("setting-names").await;
+
+    browser.fill("setting-path", "/kafka/*/ids").await;
+    browser.fill("recipe-members", r"\d+").await;
+    browser
+        .wait_for_text("[data-testid=trial-protected]", "protected")
+        .await;
+
+    browser.fill("setting-path", "/app/orders/*").await;
+    browser
+        .fill("recipe-members", r"who-(?<sequence>\d{10})")
+        .await;
+    browser
+        .wait_for_texts("[data-testid=trial]", &["2 paths match", "ann"])
+        .await;
+    browser.fill("hold_s", "soon").await;
+    browser.click("setting-save").await;
+    browser
+        .wait_for_text("[data-testid=setting-error]", "such as 90s")
+        .await;
+    check_appearance(browser, "settings-form").await;
+
+    browser.fill("hold_s", "20m").await;
+    save(browser).await;
+    browser
+        .wait_for_texts(&row("/app/orders/*"), &["20 minutes", "Matches 2"])
+        .await;
+    assert_eq!(
+        console.lock("/app/orders/a").await.unwrap().lock.confidence,
+        Confidence::Declared
+    );
+}
+
+async fn move_and_remove(browser: &Browser, console: &Console) {
+    tab_to(browser, "[data-testid=setting-edit]").await;
+    browser.press_key(Key::Enter).await;
+    wait_for_focus(browser, "[data-testid=hold_s]").await;
+    browser.fill("setting-path", "/app/orders/a").await;
+    save(browser).await;
+    browser
+        .wait_for_text(&row("/app/orders/a"), "Held for")
+        .await;
+    assert!(console.lock("/app/orders/b").await.is_none());
+
+    browser.click("setting-edit").await;
+    browser.click("setting-remove").await;
+    browser.wait_until_gone(&row("/app/orders/a")).await;
+    browser.click("toast-lead").await;
+    browser
+        .wait_for_text(&row("/app/orders/a"), "20 minutes")
+        .await;
+}
+
+async fn confirm_guess(browser: &Browser, console: &Console) {
+    open_screen(browser, console, "lock?path=/app/locks").await;
+    browser
+        .wait_for_texts(
+            "[data-testid=kind-question]",
+            &["It is a lock", "Not a lock"],
+        )
+        .await;
+    browser.click("confirm-guess").await;
+    save(browser).await;
+
+    browser.wait_until_gone("[data-testid=kind-question]").await;
+    browser
+        .wait_until_enabled("[data-testid=release-button]", true)
+        .await;
+}
+
+async fn save(browser: &Browser) {
+    browser.wait_until_enabled(SAVE_BUTTON, true).await;
+    tab_to(browser, SAVE_BUTTON).await;
+    browser.press_key(Key::Enter).await;
+    browser.wait_until_gone(FORM).await;
+}
+
+fn row(path: &str) -> String {
+    row_selector("setting", path)
+}
+
+async fn create_lock_znodes(client: &Client) {
+    for path in [
+        "/app/orders/a",
+        "/app/orders/b",
+        "/app/locks",
+        "/kafka/brokers/ids",
+    ] {
+        zookeeper::put(client, path, b"").await;
+    }
+
+    for (path, data) in [
+        ("/app/orders/a/who-0000000001", "ann"),
+        ("/kafka/brokers/ids/7", "{}"),
+        ("/app/locks/ticket:0000000001", "ann"),
+    ] {
+        client
+            .create(path, data.as_bytes(), &EPHEMERAL)
+            .await
+            .unwrap();
+    }
+}
+
+async fn assert_catalogue_is_complete(browser: &Browser, console: &Console) {
+    browser.find("[data-testid=catalogue]").await;
+    let page = browser.text("[data-testid=settings-page]").await;
+    assert!(page.split_whitespace().count() <= 160, "{page}");
+
+    browser
+        .click_selector("[data-testid=supported-recipes] summary")
+        .await;
+    let catalogue = browser
+        .wait_until_text("[data-testid=catalogue]", "the known recipes", |text| {
+            !text.is_empty()
+        })
+        .await;
+
+    let body: RecipesBody = console.get_json("/recipes").await;
+    for known in &body.known {
+        assert!(
+            catalogue.contains(&known.recipe.to_string()),
+            "{known:?} is missing"
+        );
+    }
+}
