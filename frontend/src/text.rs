@@ -68,8 +68,8 @@ pub const FIRST_STEPS_BODY: &str = "Zooscope detects the locks and queues of kaz
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
 pub const WAITERS_UNKNOWN: &str =
     "This lock is a single znode, so the console cannot see whether a client is waiting.";
-pub const UNCERTAIN_LOCK: &str =
-    "The recipe is uncertain. To enable actions, confirm on its page what it is.";
+pub const UNCERTAIN_RECIPE: &str =
+    "The recipe is uncertain. To enable all actions, confirm on its page what it is.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";
 
 // Queues.
@@ -177,7 +177,7 @@ pub fn confidence(confidence: Confidence) -> (&'static str, &'static str) {
             "observed",
             "The console does not know this client's code, but has seen how it behaves.",
         ),
-        Confidence::Likely => ("likely", UNCERTAIN_LOCK),
+        Confidence::Likely => ("likely", UNCERTAIN_RECIPE),
     }
 }
 

@@ -11,7 +11,7 @@ use zooscope_protocol::{
 
 use super::FrameDialogs;
 use crate::app::cluster_switch::route_in;
-use crate::components::{copy_page_link, recipe_disabled_reason};
+use crate::components::copy_page_link;
 use crate::format::parse_duration;
 use crate::pages::problem::copy_report;
 use crate::pages::transfer::TransferDraft;
@@ -275,9 +275,7 @@ impl Commands {
             }
 
             let holder = lock.holders.first()?;
-            let is_refused =
-                recipe_disabled_reason(lock.protection.as_deref(), lock.confidence).is_some();
-            if is_refused || !self.is_allowed(&lock.path, Permission::Release) {
+            if lock.protection.is_some() || !self.is_allowed(&lock.path, Permission::Release) {
                 return None;
             }
 

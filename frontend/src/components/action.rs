@@ -179,14 +179,9 @@ pub(crate) fn action_button(
     .into_any()
 }
 
-/// Why actions are disabled for a protected or uncertain recipe.
-pub(crate) fn recipe_disabled_reason(
-    protection: Option<&Statement<Protection>>,
-    confidence: Confidence,
-) -> Option<String> {
-    let uncertain = || (confidence == Confidence::Likely).then(|| text::UNCERTAIN_LOCK.to_owned());
-    let protected = protection.map(|protection| text::plain(&protection.to_string()));
-    protected.or_else(uncertain)
+/// Why actions are disabled for a protected recipe.
+pub(crate) fn protection_reason(protection: Option<&Statement<Protection>>) -> Option<String> {
+    protection.map(|protection| text::plain(&protection.to_string()))
 }
 
 fn release_button(
@@ -217,8 +212,7 @@ pub(crate) fn release_lock(
             _ => Some("This lock has several holders. Open it to choose one.".to_owned()),
         };
 
-        let recipe_reason =
-            |lock: &Lock| recipe_disabled_reason(lock.protection.as_deref(), lock.confidence);
+        let recipe_reason = |lock: &Lock| protection_reason(lock.protection.as_deref());
         lock.as_ref().and_then(recipe_reason).or(holder_reason)
     };
 
@@ -239,7 +233,7 @@ pub(crate) fn release_member(
 
         match lock.read().as_ref() {
             None => Some("No lock at this path".to_owned()),
-            Some(lock) => recipe_disabled_reason(lock.protection.as_deref(), lock.confidence),
+            Some(lock) => protection_reason(lock.protection.as_deref()),
         }
     };
 

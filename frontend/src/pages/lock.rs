@@ -98,10 +98,10 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             }
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {
-                Some((text::ONLY_A_GUESS, Some(DeclaredKind::Election)))
+                Some((text::GUESSED_LOCK, Some(DeclaredKind::Election)))
             }
             _ if lock.confidence == Confidence::Likely => {
-                Some((text::ONLY_A_GUESS, Some(DeclaredKind::Mutex)))
+                Some((text::GUESSED_LOCK, Some(DeclaredKind::Mutex)))
             }
             _ if lock.kind_evidence == KindEvidence::Missing && blame.severity.is_some() => {
                 Some((text::kind_reason(lock)?, None))

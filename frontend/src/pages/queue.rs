@@ -304,7 +304,7 @@ fn warnings(sampled: SampledQueue) -> AnyView {
     let question = move || {
         let answers = guess_buttons(&guessed.get()?, DeclaredKind::Queue);
         Some(
-            view! { <p class="footnote kind-mark" data-testid="kind-question">{text::ONLY_A_GUESS} {answers}</p> },
+            view! { <p class="footnote kind-mark" data-testid="kind-question">{text::GUESSED_QUEUE} {answers}</p> },
         )
     };
 

@@ -143,11 +143,11 @@ pub fn risk(code: WarningCode, warning: &str) -> Option<&str> {
         | WarningCode::LockPathUnknown
         | WarningCode::LocksLeftOut
         | WarningCode::LocksSkipped
+        | WarningCode::MayDeleteSuccessor
         | WarningCode::MoveBetweenClusters
         | WarningCode::NoUndo
         | WarningCode::NoWaiters
         | WarningCode::OldConsumerReaction
-        | WarningCode::OldHolderFenced
         | WarningCode::OldHolderNotNotified
         | WarningCode::OldHolderReactionUnknown
         | WarningCode::OriginalsGone

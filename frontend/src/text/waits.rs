@@ -41,7 +41,9 @@ pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may st
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 
 // Recipes.
-pub const ONLY_A_GUESS: &str =
+pub const GUESSED_LOCK: &str =
+    "This is a guess from the shape of its znodes, so the console proposes no release.";
+pub const GUESSED_QUEUE: &str =
     "This is a guess from the shape of its znodes, so actions are disabled.";
 pub const DEADLOCK_OR_ELECTION: &str = "If one of these elects a leader, there is no deadlock.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";

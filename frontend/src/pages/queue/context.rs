@@ -4,13 +4,16 @@ use std::collections::{BTreeMap, HashSet};
 
 use leptos::prelude::*;
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath};
+use zooscope_protocol::{
+    Confidence, FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath,
+};
 
-use crate::components::recipe_disabled_reason;
+use crate::components::protection_reason;
 use crate::memo::memo;
 use crate::pages::list::FIRST_ROWS;
 use crate::pages::queue_timeline::SampledQueue;
 use crate::state::{ClusterState, expected_item};
+use crate::text;
 
 #[derive(Clone, Copy)]
 pub(crate) struct QueueContext {
@@ -30,7 +33,9 @@ impl QueueContext {
         let SampledQueue { queue, path, .. } = sampled;
         let disabled_reason = memo(move |_| match queue.read().as_ref() {
             None => Some("No queue at this path".to_owned()),
-            Some(queue) => recipe_disabled_reason(queue.protection.as_deref(), queue.confidence),
+            Some(queue) => protection_reason(queue.protection.as_deref()).or_else(|| {
+                (queue.confidence == Confidence::Likely).then(|| text::UNCERTAIN_RECIPE.to_owned())
+            }),
         });
 
         Self {

@@ -38,6 +38,7 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
     };
     for path in owned.map(|(_, path)| path).filter(holds) {
         let holder = LockMember::holder(state, path).and_then(|holder| {
+            holder.check_certain()?;
             holder.check_deletable(state)?;
             Ok((holder.delete_steps(state)?, holder))
         });

@@ -20,7 +20,10 @@ pub(super) fn lock_effects(
     const MAX_HOLDERS: usize = 1_000;
 
     let Some(LockMember {
-        lock_path, lock, ..
+        lock_path,
+        lock,
+        release,
+        ..
     }) = released.first()
     else {
         return Vec::new();
@@ -35,6 +38,22 @@ pub(super) fn lock_effects(
         .collect();
     let mut waiters = lock.rule.waiters(&directory, MAX_WAITERS);
     waiters.retain(|waiter| resources.contains(&lock.rule.resource(&waiter.path)));
+
+    // The waiters of another library still wait for its holder.
+    if lock.rule == HolderRule::SeveralLibraries && lock.counts.held_by > 1 {
+        waiters.retain(|waiter| {
+            released
+                .iter()
+                .any(|holder| waiter.waits_for.as_ref() == Some(&holder.member.path))
+        });
+        if waiters.is_empty() {
+            let count = lock.counts.waiter_count;
+            return Vec::from_iter((count > 0).then_some(Effect::StillWaiting {
+                lock: named_lock,
+                count,
+            }));
+        }
+    }
 
     let mut remaining = match lock.kind {
         LockKind::ReadWrite => lock.rule.holders(&directory, MAX_HOLDERS),
@@ -60,7 +79,7 @@ pub(super) fn lock_effects(
         .any(|holder| holder.member.session.is_some());
     // The holder of a lease has no session, but may still run.
     let may_release_later = has_session || lock.kind == LockKind::Lease;
-    if may_release_later && let Some(late_release) = lock.release.late_release {
+    if may_release_later && let Some(late_release) = release.late_release {
         let description = RecipeText::new(late_release);
         effects.push(Effect::LateRelease {
             lock: named_lock,

@@ -19,8 +19,11 @@ use super::checks::{
 use super::draft::Draft;
 use crate::learn::watch_analysis::HolderCheck;
 use crate::recognize::directory_findings::{BlockingChild, blocking_child};
-use crate::recognize::members::INNER_LOCK_SUFFIX;
-use crate::recognize::recipes::{DetectedLock, IdentityPin, outer_directory};
+use crate::recognize::holders::HolderRule;
+use crate::recognize::members::{INNER_LOCK_SUFFIX, sequence};
+use crate::recognize::recipes::{
+    DetectedLock, IdentityPin, OldHolder, ReleaseRule, outer_directory,
+};
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
@@ -30,6 +33,8 @@ pub(super) struct LockMember<'a> {
     pub(super) lock: &'a DetectedLock,
     pub(super) member: Member,
     pub(super) znode: &'a Znode,
+    /// That of its recipe, unless a user [accepts the risk](Self::accept_uncertainty).
+    pub(super) release: ReleaseRule,
 }
 
 impl<'a> LockMember<'a> {
@@ -40,6 +45,7 @@ impl<'a> LockMember<'a> {
             lock,
             member: state.client_names().named(member),
             znode: state.tree.get(path)?,
+            release: lock.release,
         })
     }
 
@@ -82,8 +88,7 @@ impl<'a> LockMember<'a> {
             return Err(LockRefusal::HolderHasChildren.into());
         }
 
-        self.check_certain()?;
-        if self.lock.release.pin == IdentityPin::Never {
+        if self.release.pin == IdentityPin::Never {
             return Err(self.reaction_unknown());
         }
 
@@ -112,7 +117,7 @@ impl<'a> LockMember<'a> {
     }
 
     fn reaction_unknown(&self) -> Refusal {
-        let reaction = RecipeText::new(self.lock.release.waiter_deleted);
+        let reaction = RecipeText::new(self.release.waiter_deleted);
         LockRefusal::ReactionUnknown { reaction }.into()
     }
 
@@ -144,7 +149,71 @@ impl<'a> LockMember<'a> {
         }
 
         let lock = FactPath::from(&self.lock_path);
-        Err(LockRefusal::LikelyLock { lock }.into())
+        Err(match self.lock.rule {
+            HolderRule::SeveralLibraries => LockRefusal::MixedLock { lock }.into(),
+            _ => LockRefusal::LikelyLock { lock }.into(),
+        })
+    }
+
+    /// Makes one ephemeral holder releasable although its recipe is a guess or was never tried. Errors: more is in doubt than that.
+    pub(super) fn accept_uncertainty(&mut self, state: &ClusterState) -> Result<(), Refusal> {
+        let is_uncertain = match self.release.pin {
+            IdentityPin::Never => self.release.old_holder == OldHolder::Unknown,
+            _ => self.lock.recipe.confidence == Confidence::Likely,
+        };
+        let qualifies = self.member.session.is_some()
+            && self.lock.recipe.application.is_none()
+            && !self.may_wait_for_other_library(state);
+        if !is_uncertain || !qualifies {
+            return self.check_certain();
+        }
+
+        let pin = match self.release.pin {
+            IdentityPin::Touch => IdentityPin::Touch,
+            _ if self.member.sequence.is_some() => IdentityPin::Parent,
+            _ => IdentityPin::Reread,
+        };
+        self.release = ReleaseRule {
+            pin,
+            ..ReleaseRule::UNKNOWN
+        };
+        Ok(())
+    }
+
+    fn may_wait_for_other_library(&self, state: &ClusterState) -> bool {
+        if self.lock.rule != HolderRule::SeveralLibraries {
+            return false;
+        }
+
+        let oldest = state
+            .directory(&self.lock_path)
+            .and_then(|directory| self.lock.rule.holders(&directory, 1).pop());
+        let mut unblocked = state.watch_analysis.unblocked_heads(&self.lock_path);
+        oldest.is_none_or(|oldest| oldest.path != self.member.path)
+            && !unblocked
+                .any(|(path, czxid)| (path, *czxid) == (&self.member.path, self.member.czxid))
+    }
+
+    /// Whether a later holder can get the same path. Sequence numbers start again when an empty directory is removed.
+    pub(super) fn has_reusable_name(&self) -> bool {
+        /// A session id has at least 14 hexadecimal digits, and a UUID has 32.
+        const MIN_ID_DIGITS: usize = 14;
+
+        // All holders of a single znode share any id in its name. kazoo's leases have one too, but are never unlocked.
+        if !self.lock.rule.shows_waiters() {
+            return self.lock.kind != LockKind::Lease
+                || matches!(self.lock.rule, HolderRule::Znode { .. });
+        }
+
+        let name = self.member.name.as_str();
+        let label = sequence::split(name)
+            .filter(|_| self.member.sequence.is_some())
+            .map_or(name, |(label, _)| label);
+        let has_id = label
+            .replace('-', "")
+            .split(|c: char| !c.is_ascii_hexdigit())
+            .any(|digits| digits.len() >= MIN_ID_DIGITS);
+        self.release.pin != IdentityPin::UniqueName && !has_id
     }
 
     /// The draft of an action on this znode. It is confirmed with the name of the lock.
@@ -181,7 +250,7 @@ impl<'a> LockMember<'a> {
             version,
         };
 
-        Ok(match self.lock.release.pin {
+        Ok(match self.release.pin {
             IdentityPin::UniqueName | IdentityPin::Reread => vec![delete],
             IdentityPin::Touch => vec![Step::Touch { path, version }, delete],
             IdentityPin::Parent => {
@@ -199,7 +268,7 @@ impl<'a> LockMember<'a> {
 
     /// The guards of a plan for a holder, besides those of its znode.
     pub(super) fn holder_guards(&self) -> [Guard; 2] {
-        let same_znode = match self.lock.release.pin {
+        let same_znode = match self.release.pin {
             IdentityPin::UniqueName => Guard::UniqueName {
                 declared: self.lock.recipe.declared.is_some(),
             },
@@ -224,9 +293,9 @@ pub fn unchecked_locks(
     const MAX_ZNODES: usize = 10_000;
 
     let unchecked = |path: &ZnodePath| {
-        let holder = LockMember::holder(state, path)
-            .ok()
-            .filter(|holder| holder.check_certain().is_ok())?;
+        let mut holder = LockMember::holder(state, path).ok()?;
+        holder.accept_uncertainty(state).ok()?;
+
         let is_old = state
             .watch_analysis
             .reported_at(&holder.lock_path)

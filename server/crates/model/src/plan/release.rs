@@ -19,7 +19,8 @@ use crate::state::ClusterState;
 
 pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
-    let holder = LockMember::holder(state, &target.path)?;
+    let mut holder = LockMember::holder(state, &target.path)?;
+    holder.accept_uncertainty(state)?;
     holder.check_deletable(state)?;
 
     let mut draft = holder.draft();
@@ -41,10 +42,9 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
 
 pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Warning> {
     let (kind, _) = state.kind_of(&holder.lock_path, holder.lock);
-    let reaction = RecipeText::new(holder.lock.release.reaction);
-    let old_holder = match holder.lock.release.old_holder {
+    let reaction = RecipeText::new(holder.release.reaction);
+    let old_holder = match holder.release.old_holder {
         OldHolder::NotTold => Warning::OldHolderNotNotified { kind, reaction },
-        OldHolder::Fenced => Warning::OldHolderFenced { kind, reaction },
         OldHolder::Unknown => Warning::OldHolderReactionUnknown { kind, reaction },
     };
 
@@ -65,18 +65,25 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         _ => None,
     };
 
-    let observed =
-        (holder.lock.recipe.confidence == Confidence::Observed).then(|| Warning::ObservedLock {
-            lock: (&holder.lock_path).into(),
-            usual_ms: state.lessons().usual_ms(&holder.lock_path),
-        });
+    let (lock, counts) = ((&holder.lock_path).into(), &holder.lock.counts);
+    let usual_ms = state.lessons().usual_ms(&holder.lock_path);
+    let evidence = match holder.lock.recipe.confidence {
+        _ if holder.lock.rule == HolderRule::SeveralLibraries => Some(Warning::MixedLock),
+        Confidence::Observed => Some(Warning::ObservedLock { lock, usual_ms }),
+        Confidence::Likely => Some(Warning::UncertainLock {
+            lock,
+            contenders: counts.held_by + counts.waiter_count,
+            usual_ms,
+        }),
+        _ => None,
+    };
 
-    // A recipe that was tried says itself what a late release does.
-    let shares_path = matches!(holder.lock.rule, HolderRule::Znode { .. });
-    let successor = (shares_path && holder.lock.release.late_release.is_none())
-        .then_some(Warning::MayDeleteSuccessor);
+    // The recipe of a single znode that was tried says itself what a late release does.
+    let is_described = !holder.lock.rule.shows_waiters() && holder.release.late_release.is_some();
+    let successor =
+        (holder.has_reusable_name() && !is_described).then_some(Warning::MayDeleteSuccessor);
 
-    [Some(old_holder), observed, successor, Some(lifetime), doubt]
+    [Some(old_holder), evidence, successor, Some(lifetime), doubt]
         .into_iter()
         .flatten()
         .collect()

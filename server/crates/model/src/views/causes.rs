@@ -370,6 +370,10 @@ fn is_release_advisable(state: &Revision, path: &ZnodePath, finding: &Finding) -
 }
 
 fn release(revision: &Revision, lock: &ZnodePath, holder: &ZnodePath) -> Option<Fix> {
+    revision
+        .full()
+        .lock(lock)
+        .filter(|lock| lock.is_release_known())?;
     let holder = target(holder.clone(), revision.tree.get(holder)?);
     assess(revision.full(), &Action::Release(holder.clone())).ok()?;
     Some(new_fix(FixKind::Release, lock, Some(holder)))

@@ -20,8 +20,8 @@ use crate::fixture::{Fixture, fixture};
 use crate::properties::{apply, assert_counts_match_members, change, tree_of};
 use crate::restricted::NameRules;
 use crate::support::{
-    all_locks, all_queues, assert_contains, at, declaration, declarations, info, lock_at, record,
-    target, try_plan,
+    all_locks, all_queues, assert_contains, at, codes, declaration, declarations, info, lock_at,
+    record, target, try_plan,
 };
 
 /// A tree of `(path, owner, data)`, created in this order. Owner 0 creates a persistent znode. Missing parents are created.
@@ -458,17 +458,14 @@ fn unsafe_declaration_refuses_actions() {
 }
 
 #[test]
-fn likely_lock_is_released_once_declared() {
+fn likely_lock_is_certain_once_declared() {
     let recorded = fixture("rust-zookeeper-client-shared");
     let lock = views::lock_paths(&recorded, "", LockSort::Path).remove(0);
     let before = views::lock(&recorded, &lock, 10).unwrap();
     assert_eq!(before.confidence, Confidence::Likely);
 
     let action = Action::Release(Target::from(&before.holders[0]));
-    assert_eq!(
-        plan(&recorded, "c", &action).unwrap_err().code,
-        RefusalCode::NotAllowed
-    );
+    assert!(codes(&plan(&recorded, "c", &action).unwrap().warnings).contains(&"uncertain_lock"));
 
     let ours = declaration(
         "ours",

@@ -3,7 +3,7 @@
 use zooscope_model::{Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
-    Action, ClusterStatus, Confidence, FindingCode, RefusalCode, Severity, Step, Timestamp,
+    Action, ClusterStatus, Confidence, FindingCode, Severity, Step, Timestamp,
 };
 
 use crate::recorder::{assert_same_views, recorded_znodes};
@@ -141,13 +141,13 @@ fn numbered_lock_is_found_by_any_name() {
 }
 
 #[test]
-fn nine_handovers_allow_no_release() {
+fn nine_handovers_leave_a_lock_uncertain() {
     let mut scene = Scene::new();
     scene.take_turns("/stock/lock-#", &[1, 2, 3], 12);
     let holder = scene.create("/stock/lock-#", 1);
 
     let plan = try_plan(&scene.now, &Action::Release(target(&scene.now, &holder)));
-    assert_eq!(plan.err(), Some(RefusalCode::NotAllowed));
+    assert!(codes(&plan.unwrap().warnings).contains(&"uncertain_lock"));
 }
 
 #[test]

@@ -86,7 +86,7 @@ impl LayoutTree {
         if let Some(holder) = lock.holders.first() {
             let planned = plan(&self.0, "demo", &Action::Release(Target::from(holder)));
             let is_allowed = lock.protection.is_none()
-                && confidence == Confidence::Certain
+                && (confidence == Confidence::Certain || holder.session.is_some())
                 && holder.state == MemberState::Holding;
             assert_eq!(planned.is_ok(), is_allowed);
 

@@ -205,21 +205,23 @@ fn digest_ignores_effects_and_warnings() {
 }
 
 #[test]
-fn likely_lock_is_not_released() {
-    for file in [
-        "rust-zookeeper-client-shared",
-        "rust-zookeeper-client-custom",
-    ] {
-        let revision = fixture(file);
-        let lock = first_lock(&revision);
-        if lock.confidence == Confidence::Likely {
-            assert_eq!(
-                release(&revision, &lock.holders[0]),
-                Err(RefusalCode::NotAllowed),
-                "{file}"
-            );
-        }
-    }
+fn guessed_lock_allows_only_the_release_of_its_holder() {
     let revision = fixture("rust-zookeeper-client-shared");
-    assert_eq!(first_lock(&revision).confidence, Confidence::Likely);
+    let lock = first_lock(&revision);
+    assert_eq!(lock.confidence, Confidence::Likely);
+
+    let plan = release(&revision, &lock.holders[0]).unwrap();
+    assert_eq!(
+        codes(&plan.warnings)[..4],
+        [
+            "old_holder_reaction_unknown",
+            "uncertain_lock",
+            "may_delete_successor",
+            "no_undo"
+        ]
+    );
+    assert!(matches!(plan.work.steps[0], Step::Pin { .. }));
+
+    assert!(release(&revision, &lock.waiters[0]).is_err());
+    assert!(try_plan(&revision, &Action::Revoke((&lock.holders[0]).into())).is_err());
 }

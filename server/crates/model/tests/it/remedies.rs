@@ -425,7 +425,7 @@ fn non_holders_are_refused_with_reason() {
 }
 
 #[test]
-fn likely_and_application_locks_have_no_remedies() {
+fn remedies_need_certainty_or_an_ephemeral_holder() {
     for file in Fixture::files() {
         let revision = fixture(&file);
         for path in views::lock_paths(&revision, "", LockSort::Path) {
@@ -457,7 +457,15 @@ fn likely_and_application_locks_have_no_remedies() {
                 assert_eq!(remedy.offered, remedy.code.is_none(), "{file}");
 
                 if remedy.kind == RemedyKind::Release {
-                    assert_eq!(remedy.offered, !is_refused, "{file} {path}: {}", remedy.why);
+                    let is_own_risk = lock.protection.is_none()
+                        && lock.application.is_none()
+                        && lock.holders[0].session.is_some();
+                    assert_eq!(
+                        remedy.offered,
+                        !is_refused || is_own_risk,
+                        "{file} {path}: {}",
+                        remedy.why
+                    );
                     assert_eq!(remedy.target.is_some(), remedy.offered);
                 }
 

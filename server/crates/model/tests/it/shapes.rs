@@ -145,7 +145,10 @@ fn watched_znode_is_a_likely_lock() {
         assert_eq!(lock.holders[0].identity.as_deref(), Some("job-1"));
 
         let release = try_plan(&found, &Action::Release(target(&found, path)));
-        assert_eq!(release.unwrap_err(), RefusalCode::NotAllowed);
+        match session {
+            0 => assert_eq!(release.unwrap_err(), RefusalCode::NotAllowed),
+            _ => assert!(codes(&release.unwrap().warnings).contains(&"uncertain_lock")),
+        }
 
         // The next holder is shown before any report.
         zk.delete(path);

@@ -4,7 +4,7 @@ use zooscope_model::Revision;
 use zooscope_protocol::{Action, Confidence, FindingCode, Member, RefusalCode, Severity, Target};
 
 use crate::support::{
-    assert_contains, expect_finding, find, lock_at, try_plan, watches, with_report,
+    assert_contains, codes, expect_finding, find, lock_at, try_plan, watches, with_report,
     with_same_reports,
 };
 use crate::test_tree::{TestTree, guid, hex};
@@ -50,10 +50,20 @@ fn both_libraries_may_hold_without_watches() {
 
         let lock = lock_at(&revision, "/l");
         assert_eq!(lock.confidence, Confidence::Likely);
-        for holder in &lock.holders {
-            let release = try_plan(&revision, &Action::Release(Target::from(holder)));
-            assert_eq!(release.unwrap_err(), RefusalCode::NotAllowed);
-        }
+
+        let release = |index: usize| {
+            try_plan(
+                &revision,
+                &Action::Release(Target::from(&lock.holders[index])),
+            )
+        };
+        let oldest = release(0).unwrap();
+        assert!(codes(&oldest.warnings).contains(&"mixed_lock"));
+        assert_eq!(
+            codes(&oldest.effects),
+            ["still_waiting", "session_stays_open"]
+        );
+        assert_eq!(release(1).unwrap_err(), RefusalCode::NotAllowed);
     }
 }
 

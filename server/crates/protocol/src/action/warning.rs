@@ -18,11 +18,6 @@ fact!(
             kind: LockKind,
             reaction: RecipeText,
         },
-        /// The old holder continues, but its writes through the lock fail.
-        OldHolderFenced {
-            kind: LockKind,
-            reaction: RecipeText,
-        },
         /// The reaction of the old holder's library was not observed.
         OldHolderReactionUnknown {
             kind: LockKind,
@@ -37,7 +32,15 @@ fact!(
             lock: FactPath,
             usual_ms: Option<u32>,
         },
-        /// All holders of the lock use the same path.
+        /// Only its shape suggests that `lock` is a lock. `contenders` counts its holders and waiters.
+        UncertainLock {
+            lock: FactPath,
+            contenders: u32,
+            usual_ms: Option<u32>,
+        },
+        /// Several libraries use the directory of the lock.
+        MixedLock,
+        /// A later holder can get the same path.
         MayDeleteSuccessor,
         /// The console knows the library of a lock, but not the application that uses it.
         UnknownApplication,

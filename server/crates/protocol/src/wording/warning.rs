@@ -15,7 +15,6 @@ impl Wording for Warning {
     fn sentence(&self) -> String {
         match self {
             Self::OldHolderNotNotified { kind, reaction }
-            | Self::OldHolderFenced { kind, reaction }
             | Self::OldHolderReactionUnknown { kind, reaction } => old_holder(*kind, reaction),
             Self::NoUndo { change } => no_undo(change),
             Self::PersistentHolder => "The client may still be running. The znode is persistent, so ZooKeeper cannot tell. \
@@ -23,8 +22,10 @@ impl Wording for Warning {
             Self::UnknownApplication => "The application may treat a lost lock as the holder's death. The console knows only the layout of \
                  this lock, not the application. Some applications then abort the holder's job, or give its resources to another.".into(),
             Self::ObservedLock { lock, usual_ms } => observed_lock(lock, *usual_ms),
-            Self::MayDeleteSuccessor => "The old holder may later delete the new holder's znode. Both have the same path, so if it \
-                wakes up and unlocks, a third client gets in.".into(),
+            Self::UncertainLock { lock, contenders, usual_ms } => uncertain_lock(lock, *contenders, *usual_ms),
+            Self::MixedLock => "Several libraries use this lock. They may ignore each other, so another client may hold it already.".into(),
+            Self::MayDeleteSuccessor => "A late unlock by the old holder may delete a later holder's znode. Both can have the same name, \
+                and then a third client gets in.".into(),
             Self::NoWaiters { lock, more } => no_waiters(lock, *more),
             Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
                  although the declared recipe says that it holds.".into(),
@@ -194,6 +195,18 @@ impl Wording for Protection {
             }
         }
     }
+}
+
+fn uncertain_lock(lock: &FactPath, contenders: u32, usual_ms: Option<u32>) -> String {
+    let turns = usual_ms.map(|ms| format!(", and turns of about {}", format_duration(ms.into())));
+
+    format!(
+        "`{}` is a lock only by a guess. The console has seen {} of that shape{}. It may be an election or a list of members, and this \
+         client may be healthy.",
+        lock.text(),
+        counted(contenders, "znode"),
+        turns.unwrap_or_default()
+    )
 }
 
 fn observed_lock(lock: &FactPath, usual_ms: Option<u32>) -> String {

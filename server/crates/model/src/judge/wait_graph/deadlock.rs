@@ -582,7 +582,10 @@ fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> 
                 .iter()
                 .all(|holder| holder.session == Some(session));
             let doubt = JudgedLock::at(state, &lock.path).and_then(JudgedLock::doubt);
-            if !lock.any_holder && !is_only || doubt.is_some() {
+            if !lock.any_holder && !is_only
+                || doubt.is_some()
+                || !state.lock(&lock.path)?.is_release_known()
+            {
                 return None;
             }
 

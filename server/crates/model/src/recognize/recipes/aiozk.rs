@@ -45,7 +45,10 @@ pub(super) const ELECTION: Recipe = Recipe {
     evidence: Evidence::Run,
     structure: Structure::election(MemberKind::AiozkCandidate),
     layout: "`candidate-<32 hex>-<seq>` ephemeral: the lowest number leads.",
-    release: RELEASE,
+    release: ReleaseRule {
+        waiter_deleted: ReleaseRule::UNKNOWN.waiter_deleted,
+        ..RELEASE
+    },
     ..Recipe::DEFAULT
 };
 

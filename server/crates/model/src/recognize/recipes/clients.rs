@@ -4,7 +4,7 @@ use serde_json::{Map, Value};
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
-use super::release::{IdentityPin, OldHolder, ReleaseRule};
+use super::release::{IdentityPin, ReleaseRule};
 use super::zookeeper::{is_list_of_members, watches_rule_out_lock};
 use super::{Evidence, LEADER_ZNODE, QueueLayout, Recipe, Structure};
 use crate::recognize::holders::{HolderRule, lease_end};
@@ -50,14 +50,6 @@ pub(super) const RUST_LOCK: Recipe = Recipe {
             && !is_list_of_members(directory, MemberKind::ClientLock)
     },
     release: ReleaseRule {
-        reaction: Guidance::Tried(
-            "The old holder is not notified. With zookeeper-client its guarded writes fail from now on; everything else it does \
-             continues.",
-        ),
-        old_holder: OldHolder::Fenced,
-        late_release: Some(Guidance::Tried(
-            "If the old holder drops its lock later, that succeeds.",
-        )),
         waiter_deleted: Guidance::Tried(
             "With zookeeper-client its lock() fails with RuntimeInconsistent when it wakes.",
         ),

@@ -81,6 +81,11 @@ impl DetectedLock {
         ) && !self.recipe.is_protected()
     }
 
+    /// Whether the console may propose a release. A user may also release other locks.
+    pub(crate) fn is_release_known(&self) -> bool {
+        self.recipe.confidence != Confidence::Likely && self.release.pin != IdentityPin::Never
+    }
+
     /// The names may be those of a library, but nothing shows that its code runs.
     pub(super) fn confirmed(mut self) -> Self {
         let pin = match self.rule {

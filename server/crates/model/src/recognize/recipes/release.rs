@@ -26,8 +26,6 @@ pub(crate) struct ReleaseRule {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum OldHolder {
     NotTold,
-    /// Its writes through the lock fail.
-    Fenced,
     Unknown,
 }
 
@@ -55,7 +53,7 @@ impl ReleaseRule {
         ..Self::UNKNOWN
     };
 
-    pub(super) const UNKNOWN: Self = Self {
+    pub(crate) const UNKNOWN: Self = Self {
         pin: IdentityPin::Never,
         revoke: Err(Guidance::Description(
             "There is no known way to ask a holder of this recipe to release.",

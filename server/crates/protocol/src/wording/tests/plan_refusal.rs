@@ -45,6 +45,9 @@ fn lock_refusals() {
         LockRefusal::LikelyLock {
             lock: path("locks/pay"),
         },
+        LockRefusal::MixedLock {
+            lock: path("locks/pay"),
+        },
         LockRefusal::DirectoryDeleted,
         LockRefusal::NotRevocable {
             description: from_recipe(),

@@ -73,7 +73,7 @@ fn lock_warnings() -> Vec<Warning> {
             kind: LockKind::Semaphore,
             reaction: from_recipe(),
         },
-        Warning::OldHolderFenced {
+        Warning::OldHolderNotNotified {
             kind: LockKind::ReadWrite,
             reaction: from_recipe(),
         },
@@ -109,6 +109,12 @@ fn lock_warnings() -> Vec<Warning> {
             lock: path("billing/invoice"),
             usual_ms: Some(600),
         },
+        Warning::UncertainLock {
+            lock: path("billing/invoice"),
+            contenders: 3,
+            usual_ms: Some(600),
+        },
+        Warning::MixedLock,
         Warning::MayDeleteSuccessor,
         Warning::UnknownApplication,
         no_waiters(0),

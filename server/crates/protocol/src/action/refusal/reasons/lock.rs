@@ -94,11 +94,17 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "`{lock}` only looks like a lock: other applications use the same layout, and the console has not yet seen it change hands \
-             ten times. Stop the holder's process, or have an administrator confirm that it is a lock: on the lock's page, or as `[[recipe]]` in \
-             the configuration"
+            "`{lock}` only looks like a lock, so the console does no more there than release one ephemeral holder. Stop the holder's \
+             process, or have an administrator confirm that it is a lock: on the lock's page, or with `zooscope settings`"
         )]
         LikelyLock { lock: FactPath },
+
+        #[refusal(
+            NotAllowed,
+            "several libraries use `{lock}`, so a client that seems to hold it may be waiting. You can only release its oldest contender, \
+             or one whose watches show that it holds"
+        )]
+        MixedLock { lock: FactPath },
 
         #[refusal(NotAllowed, "the znode's directory no longer exists; start the action again")]
         DirectoryDeleted,
