@@ -12,6 +12,7 @@ mod files;
 mod folder;
 pub(crate) mod help;
 pub(crate) mod invite;
+mod items;
 mod jobs;
 mod lock_argument;
 pub(crate) mod log;
@@ -35,6 +36,7 @@ use clap::builder::{PossibleValue, PossibleValuesParser, TypedValueParser};
 use clap::{Args, Subcommand};
 use zooscope_host::error_chain;
 use zooscope_host::signals;
+use zooscope_protocol::action::RequeuePlace;
 use zooscope_protocol::action::refusal::Reason;
 use zooscope_protocol::{RefusalCode, Severity, ZnodePath};
 use zooscope_replay::{FindError, LoadError};
@@ -88,27 +90,17 @@ pub(crate) enum Command {
         #[command(flatten)]
         flags: ActionFlags,
     },
-    /// Move an item to the end of its queue.
+    /// Requeue a waiting, a taken or a dead item.
     ///
     /// Needs a running console.
     Requeue {
-        /// The znode of the item, or a queue for its first item.
+        /// The znode of the item, or a queue for the item that its problem names.
         #[arg(value_parser = ZnodePath::parse_openable)]
         path: ZnodePath,
-        #[command(flatten)]
-        flags: ActionFlags,
-    },
-    /// Return a taken item to its queue.
-    ///
-    /// Needs a running console.
-    Return {
-        /// The znode of the item.
-        #[arg(value_parser = ZnodePath::parse_openable)]
-        path: ZnodePath,
-        /// Move it to the end of the queue.
-        #[arg(long)]
-        to_end: bool,
-        /// Return it even if its consumer may still be running. The item may then be processed twice.
+        /// Its place: old, end, front, priority=N, now, or a time. By default old for a taken item, and otherwise end.
+        #[arg(long, value_name = "PLACE")]
+        to: Option<RequeuePlace>,
+        /// Take it from a consumer that may still be running. The item may then be processed twice.
         #[arg(long)]
         force: bool,
         #[command(flatten)]
@@ -118,17 +110,7 @@ pub(crate) enum Command {
     ///
     /// Needs a running console.
     DeadLetter {
-        /// The znode of the item, or a queue for its first item.
-        #[arg(value_parser = ZnodePath::parse_openable)]
-        path: ZnodePath,
-        #[command(flatten)]
-        flags: ActionFlags,
-    },
-    /// Put a dead letter back into its queue.
-    ///
-    /// Needs a running console.
-    PutBack {
-        /// The znode of the dead letter, or a dead-letter queue for its first one.
+        /// The znode of the item, or a queue for the item that its problem names.
         #[arg(value_parser = ZnodePath::parse_openable)]
         path: ZnodePath,
         #[command(flatten)]
@@ -382,15 +364,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
             session,
             flags,
         } => return actions::release(&path, session, &flags).await,
-        Command::Requeue { path, flags } => return actions::requeue(&path, &flags).await,
-        Command::Return {
+        Command::Requeue {
             path,
-            to_end,
+            to,
             force,
             flags,
-        } => return actions::give_back(&path, to_end, force, &flags).await,
-        Command::DeadLetter { path, flags } => return actions::dead_letter(&path, &flags).await,
-        Command::PutBack { path, flags } => return actions::put_back(&path, &flags).await,
+        } => return items::requeue(&path, to, force, &flags).await,
+        Command::DeadLetter { path, flags } => return items::dead_letter(&path, &flags).await,
         Command::Ensemble(flags) => return until_interrupted(ensemble::show(&flags)).await,
         Command::Export(flags) => return until_interrupted(trees::export(&flags)).await,
         Command::Diff(flags) => return until_interrupted(trees::diff(&flags)).await,

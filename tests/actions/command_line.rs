@@ -273,7 +273,7 @@ async fn actions_obey_roles_confirmations_and_approvals() {
     check_item_commands(&client, operator).await;
 }
 
-/// Returns a taken item, moves it to the dead letters, and puts it back.
+/// Requeues a taken item, moves it to the dead letters, and requeues it from there.
 async fn check_item_commands(client: &Client, operator: &[(&str, &str)]) {
     let name = "entry-100-0000000000";
     create_items(client, "/mail/entries", "mail", 1).await;
@@ -281,19 +281,36 @@ async fn check_item_commands(client: &Client, operator: &[(&str, &str)]) {
     let claim = format!("/mail/taken/{name}");
     client.create(&claim, b"worker", &EPHEMERAL).await.unwrap();
 
-    let give_back = format!("return /mail/entries/{name} --confirm mail");
-    let to_end = format!("{give_back} --force --to-end --dry-run --json");
+    let give_back = format!("requeue /mail/entries/{name} --confirm mail");
+    let to_end = format!("{give_back} --force --to end --dry-run --json");
     expect(&to_end, operator, 0, r#""to":"tail""#).await;
+    let candidate = format!("zooscope requeue /mail/entries/{name} --force");
+    expect("requeue /mail --force --yes", operator, 2, &candidate).await;
+    expect(&format!("{give_back} --to front"), operator, 2, "(taken)").await;
     expect(&give_back, operator, 1, "(consumer_alive)").await;
     expect(&format!("{give_back} --force"), operator, 0, "Done").await;
     assert!(child_names(client, "/mail/taken").await.is_empty());
     assert_eq!(child_names(client, "/mail/entries").await, [name]);
 
-    let hint = "To undo: zooscope put-back /mail-dead-letter/letter-";
-    expect("dead-letter /mail --reason bad --yes", operator, 0, hint).await;
+    let hint = "To undo: zooscope requeue /mail-dead-letter/letter-";
+    expect("dead-letter /mail --yes", operator, 2, "no problem names").await;
+    expect(
+        &format!("dead-letter /mail/entries/{name} --reason bad --yes"),
+        operator,
+        0,
+        hint,
+    )
+    .await;
     assert!(child_names(client, "/mail/entries").await.is_empty());
 
-    expect("put-back /mail-dead-letter --yes", operator, 0, "Done").await;
+    let letter = child_names(client, "/mail-dead-letter").await.remove(0);
+    expect(
+        &format!("requeue /mail-dead-letter/{letter} --yes"),
+        operator,
+        0,
+        "Done",
+    )
+    .await;
     assert!(child_names(client, "/mail-dead-letter").await.is_empty());
     let item = client.get_data("/mail/entries/entry-100-0000000001").await;
     assert_eq!(item.unwrap().0, b"mail 0");

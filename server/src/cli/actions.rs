@@ -1,4 +1,4 @@
-//! `release`, `undo`, the commands for items, and the steps of every change: show a plan, prompt for the required input, and execute it.
+//! `release`, `undo`, and the steps of every change: show a plan, prompt for the required input, and execute it.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal as _};
@@ -9,14 +9,12 @@ use serde_json::json;
 use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
-use zooscope_protocol::action::{
-    DeadLetter, ExecutionResult, GiveBack, OperationPlan, Restore, ReturnPosition,
-};
+use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::escape::quote_for_shell;
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
 use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
-use zooscope_protocol::request::{LockRequest, NodeRequest, QueueItemsRequest};
+use zooscope_protocol::request::{LockRequest, NodeRequest};
 use zooscope_protocol::{
     Action, Member, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
 };
@@ -59,7 +57,7 @@ pub(crate) struct ActionFlags {
     #[arg(long)]
     json: bool,
     #[command(flatten)]
-    connection: ConnectionFlags,
+    pub(super) connection: ConnectionFlags,
 }
 
 pub(super) async fn release(
@@ -108,62 +106,6 @@ pub(super) async fn release(
     }
 
     Ok(())
-}
-
-pub(super) async fn requeue(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
-    act_on_item(path, flags, |target| Action::Requeue(target.into())).await
-}
-
-pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
-    let action = |target| Action::DeadLetter(DeadLetter { target, to: None });
-    act_on_item(path, flags, action).await
-}
-
-pub(super) async fn put_back(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
-    act_on_item(path, flags, Action::Replay).await
-}
-
-/// Takes no queue, because its first item may be with a healthy consumer.
-pub(super) async fn give_back(
-    path: &ZnodePath,
-    to_end: bool,
-    force: bool,
-    flags: &ActionFlags,
-) -> Result<(), Failure> {
-    let client = connect_for_action(flags, None).await?;
-    let target = target_of(&read_live_node(&client, path).await?);
-    let to = if to_end {
-        ReturnPosition::Tail
-    } else {
-        ReturnPosition::Same
-    };
-
-    let action = Action::GiveBack(GiveBack { target, to, force });
-    execute_action(&client, action, flags).await
-}
-
-/// The path of a queue stands for its first item.
-async fn act_on_item(
-    path: &ZnodePath,
-    flags: &ActionFlags,
-    action: fn(Target) -> Action,
-) -> Result<(), Failure> {
-    let client = connect_for_action(flags, None).await?;
-    let node = read_live_node(&client, path).await?;
-
-    let target = if node.recipe.is_some() {
-        let request = QueueItemsRequest {
-            path: node.path,
-            after: None,
-            limit: Some(1),
-            at: None,
-        };
-        let page = client.read(&request).await?;
-        page.items.first().context("the queue is empty")?.into()
-    } else {
-        target_of(&node)
-    };
-    execute_action(&client, action(target), flags).await
 }
 
 pub(super) async fn undo(
@@ -315,7 +257,7 @@ fn undo_command(plan: &OperationPlan, result: &ExecutionResult) -> Option<String
     match plan.transaction().map(|work| &work.action) {
         Some(Action::DeadLetter(_)) => {
             let letter = quote_for_shell(result.created.as_ref()?.as_str());
-            Some(format!("put-back {letter}"))
+            Some(format!("requeue {letter}"))
         }
         _ => Some(format!("undo {}", result.audit_id)),
     }

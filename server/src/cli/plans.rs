@@ -73,11 +73,11 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
         PlanRequest::Action(Action::DeleteTree(_)) => format!("delete the subtree {scope}"),
         // The scope of an item is its queue.
         PlanRequest::Action(Action::Delete(target)) => format!("delete {}", target.path),
-        PlanRequest::Action(Action::GiveBack(action)) => format!("return {}", action.target.path),
+        PlanRequest::Action(Action::GiveBack(action)) => format!("requeue {}", action.target.path),
         PlanRequest::Action(Action::DeadLetter(action)) => {
             format!("move {} to the dead letters", action.target.path)
         }
-        PlanRequest::Action(Action::Replay(target)) => format!("put back {}", target.path),
+        PlanRequest::Action(Action::Replay(target)) => format!("requeue {}", target.path),
         PlanRequest::Action(action) => format!("{} {source}{scope}", action.kind()),
     }
 }

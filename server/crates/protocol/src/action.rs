@@ -5,6 +5,7 @@ mod items;
 mod job;
 mod plan;
 pub mod refusal;
+mod requeue;
 mod transfer;
 mod warning;
 mod znodes;
@@ -30,6 +31,7 @@ pub use plan::{
     Step, TailPosition, TouchedZnode, Transaction, TransferPlan, Work,
 };
 pub use refusal::{Refusal, RefusalCode};
+pub use requeue::{ItemState, RequeuePlace};
 pub use transfer::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
 pub use warning::{
     Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,

@@ -9,6 +9,7 @@ use crate::fact::{Statement, Verbatim, fact};
 use crate::link::LinkTemplate;
 use crate::location::Location;
 use crate::operation::Requirements;
+use crate::queue::Claim;
 use crate::recipe::{BuiltInRecipe, DetectionReason};
 use crate::redact::{Reader, Redact};
 use crate::remedy::{HolderRemedies, Remedy};
@@ -168,6 +169,9 @@ pub struct QueueBody {
     /// How it was recognised. Absent in lists.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub detection_reason: Option<Statement<DetectionReason>>,
+    /// The 500 oldest claims, the oldest first. Absent in lists.
+    #[serde(default, skip_serializing_if = "Vec::is_empty")]
+    pub claims: Vec<Claim>,
 }
 
 /// A session in `GET /clusters/C/sessions`.
@@ -463,6 +467,7 @@ impl QueueBody {
     pub fn of_detail(detail: QueueDetail, now: Timestamp) -> Option<Self> {
         Some(Self {
             detection_reason: detail.detection_reason,
+            claims: detail.claims,
             ..Self::at(*detail.queue?, now)
         })
     }
@@ -473,6 +478,7 @@ impl QueueBody {
             oldest_ms: queue.oldest.map(|oldest| oldest.millis_until(now)),
             queue,
             detection_reason: None,
+            claims: Vec::new(),
         }
     }
 }

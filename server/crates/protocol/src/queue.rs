@@ -1,10 +1,12 @@
 //! Queues and their items.
 
 use std::cmp::Ordering;
+use std::collections::BTreeMap;
 use std::fmt;
 
 use serde::{Deserialize, Serialize};
 
+use crate::FindingCode;
 use crate::duration::{format_duration_seconds, format_usual_claim};
 use crate::fact::{Statement, counted};
 use crate::finding::HarmLevel;
@@ -174,6 +176,7 @@ impl From<&Item> for Target {
 
 /// A taken item with its consumer.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct Claim {
     /// The znode of the claim as a holder. Its `created` is when the item was taken.
     pub consumer: Member,
@@ -326,6 +329,22 @@ impl Item {
 }
 
 impl Queue {
+    /// The items that its problems name, each with the type of one such problem.
+    pub fn suspect_items(&self) -> BTreeMap<&ZnodePath, FindingCode> {
+        use FindingCode::{ConsumerDisconnected, PoisonLoop, StuckHead, TakenLong};
+
+        // A later type replaces an earlier one.
+        [StuckHead, ConsumerDisconnected, PoisonLoop, TakenLong]
+            .into_iter()
+            .flat_map(|code| {
+                self.findings
+                    .iter()
+                    .filter(move |finding| finding.code() == code)
+            })
+            .filter_map(|finding| Some((finding.members.first()?, finding.code())))
+            .collect()
+    }
+
     /// A line below its state, such as `Empty in about 4 minutes`.
     pub fn state_detail(&self) -> Option<String> {
         Some(match (self.empty_in_minutes, self.batch_interval_ms) {

@@ -110,19 +110,12 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("Release it without questions", "zooscope release /app/locks/billing --reason 'The worker hangs' --confirm billing"),
     ]),
     ("requeue", &[
-        ("Show the first item and the plan", "zooscope requeue /jobs/mail --dry-run"),
-        ("Move it to the end", "zooscope requeue /jobs/mail --reason 'The first item blocks the others'"),
-    ]),
-    ("return", &[
-        ("The item of a disconnected consumer", "zooscope return /jobs/mail/queue-0000000007"),
-        ("Show the risks if its consumer hangs", "zooscope return /jobs/mail/queue-0000000007 --force --dry-run"),
+        ("Show the plan for a stuck item", "zooscope requeue /jobs/mail --force --dry-run"),
+        ("Move one item to the end", "zooscope requeue /jobs/mail/queue-0000000007 --to end"),
     ]),
     ("dead-letter", &[
-        ("Show the first item and the plan", "zooscope dead-letter /jobs/mail --dry-run"),
+        ("Show the plan for a poison item", "zooscope dead-letter /jobs/mail --dry-run"),
         ("Move one item", "zooscope dead-letter /jobs/mail/queue-0000000007 --reason 'Bad address'"),
-    ]),
-    ("put-back", &[
-        ("The first dead letter", "zooscope put-back /jobs/mail-dead-letter --reason 'The bug is fixed'"),
     ]),
     ("undo", &[
         ("An action, by the audit entry that its command printed", "zooscope undo AUDIT_ID"),

@@ -68,6 +68,7 @@ impl Request for QueueItemsRequest {
 impl Redact for QueueBody {
     fn redact(&mut self, reader: &dyn Reader) {
         self.queue.redact(reader);
+        self.claims.redact(reader);
         self.detection_reason.redact(reader);
     }
 }

@@ -33,7 +33,7 @@ impl Wording for Effect {
             Self::ItemGivenBack => "The item becomes available at its current position.".into(),
             Self::DataAndAclKept { size } => format!("Its data ({}) and its ACL stay the same.", bytes(*size)),
             Self::ItemDeadLettered { dead_letter } => item_dead_lettered(dead_letter),
-            Self::OriginStored => "Its original path, your name, your reason and the time are stored with it. You can replay it later.".into(),
+            Self::OriginStored => "Its original path, your name, your reason and the time are stored with it. You can requeue it later.".into(),
             Self::ItemAdded { size, framed: false } => format!("Adds an item of {}.", bytes(*size)),
             Self::ItemAdded { size, framed: true } => format!("Adds an item of {}, including Curator's framing.", bytes(*size)),
             Self::AclOfDirectory { directory } => format!("It gets the ACL of `{}`.", directory.text()),
@@ -77,7 +77,7 @@ impl Wording for Effect {
             Self::ItemsGivenBack { position: ReturnPosition::Tail } => "The items become available again at the tail of the queue. \
                  A priority or a due time is kept, and still decides the position.".into(),
             Self::ItemsDeadLettered => "The items move to the dead-letter queue, with their origin, your name and your reason. You can \
-                 replay them later.".into(),
+                 requeue them later.".into(),
             Self::ItemsReplayed => "The items return to the tail of their original queue, and consumers process them again. \
                  A priority or a due time is kept, and still decides the position.".into(),
             Self::ItemsDeleted => "The items are deleted, and no consumer takes them.".into(),

@@ -6,7 +6,7 @@ reasons! {
     #[code(DeadLetterRefusalKind)]
     /// Why an item cannot become a dead letter, or cannot return to its queue.
     pub enum DeadLetterRefusal {
-        #[refusal(NotAllowed, "this item is already a dead letter. Put it back in its queue, or delete it")]
+        #[refusal(NotAllowed, "this item is already a dead letter. Requeue it, or delete it")]
         IsDeadLetter,
 
         #[refusal(Exists, "`{path}` already exists; delete it if you do not need it")]

@@ -43,7 +43,7 @@ reasons! {
 
         #[refusal(
             NotAllowed,
-            "there is nothing to return, because the console knows of no claims in this queue. If a consumer has deleted an item without \
+            "no item is taken, because the console knows of no claims in this queue. If a consumer has deleted an item without \
              processing it, add the item again"
         )]
         QueueWithoutClaims,
@@ -54,7 +54,7 @@ reasons! {
         #[refusal(
             ConsumerAlive,
             "the console cannot tell whether a consumer is still processing the item, because its claim has no known owner. Find out who \
-             created the claim, or force the return if it is safe to process the item twice"
+             created the claim, or use force if it is safe to process the item twice"
         )]
         ConsumerUnknown,
 
@@ -125,7 +125,7 @@ fn item_taken(claim: &FactPath, session: Option<SessionId>) -> String {
     let consumer = session.map_or_else(|| "a consumer".to_owned(), |id| format!("session {id}"));
     format!(
         "{consumer} has taken the item (`{}`). If you moved it now, it would be processed twice. Wait until the consumer has \
-         finished, or stop it; the item becomes available when its session ends",
+         finished, stop it, or first requeue the item by force",
         claim.text()
     )
 }
@@ -138,7 +138,7 @@ fn consumer_alive(session: SessionId, is_certain: bool) -> String {
     };
 
     format!(
-        "session {session} has taken the item{connection}. If you returned the item now, it would be processed twice. Stop that \
-         consumer, or wait until its session ends. Force the return only if it is safe to process the item twice"
+        "session {session} has taken the item{connection}. If you requeued the item now, it would be processed twice. Stop that \
+         consumer, or wait until its session ends. Use force only if it is safe to process the item twice"
     )
 }

@@ -1,0 +1,168 @@
+//! `requeue` and `dead-letter`. The path of a queue means the one item that its problems name.
+
+use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace};
+use zooscope_protocol::api::QueueBody;
+use zooscope_protocol::escape::quote_for_shell;
+use zooscope_protocol::finding::FixKind;
+use zooscope_protocol::request::{ProblemsRequest, QueueItemsRequest, QueueRequest};
+use zooscope_protocol::{Action, FindingCode, QueueKind, RefusalCode, Target, ZnodePath};
+
+use super::actions::{ActionFlags, connect_for_action, execute_action, read_live_node, target_of};
+use super::client::Client;
+use super::terminal::note_unwrapped;
+use super::{Failure, one_line};
+
+const MAX_CANDIDATES: u32 = 10;
+
+pub(super) async fn requeue(
+    path: &ZnodePath,
+    to: Option<RequeuePlace>,
+    force: bool,
+    flags: &ActionFlags,
+) -> Result<(), Failure> {
+    let command = |item: &str, needs_force: bool| {
+        let place = to.map(|place| format!(" --to {place}")).unwrap_or_default();
+        let force = if force || needs_force { " --force" } else { "" };
+        format!("requeue {item}{place}{force}")
+    };
+
+    let client = connect_for_action(flags, None).await?;
+    let (target, queue) = find_item(&client, path, flags, command).await?;
+    let state = match queue {
+        Some(body) if body.queue.kind == QueueKind::DeadLetter => ItemState::Dead,
+        Some(body) if is_taken(&body, &target.path) => ItemState::Taken { force },
+        _ => ItemState::Waiting,
+    };
+
+    let action = state.requeue(target, to.unwrap_or(state.default_place()));
+    let action = action.ok_or_else(|| {
+        Failure::usage(match state {
+            ItemState::Waiting => {
+                "--to: no consumer has this item, so it is in its old place already (not_taken)"
+            }
+            ItemState::Taken { .. } => {
+                "--to: a consumer has this item, so its places are old and end (taken)"
+            }
+            ItemState::Dead => "--to: a dead letter can only go to the end (not_allowed)",
+        })
+    })?;
+
+    execute_action(&client, action, flags)
+        .await
+        .map_err(|mut failure| {
+            if failure.refusal == Some(RefusalCode::ConsumerAlive) {
+                failure.message += "; to see that plan, add --force";
+            }
+            failure
+        })
+}
+
+pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result<(), Failure> {
+    let client = connect_for_action(flags, None).await?;
+    let (target, _) = find_item(&client, path, flags, |item, _| {
+        format!("dead-letter {item}")
+    })
+    .await?;
+
+    execute_action(
+        &client,
+        Action::DeadLetter(DeadLetter { target, to: None }),
+        flags,
+    )
+    .await
+}
+
+/// Not a poison item: its action waits until it is free.
+fn is_taken(body: &QueueBody, item: &ZnodePath) -> bool {
+    body.queue.suspect_items().get(item) != Some(&FindingCode::PoisonLoop)
+        && body
+            .claims
+            .iter()
+            .any(|claim| claim.item_name == item.name())
+}
+
+/// The item with its queue, if it has one. `command` gets the quoted path of a candidate, and whether a connected consumer has it.
+async fn find_item(
+    client: &Client,
+    path: &ZnodePath,
+    flags: &ActionFlags,
+    command: impl Fn(&str, bool) -> String,
+) -> Result<(Target, Option<QueueBody>), Failure> {
+    let node = read_live_node(client, path).await?;
+    let owner = node.part_of.as_ref().filter(|_| node.recipe.is_none());
+    let request = QueueRequest {
+        path: owner.map_or(path, |owner| &owner.path).clone(),
+        at: None,
+    };
+
+    let body = match client.read(&request).await {
+        Ok(body) if body.queue.path == *path => body,
+        Err(failure) if failure.refusal != Some(RefusalCode::NoQueue) => return Err(failure),
+        other => return Ok((target_of(&node), other.ok())),
+    };
+
+    let suspects = Vec::from_iter(body.queue.suspect_items());
+    if let [(item, code)] = suspects[..] {
+        let target = match poison_target(client, path).await? {
+            Some(target) if code == FindingCode::PoisonLoop => target,
+            _ => target_of(&read_live_node(client, item).await?),
+        };
+        return Ok((target, Some(body)));
+    }
+
+    let (reason, candidates) = match suspects.len() {
+        0 => (
+            "no problem names an item of this queue",
+            first_items(client, path).await?,
+        ),
+        _ => (
+            "problems name several items of this queue",
+            suspects.iter().map(|(item, _)| (*item).clone()).collect(),
+        ),
+    };
+    if candidates.is_empty() {
+        return Err(Failure::runtime("the queue is empty (not_item)"));
+    }
+
+    for item in candidates {
+        let arguments = command(
+            &quote_for_shell(item.as_str()),
+            is_taken(&body, &item)
+                && !suspects.contains(&(&item, FindingCode::ConsumerDisconnected)),
+        );
+        note_unwrapped(&one_line(&format!(
+            "zooscope {arguments}{}",
+            flags.connection.repeated()
+        )));
+    }
+    Err(Failure::usage(format!(
+        "{reason}; choose one, for example with a command above (not_item)"
+    )))
+}
+
+/// A poison item may have no znode at the moment. The fix of its problem has the last one, from which the plan follows it.
+async fn poison_target(client: &Client, queue: &ZnodePath) -> Result<Option<Target>, Failure> {
+    let request = ProblemsRequest {
+        open: Some(true),
+        code: Some(FindingCode::PoisonLoop),
+        path: Some(queue.clone()),
+        ..ProblemsRequest::default()
+    };
+
+    let problems = client.read(&request).await?.items.into_iter();
+    Ok(problems
+        .filter_map(|problem| problem.fix)
+        .find(|fix| fix.path == *queue && fix.kind == FixKind::DeadLetter)
+        .and_then(|fix| fix.target))
+}
+
+async fn first_items(client: &Client, queue: &ZnodePath) -> Result<Vec<ZnodePath>, Failure> {
+    let request = QueueItemsRequest {
+        path: queue.clone(),
+        after: None,
+        limit: Some(MAX_CANDIDATES),
+        at: None,
+    };
+    let items = client.read(&request).await?.items;
+    Ok(items.into_iter().map(|item| item.path).collect())
+}
