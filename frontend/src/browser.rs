@@ -1,6 +1,7 @@
 //! Helpers for the focus, events and timers.
 
 use std::time::Duration;
+use zooscope_protocol::Timestamp;
 
 use leptos::html::{Div, ElementType};
 use leptos::prelude::*;
@@ -159,4 +160,13 @@ pub(crate) fn throttled(run: impl Fn() + Copy + 'static) -> impl Fn() + Copy {
 
 pub(crate) fn storage() -> Option<web_sys::Storage> {
     window().local_storage().ok().flatten()
+}
+
+/// Reads the value of a `datetime-local` field.
+pub(crate) fn parse_local_time(text: &str) -> Option<Timestamp> {
+    if text.is_empty() {
+        return None;
+    }
+    let millis = js_sys::Date::new(&text.into()).get_time();
+    millis.is_finite().then_some(Timestamp(millis as i64))
 }

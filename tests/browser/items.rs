@@ -12,6 +12,7 @@ use crate::helpers::{
     row_paths, row_selector, wait_for_focus, wait_for_rows,
 };
 
+const PLACES: &str = "[data-testid=plan-places] [type=radio]";
 const QUEUE: &str = "/items/mail";
 const ITEMS: &str = "/items/mail/entries";
 
@@ -53,11 +54,22 @@ async fn item_is_added_moved_deleted_and_restored() {
     wait_for_rows(&browser, "item", &names).await;
 
     click_in_row(&browser, "item", &names[2], "item-menu-button").await;
-    browser.find("[data-testid=item-head]").await;
+    browser.find("[data-testid=item-requeue]").await;
     assert_eq!(browser.script(MENU_IS_AT_ITS_BUTTON).await, true);
-    assert_eq!(browser.count("[data-testid=item-now]").await, 0);
     check_appearance(&browser, "item-menu").await;
-    browser.click("item-head").await;
+    browser.click("item-requeue").await;
+    browser
+        .wait_for_attributes(
+            PLACES,
+            "data-testid",
+            &["place-end", "place-front", "place-priority"],
+        )
+        .await;
+    browser.click("place-priority").await;
+    browser.wait_until_enabled(EXECUTE, false).await;
+    browser.click("place-front").await;
+    browser.wait_until_enabled(EXECUTE, true).await;
+    check_appearance(&browser, "requeue").await;
     confirm_plan(&browser, "urgent", "").await;
 
     let head = browser
@@ -103,7 +115,7 @@ const LOCKING_QUEUE: &str = "/requeue/mail";
 const ENTRIES: &str = "/requeue/mail/entries";
 
 #[tokio::test]
-async fn item_is_requeued_unless_taken() {
+async fn item_is_requeued_as_it_was_reviewed() {
     let fixture = FIXTURE.get().await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -176,12 +188,17 @@ async fn item_is_requeued_unless_taken() {
     let expected = [items[1].as_str(), &items[2], &items[3], &tail];
     wait_for_rows(&browser, "item", &expected).await;
 
-    assert_taken_item_stays(&browser, &kazoo, &consumer, &expected).await;
-    return_by_force(&browser, &observer, expected[1]).await;
+    assert_change_needs_review(&browser, &kazoo, &consumer, &expected).await;
+    requeue_by_force(&browser, &observer, expected[1]).await;
     browser.close().await;
 }
 
-async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str, items: &[&str]) {
+async fn assert_change_needs_review(
+    browser: &Browser,
+    kazoo: &Peer,
+    consumer: &str,
+    items: &[&str],
+) {
     let first = row_selector("item", items[0]);
     let button = format!("{first} [data-testid=requeue-button]");
     browser.click_selector(&button).await;
@@ -195,37 +212,27 @@ async fn assert_taken_item_stays(browser: &Browser, kazoo: &Peer, consumer: &str
             text.contains("consumer") || text.contains(consumer)
         })
         .await;
+    assert_eq!(browser.count(EXECUTE).await, 0);
+
+    browser.click("plan-look-again").await;
+    browser
+        .wait_for_attributes(PLACES, "data-testid", &["place-old", "place-end"])
+        .await;
+    browser
+        .wait_for_text("[data-testid=plan-risk]", "processed twice")
+        .await;
     assert!(!browser.is_enabled(EXECUTE).await);
 
-    close_plan(browser).await;
-
-    browser
-        .find(&format!("{first} a[href*='{consumer}']"))
-        .await;
-    browser.wait_until_enabled(&button, false).await;
-    browser
-        .wait_for_attribute(
-            &format!("{first} .action"),
-            "title",
-            "A consumer is processing this item.",
-        )
-        .await;
-
-    let next = format!(
-        "{} [data-testid=requeue-button]",
-        row_selector("item", items[1])
-    );
-    assert!(
-        browser.is_enabled(&next).await,
-        "the next item can be moved"
-    );
-
     assert!(kazoo.finish("mail").await);
+    browser.wait_for_text(CHANGED, "has left the queue").await;
+    assert_eq!(browser.count(EXECUTE).await, 0);
+
+    close_plan(browser).await;
     wait_for_rows(browser, "item", &items[1..]).await;
 }
 
-/// The dialog names the item and its consumer, and asks for the name of the queue.
-async fn return_by_force(browser: &Browser, consumer: &Client, item: &str) {
+/// The dialog names the consumer, and asks for the name of the queue.
+async fn requeue_by_force(browser: &Browser, consumer: &Client, item: &str) {
     let claim = format!("{LOCKING_QUEUE}/taken/{item}");
     consumer
         .create(&claim, b"mailer-07", &zookeeper::EPHEMERAL)
@@ -235,15 +242,9 @@ async fn return_by_force(browser: &Browser, consumer: &Client, item: &str) {
         .wait_for_text(&row_selector("item", item), "mailer-")
         .await;
 
-    click_in_row(browser, "item", item, "item-menu-button").await;
-    browser.click("item-give_back").await;
+    click_in_row(browser, "item", item, "requeue-button").await;
     browser
-        .wait_for_text("[data-testid=plan-refused]", item)
-        .await;
-    browser.click("plan-force").await;
-
-    browser
-        .wait_for_texts("[data-testid=plan-course]", &[item, "mailer-07"])
+        .wait_for_texts("[data-testid=plan-course]", &["mailer-07 has had it"])
         .await;
     browser
         .wait_for_exact_text("dialog .expected", "mail")

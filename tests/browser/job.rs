@@ -122,7 +122,7 @@ async fn replay_all_letters(browser: &Browser) {
     browser.click("plan-execute").await;
     wait_until_job_done(browser).await;
     browser
-        .wait_for_text(NEWEST_TOAST, "Put back 3 items")
+        .wait_for_text(NEWEST_TOAST, "Requeued 3 items")
         .await;
 }
 

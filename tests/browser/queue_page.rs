@@ -91,7 +91,7 @@ async fn item_is_followed_until_it_has_left() {
     let story = [
         "Added as …00000",
         "Taken by ann",
-        &format!("Returned by {}", harness::account()),
+        &format!("Requeued by {}", harness::account()),
         "Taken by bob",
         "Left after 1 return",
     ];

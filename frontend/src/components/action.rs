@@ -1,7 +1,7 @@
 //! Buttons that open the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExpectedZnode, SessionTarget};
+use zooscope_protocol::action::{ExpectedZnode, ItemState, SessionTarget};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::problem::{Fix, ProblemRow};
@@ -10,8 +10,7 @@ use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
-    Action, Confidence, Item, Lock, Member, MemberState, Permission, SessionId, Target, View,
-    ZnodePath,
+    Action, Item, Lock, Member, MemberState, Permission, SessionId, Target, View, ZnodePath,
 };
 
 use crate::components::{CopyButton, dynamic};
@@ -49,18 +48,11 @@ const RELEASE_LOCK: ActionButton = ActionButton {
     permission: Permission::Release,
     shortcut: MAIN_ACTION,
 };
-pub(crate) const REQUEUE: ActionButton = ActionButton {
+const REQUEUE: ActionButton = ActionButton {
     label: "Requeue…",
     working: "Requeueing…",
     testid: "requeue-button",
     permission: Permission::Requeue,
-    shortcut: MAIN_ACTION,
-};
-pub(crate) const REPLAY: ActionButton = ActionButton {
-    label: "Put back…",
-    working: "Putting back…",
-    testid: "replay-button",
-    permission: Permission::Replay,
     shortcut: MAIN_ACTION,
 };
 const REVOKE: ActionButton = ActionButton {
@@ -96,15 +88,10 @@ pub(crate) const DEAD_LETTER: ActionButton = ActionButton {
     shortcut: None,
 };
 const GIVE_BACK: ActionButton = ActionButton {
-    label: "Return to the queue…",
-    working: "Returning…",
     testid: "give-back-button",
     permission: Permission::GiveBack,
     shortcut: None,
-};
-const GIVE_BACK_BY_FORCE: ActionButton = ActionButton {
-    label: "Take back…",
-    ..GIVE_BACK
+    ..REQUEUE
 };
 const EVICT: ActionButton = ActionButton {
     label: "Release all locks…",
@@ -262,18 +249,31 @@ pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
     release_member(RELEASE_LOCK, lock, holder)
 }
 
+/// The button that requeues an item in this state.
+pub(crate) fn requeue_button(state: ItemState) -> ActionButton {
+    ActionButton {
+        permission: requeue_permission(state),
+        ..REQUEUE
+    }
+}
+
+pub(crate) fn requeue_permission(state: ItemState) -> Permission {
+    match state {
+        ItemState::Waiting => Permission::Requeue,
+        ItemState::Taken { .. } => Permission::GiveBack,
+        ItemState::Dead => Permission::Replay,
+    }
+}
+
 pub(crate) fn item_button(
     button: ActionButton,
     queue: ZnodePath,
     queue_disabled_reason: Memo<Option<String>>,
     item: Memo<Option<Item>>,
-    action: fn(Target) -> Action,
+    action: impl Fn(Target) -> Option<Action> + 'static,
 ) -> AnyView {
     let disabled_reason = move || {
-        let item_reason = match item.read().as_ref() {
-            None => Some(text::ITEM_GONE),
-            Some(item) => item.taken_by.is_some().then_some(text::ITEM_TAKEN),
-        };
+        let item_reason = item.read().is_none().then_some(text::ITEM_GONE);
         queue_disabled_reason
             .get()
             .or(item_reason.map(str::to_owned))
@@ -283,8 +283,10 @@ pub(crate) fn item_button(
     let target = move || item.read().as_ref().map(|item| item.path.clone());
 
     let review = move |reviews: Reviews| {
-        if let Some(seen) = item.get_untracked().as_ref().map(expected_item) {
-            reviews.start(queue.clone(), action(seen.target()), Some(seen));
+        if let Some(seen) = item.get_untracked().as_ref().map(expected_item)
+            && let Some(action) = action(seen.target())
+        {
+            reviews.start(queue.clone(), action, Some(seen));
         }
     };
 
@@ -382,7 +384,6 @@ pub(crate) fn fix_button(fix: &Fix, problem: Memo<Option<ProblemRow>>) -> Option
         FixKind::Release => FIX_BY_RELEASE,
         FixKind::Fix => FIX,
         FixKind::DeadLetter => DEAD_LETTER,
-        FixKind::GiveBack if fix.force => GIVE_BACK_BY_FORCE,
         FixKind::GiveBack => GIVE_BACK,
         FixKind::Dismiss => return None,
     };

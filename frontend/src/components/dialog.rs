@@ -284,11 +284,7 @@ pub(crate) fn dialog_section(title: &'static str, content: impl IntoView + 'stat
 }
 
 /// A dialog about a `path` also names its cluster and environment.
-pub(crate) fn dialog_head(
-    title: &'static str,
-    path: Option<&str>,
-    close: impl Fn() + 'static,
-) -> AnyView {
+pub(crate) fn dialog_head(title: &str, path: Option<&str>, close: impl Fn() + 'static) -> AnyView {
     let subject = path.map(|path| view! { <span class="mono">{path_text(path)}</span> });
     let cluster = path.map(|_| {
         let name = untrack(|| expect_context::<Router>().cluster());
@@ -297,7 +293,7 @@ pub(crate) fn dialog_head(
 
     view! {
         <div class="sheet-head">
-            <div><h2><span>{title}</span> {subject}</h2> {cluster}</div>
+            <div><h2><span>{title.to_owned()}</span> {subject}</h2> {cluster}</div>
             {icon_button("Close", Icon::CLOSE, None, close)}
         </div>
     }

@@ -10,6 +10,7 @@ mod input_dialog;
 mod job;
 mod options;
 mod plan_view;
+mod requeue;
 mod target;
 
 use leptos::prelude::*;
@@ -26,7 +27,7 @@ use crate::components::{
     DialogKind, button, dialog_head, dynamic, form_footer, level_class, level_mark, modal, prose,
     skeleton, step_up_form, when,
 };
-use crate::format::{Level, visible_name};
+use crate::format::Level;
 use crate::memo::memo;
 use crate::state::{JobReview, JobSource, Review, Reviews, Stage, request_plan};
 use crate::{api, text};
@@ -67,7 +68,7 @@ struct Content {
     plan: Box<dyn Fn() -> AnyView + Send>,
     /// Empty until the plan was executed.
     result: AnyView,
-    /// The review that replaces this one if its plan was refused or its target is gone.
+    /// The review that replaces this one if its target is gone.
     replacement: Callback<(), Option<Review>>,
 }
 
@@ -81,6 +82,12 @@ pub(crate) fn review_dialog(review: Review) -> AnyView {
     let stage = dialog.stage;
     if matches!(*stage.read_untracked(), Stage::Planning) {
         dialog.start();
+    }
+
+    if let Review::Action(review) = &review
+        && let Some(start) = review.action.as_requeue()
+    {
+        return requeue::requeue_dialog(dialog, review.clone(), start);
     }
 
     let action_kind = review.kind().to_string();
@@ -268,26 +275,14 @@ fn stage_banner(dialog: Dialog, replacement: Callback<(), Option<Review>>) -> Op
                 return Some(banner);
             }
 
-            let can_force = error.code() == Some(RefusalCode::ConsumerAlive);
-            let force = can_force.then(|| button("plan-force", "Take back…", replace));
-            let buttons = view! { {again("Review again")} {force} }.into_any();
-
-            let title = match dialog.review.get_value() {
-                Review::Action(review) if can_force => {
-                    let item = visible_name(review.target_path().name());
-                    format!("The consumer may still be working on {item}")
-                }
-                _ => "This is not possible".to_owned(),
-            };
-
             problem_banner(
                 Level::Warn,
                 "plan-refused",
                 BannerText {
-                    title: &title,
+                    title: "This is not possible",
                     body: &error.message(),
                 },
-                buttons,
+                again("Review again"),
             )
         }
         Stage::NotExecuted(_, error) => {

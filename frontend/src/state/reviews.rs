@@ -167,7 +167,6 @@ impl Review {
 
     pub(crate) fn title(&self) -> &'static str {
         match self {
-            Self::Action(_) if self.is_forced_return() => "Take the item back from its consumer in",
             Self::Action(review) => text::review_title(review.action.kind()),
             Self::Job(review) => match &review.source {
                 JobSource::New(request) => text::job_action_title(&request.action),
@@ -366,11 +365,14 @@ impl Stage {
 }
 
 pub(crate) async fn request_plan(stage: RwSignal<Stage>, review: StoredValue<Review>) {
-    let Some(review) = review.try_get_value() else {
+    let Some(requested) = review.try_get_value() else {
         return;
     };
 
-    let response = review.load_plan(PlanOptions::default()).await;
+    let response = requested.clone().load_plan(PlanOptions::default()).await;
+    if review.try_get_value() != Some(requested) {
+        return;
+    }
 
     // The dialog may be closed or in another stage now.
     let next = stage.try_with_untracked(|stage| {
@@ -527,6 +529,7 @@ impl Reviews {
             let seen = expected_node(&letter);
             self.undo(Review::Action(ActionReview {
                 action: Action::Replay(seen.target()),
+                scope: letter.path.parent().unwrap_or_default(),
                 seen: Some(seen),
                 ..done
             }));

@@ -13,14 +13,12 @@ use crate::text::{many, plain, split_first_sentence};
 /// The path or the session follows it.
 pub fn review_title(kind: ActionKind) -> &'static str {
     match kind {
-        ActionKind::Requeue => "Requeue an item in",
+        ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeue an item in",
         ActionKind::Release => "Release",
         ActionKind::Revoke => "Ask the holder to release",
         ActionKind::Evict => "Release all locks of",
         ActionKind::Fix => "Fix",
-        ActionKind::GiveBack => "Return an item to",
         ActionKind::DeadLetter => "Move item to the dead-letter queue of",
-        ActionKind::Replay => "Put back an item from",
         ActionKind::Delete => "Delete",
         ActionKind::DeleteTree => "Delete subtree",
         ActionKind::Create => "Create",
@@ -38,14 +36,12 @@ pub fn review_title(kind: ActionKind) -> &'static str {
 /// The label of the button that executes the plan.
 pub fn execute_button(kind: ActionKind) -> &'static str {
     match kind {
-        ActionKind::Requeue => "Requeue item",
+        ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeue",
         ActionKind::Release => "Release by force",
         ActionKind::Revoke => "Ask holder",
         ActionKind::Evict => "Release all",
         ActionKind::Fix => "Delete znode",
-        ActionKind::GiveBack => "Return item",
         ActionKind::DeadLetter => "Move to dead-letter queue",
-        ActionKind::Replay => "Put item back",
         ActionKind::Delete => "Delete",
         ActionKind::DeleteTree => "Delete subtree",
         ActionKind::Create => "Create znode",
@@ -62,14 +58,12 @@ pub fn execute_button(kind: ActionKind) -> &'static str {
 
 pub fn result_message(kind: ActionKind, path: &str) -> String {
     let template = match kind {
-        ActionKind::Requeue => "Requeued {}",
+        ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeued {}",
         ActionKind::Release => "Released {}",
         ActionKind::Revoke => "Asked the holder to release {}",
         ActionKind::Evict => "Released all locks of {}",
         ActionKind::Fix => "Deleted {}",
-        ActionKind::GiveBack => "Returned {}",
         ActionKind::DeadLetter => "Moved {} to the dead-letter queue",
-        ActionKind::Replay => "Put back {}",
         ActionKind::Delete => "Deleted {}",
         ActionKind::DeleteTree => "Deleted {} and everything below it",
         ActionKind::Create => "Created {}",
@@ -113,10 +107,9 @@ pub fn job_result(kind: ActionKind, count: u32, scope: &str) -> String {
     let znodes = many(count.into(), "znode", "znodes");
 
     match kind {
-        ActionKind::Requeue => format!("Requeued {items} in {scope}"),
-        ActionKind::GiveBack => format!("Returned {items} to {scope}"),
+        ActionKind::Requeue | ActionKind::GiveBack => format!("Requeued {items} in {scope}"),
         ActionKind::DeadLetter => format!("Moved {items} of {scope} to the dead-letter queue"),
-        ActionKind::Replay => format!("Put back {items} from {scope}"),
+        ActionKind::Replay => format!("Requeued {items} from {scope}"),
         ActionKind::Delete | ActionKind::DeleteTree => format!("Deleted {znodes} in {scope}"),
         ActionKind::SetAcl => format!("Replaced the ACL of {znodes} in {scope}"),
         ActionKind::Restore => format!("Restored {znodes} in {scope}"),
@@ -183,9 +176,9 @@ pub fn request_title(kind: ActionKind) -> &'static str {
         ActionKind::Revoke => "Ask a holder to release its lock",
         ActionKind::Evict => "Release all locks of a session",
         ActionKind::Fix => "Fix a lock",
-        ActionKind::GiveBack => "Return an item",
+        ActionKind::GiveBack => "Requeue a taken item",
         ActionKind::DeadLetter => "Move an item to the dead-letter queue",
-        ActionKind::Replay => "Put an item back",
+        ActionKind::Replay => "Requeue a dead letter",
         ActionKind::Delete => "Delete a znode",
         ActionKind::DeleteTree => "Delete a subtree",
         ActionKind::Create => "Create a znode",
@@ -336,7 +329,7 @@ pub fn znode_and_below(below: u64) -> String {
 }
 
 // Dead letters.
-pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are put back or deleted.";
+pub const NO_DEAD_LETTERS_BODY: &str = "Dead letters stay here until they are requeued or deleted.";
 
 // Jobs.
 pub const JOB_UNKNOWN: &str = "The console no longer tracks this job. It may have restarted. See the audit log for the results.";
@@ -358,7 +351,7 @@ pub fn job_action_title(action: &JobAction) -> &'static str {
         JobAction::GiveBack {
             to: ReturnPosition::Tail,
             ..
-        } => "Return items to the end of",
+        } => "Requeue taken items at the end of",
         other => job_title(other.kind()),
     }
 }
@@ -367,9 +360,9 @@ pub fn job_action_title(action: &JobAction) -> &'static str {
 pub fn job_title(kind: ActionKind) -> &'static str {
     match kind {
         ActionKind::Requeue => "Requeue items in",
-        ActionKind::GiveBack => "Return items to",
+        ActionKind::GiveBack => "Requeue taken items in",
         ActionKind::DeadLetter => "Move items to the dead-letter queue of",
-        ActionKind::Replay => "Put back items from",
+        ActionKind::Replay => "Requeue the dead letters of",
         ActionKind::Delete => "Delete znodes in",
         ActionKind::SetAcl => "Replace the ACLs in",
         ActionKind::Restore => "Restore znodes in",
@@ -392,9 +385,9 @@ pub fn job_button(action: &JobAction, count: u32) -> String {
     let items = many(u64::from(count), "item", "items");
     match action {
         JobAction::Requeue { .. } => format!("Requeue {items}"),
-        JobAction::GiveBack { .. } => format!("Return {items}"),
+        JobAction::GiveBack { .. } => format!("Requeue {items}"),
         JobAction::DeadLetter {} => format!("Move {items} to dead-letter queue"),
-        JobAction::Replay {} => format!("Put {items} back"),
+        JobAction::Replay {} => format!("Requeue {items}"),
         JobAction::Delete {} => format!("Delete {}", many(count.into(), "znode", "znodes")),
         JobAction::SetAcl { .. } => format!("Replace {}", many(count.into(), "ACL", "ACLs")),
         JobAction::Restore {} | JobAction::Import {} | JobAction::Copy {} | JobAction::Move {} => {
@@ -457,9 +450,9 @@ pub fn audit_kind(kind: AuditKind) -> &'static str {
         AuditKind::Evict => "Evict",
         AuditKind::Fix => "Fix",
         AuditKind::Requeue => "Requeue",
-        AuditKind::GiveBack => "Return item",
+        AuditKind::GiveBack => "Requeue taken item",
         AuditKind::DeadLetter => "Dead-letter",
-        AuditKind::Replay => "Replay",
+        AuditKind::Replay => "Requeue dead letter",
         AuditKind::Delete => "Delete",
         AuditKind::DeleteTree => "Delete subtree",
         AuditKind::Create => "Create",

@@ -100,10 +100,8 @@ impl ItemStep {
 
 fn item_action(action: &ItemAction) -> String {
     let verb = match action.kind {
-        ActionKind::GiveBack => "Returned",
-        ActionKind::Requeue => "Requeued",
+        ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeued",
         ActionKind::DeadLetter => "Moved to the dead letters",
-        ActionKind::Replay => "Put back",
         ActionKind::Delete => "Deleted",
         _ => "Removed",
     };

@@ -1,7 +1,7 @@
 //! A single action in the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{ExecutionResult, GiveBack};
+use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::{Action, Outcome};
 
@@ -56,10 +56,9 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     Content {
         plan: Box::new(plan),
         result: view! { {dynamic(result)} {job.result} }.into_any(),
-        replacement: Callback::new(move |()| match *dialog.stage.read_untracked() {
-            // The new holder needs a new review.
-            Stage::Gone(_) => successor(target, review.get_value()).map(Review::Action),
-            _ => alternative(review.get_value()),
+        // The new holder needs a new review.
+        replacement: Callback::new(move |()| {
+            successor(target, review.get_value()).map(Review::Action)
         }),
     }
 }
@@ -111,22 +110,8 @@ fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHand
     .into_any()
 }
 
-/// The review that achieves the goal of a refused action in another way.
-fn alternative(review: ActionReview) -> Option<Review> {
-    match review.action {
-        Action::GiveBack(action) => {
-            let action = Action::GiveBack(GiveBack {
-                force: true,
-                ..action
-            });
-            Some(Review::Action(ActionReview { action, ..review }))
-        }
-        _ => None,
-    }
-}
-
 /// `done` is the plan, if it was executed in part.
-fn result_view(
+pub(super) fn result_view(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
     result: &ExecutionResult,

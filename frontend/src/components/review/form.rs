@@ -22,11 +22,17 @@ pub(super) struct ConfirmFields {
     pub(super) reason: RwSignal<String>,
     pub(super) ticket: RwSignal<String>,
     pub(super) confirmation: RwSignal<String>,
+    /// Whether the chosen place of a requeue has no valid value, so that the plan is that of another place.
+    pub(super) lacks_place: RwSignal<bool>,
 }
 
 impl ConfirmFields {
     /// Names the input that the plan still needs. Reactive.
     fn missing_input(self, plan: &OperationPlanBody) -> Option<String> {
+        if self.lacks_place.get() {
+            return Some("Enter a value for this place.".to_owned());
+        }
+
         let is_empty = self.reason.read().trim().is_empty();
         if is_empty && plan.requirements.reason {
             return Some("Enter a reason.".to_owned());
@@ -122,10 +128,6 @@ impl Dialog {
             return "Ask for approval".to_owned();
         }
 
-        if self.review.read_value().is_forced_return() {
-            return "Take back".to_owned();
-        }
-
         match self.shown_plan.read().as_ref().map(|body| &body.plan.work) {
             Some(Work::Transaction(work)) => text::execute_button(work.action.kind()).to_owned(),
             Some(Work::Job(work)) => text::job_button(&work.action, work.count),
@@ -195,15 +197,19 @@ fn execution_form(dialog: Dialog) -> AnyView {
     let confirmation = memo(move |_| dialog.shown_plan.read().as_ref()?.confirmation().cloned());
     let confirmation = move || Some(confirmation_field(dialog, confirmation.get()?));
 
-    let review = dialog.review.read_value();
-    let is_destructive = text::is_destructive(review.kind()) || review.is_forced_return();
+    // A requeue changes its action with the state of its item.
+    let is_destructive = move || {
+        dialog.stage.track();
+        let review = dialog.review.read_value();
+        text::is_destructive(review.kind()) || review.is_forced_return()
+    };
 
     let missing =
         view! { <span data-testid="plan-missing">{dynamic(move || disabled_reason.get())}</span> };
     let main = view! {
         <button
             type="submit"
-            class=if is_destructive { "button danger" } else { "button solid" }
+            class=move || if is_destructive() { "button danger" } else { "button solid" }
             data-testid="plan-execute"
             prop:disabled=move || disabled_reason.with(Option::is_some)
         >

@@ -11,7 +11,7 @@ use crate::components::{
     Dynamic, Icon, age, dialog_section, dynamic, excluded_znodes, icon, identity_table, level_mark,
     plan_changes, prose, risk_summary, sentences, steps_and_checks, warning_list, znode_table,
 };
-use crate::format::{Level, identity_name, short_session, visible_name};
+use crate::format::{Level, visible_name};
 use crate::memo::memo;
 use crate::state::{ActionReview, Stage};
 use crate::text;
@@ -20,7 +20,7 @@ use crate::text;
 pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let card = review.and_then(|review| {
         // The fix of a problem knows its item only from the plan.
-        let is_on_item = matches!(review.action, Action::GiveBack(_) | Action::DeadLetter(_));
+        let is_on_item = matches!(review.action, Action::DeadLetter(_));
         let planned = plan.work.identities.first().filter(|_| is_on_item);
         let seen = review.seen.as_ref().or(planned)?;
         let is_znode = matches!(review.action, Action::Fix(_)) || seen.path == review.scope;
@@ -32,7 +32,7 @@ pub(super) fn summary(review: Option<&ActionReview>, plan: &Plan) -> AnyView {
     let effects = effects.filter(|effect| !is_folded(effect.code()));
 
     view! {
-        <ul class="plan-summary" data-testid="plan-course">{card} {consumer_card(plan)} {effects.map(sentence).collect_view()}</ul>
+        <ul class="plan-summary" data-testid="plan-course">{card} {effects.map(sentence).collect_view()}</ul>
         {risk_summary(&plan.warnings, &plan.notes)}
         {plan_changes(plan, charset)}
         {excluded_znodes(&plan.excluded)}
@@ -97,31 +97,7 @@ fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
     .into_any()
 }
 
-/// `None` unless the plan takes an item from a known consumer.
-fn consumer_card(plan: &Plan) -> Option<AnyView> {
-    let (Action::GiveBack(_), [_, claim]) = (&plan.work.action, plan.work.identities.as_slice())
-    else {
-        return None;
-    };
-
-    let name =
-        identity_name(claim.identity.as_deref()).or_else(|| claim.session.map(short_session))?;
-    let taken = claim.created;
-    let taken = claim
-        .has_stat()
-        .then(|| view! { <span class="soft">"for " {age(taken)}</span> });
-
-    let card = view! {
-        <li class="plan-target" data-testid="plan-consumer">
-            <span class="quiet">"Taken by"</span>
-            <span class="strong">{name}</span>
-            {taken}
-        </li>
-    };
-    Some(card.into_any())
-}
-
-fn sentence(effect: &Statement<action::Effect>) -> AnyView {
+pub(super) fn sentence(effect: &Statement<action::Effect>) -> AnyView {
     view! { <li data-code=effect.code().to_string()>{prose(&effect.to_string())}</li> }.into_any()
 }
 

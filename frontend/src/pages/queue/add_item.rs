@@ -4,6 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{Due, Put};
 use zooscope_protocol::{Action, Bytes, Permission, QueueKind};
 
+use crate::browser::parse_local_time;
 use crate::components::{
     CodeEditor, EditorStatus, InputLabels, code_editor, dynamic, guarded_button, input_dialog,
     segmented_control,
@@ -11,7 +12,6 @@ use crate::components::{
 use crate::format::{Draft, Encoding, Language};
 use crate::memo::memo;
 use crate::pages::queue::context::QueueContext;
-use crate::pages::queue::menu::parse_local_time;
 use crate::state::Reviews;
 use crate::text;
 

@@ -3,9 +3,10 @@
 use std::collections::{BTreeMap, HashSet};
 
 use leptos::prelude::*;
+use zooscope_protocol::action::{Due, ItemState, RequeuePlace};
 use zooscope_protocol::view::QueueDetail;
 use zooscope_protocol::{
-    Confidence, FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath,
+    Action, Confidence, FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath,
 };
 
 use crate::components::protection_reason;
@@ -84,6 +85,26 @@ impl QueueContext {
         })
     }
 
+    /// `item` must be [actionable](Self::actionable_item).
+    pub(crate) fn item_state(self, item: Memo<Option<Item>>) -> Memo<ItemState> {
+        memo(
+            move |_| match item.read().as_ref().and_then(|item| item.taken_by) {
+                _ if self.is_dead_letter_queue() => ItemState::Dead,
+                Some(_) => ItemState::Taken { force: false },
+                None => ItemState::Waiting,
+            },
+        )
+    }
+
+    /// The action with which the dialog Requeue opens.
+    pub(crate) fn requeue(self, state: ItemState, target: Target) -> Option<Action> {
+        let place = match state {
+            ItemState::Waiting if untrack(|| self.supports_delays()) => RequeuePlace::Due(Due::Now),
+            _ => state.default_place(),
+        };
+        state.requeue(target, place)
+    }
+
     pub(crate) fn visible_items(self, keys: Memo<Vec<String>>) -> Vec<Item> {
         let names: HashSet<String> = keys.with(|keys| keys.iter().cloned().collect());
         let visible = |detail: &QueueDetail| {
@@ -105,14 +126,6 @@ impl QueueContext {
             .is_some_and(|queue| queue.kind == QueueKind::DeadLetter)
     }
 
-    /// Whether ZooKeeper shows which consumer has taken an item.
-    pub(crate) fn records_consumers(self) -> bool {
-        self.queue
-            .read()
-            .as_ref()
-            .is_some_and(|queue| queue.in_flight.is_some())
-    }
-
     pub(crate) fn supports_priorities(self) -> bool {
         let by_kind = |queue: &Queue| {
             queue.kind == QueueKind::Priority || queue.recipe.to_string().contains("kazoo")
@@ -121,17 +134,6 @@ impl QueueContext {
             |detail: &QueueDetail| detail.items.iter().any(|item| item.priority.is_some());
         self.queue.read().as_ref().is_some_and(by_kind)
             || self.sampled.inspect(by_items) == Some(true)
-    }
-
-    pub(crate) fn supports_move_to_front(self) -> bool {
-        let is_locking = |queue: &Queue| {
-            queue
-                .recipe
-                .0
-                .iter()
-                .any(|name| name == "kazoo.LockingQueue")
-        };
-        self.queue.read().as_ref().is_some_and(is_locking)
     }
 
     pub(crate) fn supports_delays(self) -> bool {

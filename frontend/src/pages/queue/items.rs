@@ -4,13 +4,13 @@ use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{Action, Finding, Item, Target, Timestamp};
+use zooscope_protocol::{Action, Finding, Item, Timestamp};
 
 use crate::browser::{closest_target, has_modifier};
 use crate::components::{
-    DEAD_LETTER, Icon, Lines, ListHandle, ListState, REPLAY, REQUEUE, absence_state, age,
-    countdown, duration, dynamic, empty_state, item_button, latest, level_mark, level_of,
-    live_data_text, loading_state, local_and_utc, name_text, no_matches, path_suffix, text_of,
+    DEAD_LETTER, Icon, Lines, ListHandle, ListState, absence_state, age, countdown, duration,
+    dynamic, empty_state, item_button, latest, level_mark, level_of, live_data_text, loading_state,
+    local_and_utc, name_text, no_matches, path_suffix, requeue_button, text_of,
 };
 use crate::format::{Level, escape_invisible, format_preview, format_size, or_unknown};
 use crate::memo::memo;
@@ -362,8 +362,8 @@ fn delay_chip(at: Timestamp) -> impl IntoView {
 }
 
 pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) -> impl IntoView {
-    let is_dead_letter_queue = memo(move |_| context.is_dead_letter_queue());
     let actionable = context.actionable_item(item);
+    let state = context.item_state(actionable);
     let is_poison = memo(move |_| match &*item.read() {
         Some(item) => context.is_returning(Some(&item.name)),
         None => actionable.read().is_some(),
@@ -371,10 +371,8 @@ pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) ->
 
     dynamic(move || {
         let queue = context.path.get_value();
-        if is_dead_letter_queue.get() {
-            item_button(REPLAY, queue, context.disabled_reason, item, Action::Replay)
-        } else if is_poison.get() {
-            let dead_letter = |target| Action::DeadLetter(DeadLetter { target, to: None });
+        if is_poison.get() {
+            let dead_letter = |target| Some(Action::DeadLetter(DeadLetter { target, to: None }));
             item_button(
                 DEAD_LETTER,
                 queue,
@@ -383,8 +381,15 @@ pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) ->
                 dead_letter,
             )
         } else {
-            let requeue = |target: Target| Action::Requeue(target.into());
-            item_button(REQUEUE, queue, context.disabled_reason, actionable, requeue)
+            let state = state.get();
+            let requeue = move |target| context.requeue(state, target);
+            item_button(
+                requeue_button(state),
+                queue,
+                context.disabled_reason,
+                actionable,
+                requeue,
+            )
         }
     })
 }

@@ -12,8 +12,8 @@ use crate::pages::queue_timeline::QueuePicture;
 use crate::state::{Reviews, expected_item};
 use crate::text;
 
-const TAKE_BACK: ItemControl = ItemControl {
-    label: "Return…",
+const REQUEUE: ItemControl = ItemControl {
+    label: "Requeue…",
     testid: "option-give-back",
     permission: Permission::GiveBack,
 };
@@ -119,14 +119,14 @@ impl Options {
             Situation::TakenItem => vec![
                 self.restart(),
                 option_row(
-                    "Take the item back",
+                    "Requeue the item",
                     "It may be processed twice.",
-                    self.button(TAKE_BACK, give_back),
+                    self.button(REQUEUE, give_back),
                 ),
             ],
             Situation::WaitingItem => vec![option_row(
                 "Move it to the dead letters",
-                "You can put it back later.",
+                "You can requeue it later.",
                 self.button(MOVE, dead_letter),
             )],
             Situation::Stopped => vec![

@@ -25,7 +25,7 @@ const MAKE_AVAILABLE: ItemControl = ItemControl {
     permission: Permission::Requeue,
 };
 const GIVE_BACK: ItemControl = ItemControl {
-    label: "Return…",
+    label: "Requeue taken items…",
     testid: "job-give_back",
     permission: Permission::GiveBack,
 };
@@ -35,7 +35,7 @@ const DEAD_LETTER: ItemControl = ItemControl {
     permission: Permission::DeadLetter,
 };
 const REPLAY: ItemControl = ItemControl {
-    label: "Put back…",
+    label: "Requeue…",
     testid: "job-replay",
     permission: Permission::Replay,
 };
