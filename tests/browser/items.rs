@@ -188,6 +188,7 @@ async fn item_is_requeued_as_it_was_reviewed() {
     let expected = [items[1].as_str(), &items[2], &items[3], &tail];
     wait_for_rows(&browser, "item", &expected).await;
 
+    browser.wait_for_text(".lanes-marks", "Requeued by").await;
     assert_change_needs_review(&browser, &kazoo, &consumer, &expected).await;
     requeue_by_force(&browser, &observer, expected[1]).await;
     browser.close().await;

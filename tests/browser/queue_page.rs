@@ -70,6 +70,9 @@ async fn item_is_followed_until_it_has_left() {
     browser.click("option-give-back").await;
     confirm_plan(&browser, "ann hangs", "thumbs").await;
     browser.wait_until_gone(STUCK_LANE).await;
+    browser
+        .wait_for_text(".lanes-marks", "Requeued from ann")
+        .await;
 
     for (name, data) in names.iter().zip(["scan", "cat"]) {
         assert_eq!(kazoo.take("bob-queue").await, data);

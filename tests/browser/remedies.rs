@@ -17,6 +17,9 @@ const REVOKE: &str = "[data-testid=remedy][data-kind=revoke]";
 const STOP: &str = "[data-testid=remedy][data-kind=stop]";
 const RELEASE: &str = "[data-testid=remedy][data-kind=release]";
 
+/// Options appear only with a problem.
+const LIMIT: &str = "[[recipe]]\npath = \"/remedies/listens\"\nhold_s = 1\n";
+
 /// A server with an AdminServer, which reports watches.
 async fn fixture() -> &'static Fixture {
     static FIXTURE: OnceCell<Fixture> = OnceCell::const_new();
@@ -25,7 +28,7 @@ async fn fixture() -> &'static Fixture {
         ..zookeeper::options()
     };
     FIXTURE
-        .get_or_init(async || Fixture::start_with(options(), "").await)
+        .get_or_init(async || Fixture::start_with(options(), LIMIT).await)
         .await
 }
 
@@ -44,6 +47,7 @@ async fn revocable_holder_releases_on_request() {
             json!({"revocable": true, "releases_on_request": true}),
         ),
         ("plain", json!({})),
+        ("last", json!({})),
     ] {
         sessions.push(
             curator
@@ -53,7 +57,7 @@ async fn revocable_holder_releases_on_request() {
     }
 
     curator
-        .queue_up(&observer, lock, &["listener", "plain"])
+        .queue_up(&observer, lock, &["listener", "plain", "last"])
         .await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={lock}")).await;
@@ -116,7 +120,10 @@ async fn revocable_holder_releases_on_request() {
         .wait_for_text(NEWEST_TOAST, "may still be running")
         .await;
     browser.wait_until_gone("[data-testid=remedies]").await;
-    zookeeper::wait_for_children(&observer, lock, 0).await;
+    curator.wait_for_state("last", ObjectState::Holding).await;
+    browser
+        .wait_for_text(".lanes-marks", "Force-released")
+        .await;
     browser.close().await;
 }
 

@@ -13,9 +13,9 @@ use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, Finding, Lock, LockKind, ZnodePath};
 
 use crate::components::{
-    DetailState, Icon, SettingStart, absence_note, absence_state, blind_spots, button,
-    command_line_copies, detection_note, dynamic, error_state, footnote, guess_buttons, limit_note,
-    loading_state, protection_note, setting_button, team_note, unless_lock_left_out, when,
+    DetailState, Icon, SettingStart, absence_state, blind_spots, button, command_line_copies,
+    detection_note, dynamic, error_state, footnote, guess_buttons, limit_note, loading_state,
+    protection_note, setting_button, team_note, unless_lock_left_out, when,
 };
 use crate::memo::memo;
 use crate::pages::family_statistics::family_statistics;
@@ -170,7 +170,6 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
         story: None,
     };
     let has_holds = move || state.has_holds();
-    let is_free = move || state.lock.read().as_ref().is_none_or(Lock::is_free);
     let lock = path.to_string();
 
     // The holds that remain in a thinned period are only the longest.
@@ -189,7 +188,6 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
             {when(move || has_holds() && !is_thinned.get(), move || distribution::distributions(state))}
             {when(move || has_holds() && is_thinned.get(), of_family)}
             {remedies::remedy_section(state.line, path)}
-            {when(move || has_holds() && is_free(), no_options)}
         </div>
         {dynamic(move || unknown_watches.get().map(watches_note))}
         {when(move || has_holds() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
@@ -204,17 +202,6 @@ fn loaded_range(state: LockState) -> Memo<TimeRange> {
         let loaded = state.recording.timeline.last_value(loaded);
         loaded.unwrap_or_else(|| state.recording.range.get_untracked())
     })
-}
-
-/// Keeps the place of the options, so that the page stands still while a lock changes hands.
-fn no_options() -> AnyView {
-    view! {
-        <section class="panel no-options live-only">
-            <header class="panel-head"><h2>"Options"</h2></header>
-            <div class="panel-body">{absence_note("No client holds this lock.")}</div>
-        </section>
-    }
-    .into_any()
 }
 
 /// The events, and how the console recognised the lock.

@@ -157,23 +157,18 @@ impl Panels {
                 ),
             }))
         };
-        let own_item = memo(move |_| {
-            open_item
-                .get()
-                .filter(|_| self.tab.get() != Tab::DeadLetters)
-        });
 
         // Dead letters have no consumers.
         let is_consumed = dead_letters.is_some();
 
         view! {
             <div class="queue-panels" class:with-item=move || open_item.read().is_some()>
-                {is_consumed.then(|| timeline_panel(picture, None))}
+                {is_consumed.then(|| timeline_panel(picture, None, dead_letters.map(|context| context.sampled)))}
                 {self.tables()}
                 <div class="queue-side">
                     {dynamic(item)}
                     {is_consumed.then(|| times::times_panel(picture))}
-                    {is_consumed.then(|| options::options_panel(picture, context, own_item))}
+                    {is_consumed.then(|| options::options_panel(picture, context))}
                 </div>
             </div>
             {item_menu(context)}

@@ -7,20 +7,20 @@ mod state;
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::ZnodePath;
 use zooscope_protocol::item_history::ItemWaits;
+use zooscope_protocol::{ActionKind, ZnodePath};
 
 use self::consumers::{consumer_rows, use_consumers};
 use self::depth::{Figures, depth_chart, depth_figures};
 use crate::components::{
-    Plot, dynamic, gap_legend, legend_entry, local_time, prose, time_shapes, when,
+    ChartMark, Plot, dynamic, gap_legend, legend_entry, local_time, prose, time_shapes, when,
 };
 use crate::format::{Level, format_number};
 use crate::memo::memo;
 use crate::pages::lanes::{Axis, Story, marks_row, range_control};
 use crate::state::Rewind;
 use crate::text;
-use crate::timeline::{ConsumerLane, TimeRange, WaitScale};
+use crate::timeline::{ConsumerLane, TimeRange, WaitScale, forced_releases};
 
 pub(super) use self::state::{QueuePicture, SampledQueue};
 
@@ -33,16 +33,19 @@ pub(super) fn queue_timeline_in(path: &str, range: Signal<TimeRange>, story: Sto
     };
 
     let picture = QueuePicture::follow(SampledQueue::follow(path, 1), Some(range));
-    timeline_panel(picture, Some(story))
+    timeline_panel(picture, Some(story), None)
 }
 
 /// With the `story` of a problem, the user cannot choose the span.
-pub(super) fn timeline_panel(picture: QueuePicture, story: Option<Story>) -> AnyView {
+pub(super) fn timeline_panel(
+    picture: QueuePicture,
+    story: Option<Story>,
+    dead_letters: Option<SampledQueue>,
+) -> AnyView {
     let axis = Axis::new(picture.recording, memo(move |_| picture.blocked_since()));
     let lanes = use_consumers(picture);
-    let marks = marks_row(picture.recording, move || {
-        story.map(|story| story.marks.get())
-    });
+    let own_marks = story.map_or_else(|| action_marks(picture, dead_letters), |story| story.marks);
+    let marks = marks_row(picture.recording, move || Some(own_marks.get()));
 
     let body = move || {
         let has_claims = picture.has_claims.get();
@@ -81,6 +84,49 @@ pub(super) fn timeline_panel(picture: QueuePicture, story: Option<Story>) -> Any
         </section>
     }
     .into_any()
+}
+
+/// The newest first. A requeued dead letter is recorded where it has left.
+fn action_marks(picture: QueuePicture, dead_letters: Option<SampledQueue>) -> Memo<Vec<ChartMark>> {
+    let recording = picture.recording;
+    let dead_waits = dead_letters.map(|queue| {
+        let was_seen = memo(move |before| {
+            before == Some(&true) || picture.has_item_history.get() && queue.queue.read().is_some()
+        });
+        state::load_waits(queue, recording, was_seen)
+    });
+
+    memo(move |_| {
+        let mut removals = dead_waits
+            .and_then(|waits| waits.last_value(|waits| waits.removals.clone()))
+            .unwrap_or_default();
+        removals.retain(|removal| removal.action.kind == ActionKind::Replay);
+        picture
+            .waits
+            .last_value(|waits| removals.extend_from_slice(&waits.removals));
+
+        // A taken item is marked by the end of its claim.
+        removals.retain(|removal| removal.action.kind != ActionKind::GiveBack);
+        let claims = recording
+            .timeline
+            .last_value(|timeline| forced_releases(timeline, recording.range.get()));
+        let claims = claims
+            .into_iter()
+            .flatten()
+            .map(|(at, consumer)| (at, format!("Requeued from {consumer}")));
+
+        let all = removals
+            .iter()
+            .map(|removal| (removal.at, text::item_action(&removal.action)))
+            .chain(claims);
+        let mut marks = Vec::from_iter(all.map(|(at, label)| ChartMark {
+            at,
+            label,
+            class: "ok",
+        }));
+        marks.sort_by_key(|mark| std::cmp::Reverse(mark.at));
+        marks
+    })
 }
 
 fn legend(picture: QueuePicture, lanes: Memo<Vec<ConsumerLane>>) -> AnyView {

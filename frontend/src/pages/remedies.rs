@@ -1,10 +1,11 @@
-//! Remedies for each holder of a lock, safest first, and fixes for its findings.
+//! Remedies for the holders that block a lock, safest first, and fixes for its findings.
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Finding, Member, ZnodePath};
+use zooscope_protocol::{Confidence, Finding, Member, ZnodePath};
 
 use crate::components::{
     config_line, copy_stop_button, countdown, dynamic, finding_item, footnote, keyed_rows, latest,
@@ -18,14 +19,18 @@ use crate::text;
 /// The lock as the rest of its page shows it. `None` until it has arrived.
 type Line = ReadSignal<Option<LockDetail>>;
 
-/// The panel *Options*. Empty while the lock has no holder.
+/// The panel *Options*. Empty unless a problem names a holder.
 pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + use<> {
     let lock = lock.clone();
     // In the order of the holders above.
     let paths = select(line, move |detail: &LockDetail| {
         let has_remedies = |holder: &&Member| remedies_of(detail, &holder.path).is_some();
 
-        let holders = detail.holders.iter().filter(has_remedies);
+        let holders = detail
+            .holders
+            .iter()
+            .filter(|holder| blockers(detail).contains(&holder.path))
+            .filter(has_remedies);
         let mut paths: Vec<_> = holders.map(|holder| holder.path.clone()).collect();
         // Holders that are listed in one znode share its path.
         paths.dedup();
@@ -33,14 +38,24 @@ pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + us
     });
 
     let without_remedies = select(line, move |detail: &LockDetail| {
-        let znodes = detail.holders.chunk_by(|a, b| a.path == b.path).count();
-        znodes.saturating_sub(detail.remedies.len())
+        blockers(detail)
+            .iter()
+            .filter(|holder| remedies_of(detail, holder).is_none())
+            .count()
     });
 
     let rest = move || {
         let count = without_remedies.get();
         (count > 0).then(|| footnote(text::holders_without_remedies(count)))
     };
+
+    let subject = select(line, move |detail: &LockDetail| {
+        let sole = detail
+            .holders
+            .iter()
+            .find(|holder| *paths.read() == [holder.path.clone()]);
+        sole.map(|holder| format!(" for {}", member_name(holder)))
+    });
 
     let content = move || {
         let lock = lock.clone();
@@ -49,7 +64,7 @@ pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + us
 
         view! {
             <section class="panel options live-only" class:several=move || { paths.read().len() > 1 } data-testid="remedies">
-                <header class="panel-head"><h2>"Options"</h2> <span class="quiet">"Safest first"</span></header>
+                <header class="panel-head"><h2 class="cut">"Options" {move || subject.get()}</h2> <span class="quiet">"Safest first"</span></header>
                 {keyed_rows(move || paths.get(), row)}
                 {dynamic(rest)}
             </section>
@@ -57,6 +72,10 @@ pub(crate) fn remedy_section(line: Line, lock: &ZnodePath) -> impl IntoView + us
     };
 
     when(move || !paths.read().is_empty(), content)
+}
+
+fn blockers(detail: &LockDetail) -> &[ZnodePath] {
+    detail.lock.as_ref().map_or(&[], |lock| &lock.blame.holders)
 }
 
 fn select<T: Default + PartialEq + Send + Sync + 'static>(
@@ -71,7 +90,7 @@ fn remedies_of<'a>(detail: &'a LockDetail, holder: &ZnodePath) -> Option<&'a [Re
     Some(&of_holder.remedies)
 }
 
-/// Only the first holder, at `index` 0, starts unfolded. The style sheet hides the name of a sole holder.
+/// Only the first holder, at `index` 0, starts unfolded. The name of a sole holder is in the title instead.
 fn holder_remedies(
     line: Line,
     lock: ZnodePath,
@@ -99,9 +118,16 @@ fn holder_remedies(
         remedies.find(|remedy| remedy.kind == kind).cloned()
     };
 
+    let is_guess = select(line, |detail: &LockDetail| {
+        let lock = detail.lock.as_ref();
+        lock.is_some_and(|lock| {
+            lock.confidence == Confidence::Likely || lock.blame.doubt == Some(HoldDoubt::Guess)
+        })
+    });
     let kinds = move || {
         let can_ask = remedy_of(RemedyKind::Revoke).is_some_and(|remedy| remedy.offered);
-        text::remedy_order(can_ask)
+        let is_advised = |kind: &RemedyKind| *kind != RemedyKind::Release || !is_guess.get();
+        Vec::from_iter(text::remedy_order(can_ask).into_iter().filter(is_advised))
     };
     let rows = keyed_rows(kinds, move |kind, _| {
         remedy_row(&lock, kind, memo(move |_| remedy_of(kind)), member)

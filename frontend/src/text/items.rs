@@ -98,7 +98,7 @@ impl ItemStep {
     }
 }
 
-fn item_action(action: &ItemAction) -> String {
+pub fn item_action(action: &ItemAction) -> String {
     let verb = match action.kind {
         ActionKind::Requeue | ActionKind::GiveBack | ActionKind::Replay => "Requeued",
         ActionKind::DeadLetter => "Moved to the dead letters",

@@ -108,6 +108,18 @@ pub fn range_since(
     TimeRange::ending_at(now, span.max(recorded.span_ms()))
 }
 
+/// Gives half of the picture to the work after a recent action, until the usual range does so. `None` at other times.
+pub fn range_after_action(acted_at: Option<Timestamp>, now: Timestamp) -> Option<TimeRange> {
+    const MIN_SPAN_MS: i64 = 20_000;
+    /// The clock of the page ticks once a second, so a new mark may be ahead of it.
+    const MAX_LEAD_MS: i64 = 2_000;
+
+    let age = now.0 - acted_at?.0;
+    (-MAX_LEAD_MS..MIN_AUTO_SPAN_MS / 2)
+        .contains(&age)
+        .then(|| TimeRange::ending_at(now, (2 * age).max(MIN_SPAN_MS)))
+}
+
 /// What the lanes are made of.
 #[derive(Clone, Copy, Debug)]
 pub struct LaneSources<'a> {
@@ -414,7 +426,7 @@ pub fn is_line_fleeting(lock: &Lock, lane_count: usize, now: Timestamp) -> bool 
     is_exclusive
         && is_usually_short
         && is_short_now
-        && lock.findings.is_empty()
+        && lock.blame.severity.is_none()
         && lane_count <= VISIBLE_LANES
 }
 
@@ -613,5 +625,16 @@ mod tests {
         assert!(!has_given_up(&removed, &timeline, LockKind::Mutex));
         assert!(!has_given_up(&waiter(700), &timeline, LockKind::Mutex));
         assert!(!has_given_up(&waiter(600), &timeline, LockKind::Election));
+    }
+
+    #[test]
+    fn range_widens_after_an_action() {
+        let span = |now| {
+            range_after_action(Some(Timestamp(900_000)), Timestamp(now)).map(TimeRange::span_ms)
+        };
+        assert_eq!(
+            [800_000, 905_000, 960_000, 1_200_000].map(span),
+            [None, Some(20_000), Some(120_000), None]
+        );
     }
 }

@@ -52,16 +52,22 @@ pub(crate) struct Recording {
     pub(crate) timeline: Fetch<LockTimeline>,
     /// The parts of the range that lack short holds. They are known also if nothing of the lock is left in them.
     pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
+    /// The time of the newest mark of an action.
+    pub(super) acted_at: RwSignal<Option<Timestamp>>,
     pub(crate) clock: Clock,
 }
 
 impl Recording {
-    /// Without a `given` range, the user chooses one. A zoom replaces both. `auto` gets the start of the recording and the present.
+    /// Without a `given` range, the user chooses one. A zoom replaces both. `auto` gets the start of the recording, the last action
+    /// and the present.
     pub(crate) fn follow(
         path: &ZnodePath,
         given: Option<Signal<TimeRange>>,
         has_past: Signal<bool>,
-        auto: impl Fn(Option<Timestamp>, Timestamp) -> TimeRange + Send + Sync + 'static,
+        auto: impl Fn(Option<Timestamp>, Option<Timestamp>, Timestamp) -> TimeRange
+        + Send
+        + Sync
+        + 'static,
     ) -> Self {
         let clock = expect_context::<Stream>().clock;
 
@@ -73,6 +79,8 @@ impl Recording {
             recorded_since.get().is_none()
         });
 
+        let acted_at = RwSignal::new(None);
+        let auto = move |since, now| auto(since, acted_at.get(), now);
         let range = follow_range(auto, recorded_since, given);
         let is_wanted = memo(move |_| has_past.get() && recorded_since.get().is_some());
         let timeline = load_timeline(path.clone(), range, is_wanted);
@@ -94,6 +102,7 @@ impl Recording {
             has_recording,
             timeline,
             thinned,
+            acted_at,
             clock,
         }
     }

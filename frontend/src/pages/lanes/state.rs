@@ -10,7 +10,9 @@ use crate::memo::memo;
 use crate::pages::lanes::recording::{Recording, sample};
 use crate::state::{Clock, Stream, ViewHandle, use_view};
 use crate::text::{self, LockWords};
-use crate::timeline::{Span, TimeRange, auto_range, has_holds, unrecorded_failures};
+use crate::timeline::{
+    Span, TimeRange, auto_range, has_holds, range_after_action, unrecorded_failures,
+};
 
 /// The members that [`LockState::lock`] has of each kind.
 const FIRST_MEMBERS: usize = 20;
@@ -61,9 +63,12 @@ impl LockState {
             }
         });
 
-        let auto = move |since, now| match &*line.read() {
-            Some(line) => auto_range(line, since, now),
-            None => auto_range(&LockDetail::default(), since, now),
+        let auto = move |since, acted_at: Option<Timestamp>, now| {
+            let acted_at = acted_at.filter(|_| blame.read().severity.is_none());
+            range_after_action(acted_at, now).unwrap_or_else(|| match &*line.read() {
+                Some(line) => auto_range(line, since, now),
+                None => auto_range(&LockDetail::default(), since, now),
+            })
         };
         let recording = Recording::follow(path, given, has_past.into(), auto);
 

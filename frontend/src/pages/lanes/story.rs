@@ -22,8 +22,16 @@ pub(crate) fn marks_row(
     recording: Recording,
     own: impl Fn() -> Option<Vec<ChartMark>> + Send + Sync + 'static,
 ) -> AnyView {
+    let own = memo(move |_| own().unwrap_or_default());
+    Effect::new(move || {
+        let newest = own.read().iter().map(|mark| mark.at).max();
+        if newest > recording.acted_at.get_untracked() {
+            recording.acted_at.set(newest);
+        }
+    });
+
     let marks = memo(move |_| {
-        let mut marks = own().unwrap_or_default();
+        let mut marks = own.get();
         recording
             .timeline
             .last_value(|timeline| marks.extend(timeline.marks.iter().rev().map(ensemble_mark)));

@@ -1,11 +1,12 @@
-//! The options for the open item, or else for the problem of the queue, safest first.
+//! The options for the problem of the queue, safest first.
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
 use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, Permission, QueueState, Target};
 
-use crate::components::{copy_stop_button, dynamic, footnote, guarded_button, prose, stop_command};
+use crate::components::{copy_stop_button, dynamic, guarded_button, prose, stop_command, when};
+use crate::format::member_name;
 use crate::memo::memo;
 use crate::pages::queue::context::{ItemControl, QueueContext};
 use crate::pages::queue_timeline::QueuePicture;
@@ -25,12 +26,10 @@ const MOVE: ItemControl = ItemControl {
 
 #[derive(Clone, Copy, PartialEq)]
 enum Situation {
-    Protected,
     TakenItem,
     WaitingItem,
     Stopped,
     FallingBehind,
-    Ordinary,
 }
 
 #[derive(Clone, Copy)]
@@ -41,15 +40,9 @@ struct Options {
     item: Memo<Option<String>>,
 }
 
-pub(super) fn options_panel(
-    picture: QueuePicture,
-    context: QueueContext,
-    open_item: Memo<Option<String>>,
-) -> AnyView {
-    let item = memo(move |_| {
-        let open = open_item.get().filter(|name| context.item(name).is_some());
-        open.or_else(|| picture.suspect_item())
-    });
+/// Empty without a problem.
+pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> AnyView {
+    let item = memo(move |_| picture.suspect_item());
     let options = Options {
         picture,
         context,
@@ -58,35 +51,37 @@ pub(super) fn options_panel(
 
     let situation = memo(move |_| options.situation());
     let rows = move || {
-        let situation = situation.get();
-        untrack(|| options.rows(situation))
+        let situation = situation.get()?;
+        Some(untrack(|| options.rows(situation)))
     };
     let subject = move || Some(format!("Item {}", text::item_suffix(&item.get()?)));
 
-    view! {
-        <section class="panel options live-only" data-testid="remedies">
-            <header class="panel-head">
-                <h2>"Options"</h2>
-                <span class="quiet">"Safest first"</span>
-                <span class="spacer"></span>
-                <span class="quiet">{subject}</span>
-            </header>
-            {dynamic(rows)}
-        </section>
-    }
-    .into_any()
+    let panel = move || {
+        view! {
+            <section class="panel options live-only" data-testid="remedies">
+                <header class="panel-head">
+                    <h2>"Options"</h2>
+                    <span class="quiet">"Safest first"</span>
+                    <span class="spacer"></span>
+                    <span class="quiet">{subject}</span>
+                </header>
+                {dynamic(rows)}
+            </section>
+        }
+    };
+    when(move || situation.read().is_some(), panel).into_any()
 }
 
 impl Options {
     /// Reactive.
-    fn situation(self) -> Situation {
+    fn situation(self) -> Option<Situation> {
         let context = self.context;
-        let Some(queue) = context.queue.get() else {
-            return Situation::Ordinary;
-        };
+        let queue = context
+            .queue
+            .get()
+            .filter(|queue| queue.protection.is_none() && !queue.findings.is_empty())?;
 
-        match (self.item.get(), queue.state) {
-            _ if queue.protection.is_some() => Situation::Protected,
+        Some(match (self.item.get(), queue.state) {
             // A poison item is taken again and again. The action waits until it is free.
             (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
                 Situation::WaitingItem
@@ -95,8 +90,8 @@ impl Options {
             (Some(_), _) => Situation::WaitingItem,
             (None, Some(QueueState::Stopped)) => Situation::Stopped,
             (None, Some(QueueState::FallingBehind)) => Situation::FallingBehind,
-            (None, _) => Situation::Ordinary,
-        }
+            (None, _) => return None,
+        })
     }
 
     fn rows(self, situation: Situation) -> AnyView {
@@ -110,12 +105,6 @@ impl Options {
         let dead_letter = |target| Action::DeadLetter(DeadLetter { target, to: None });
 
         let rows = match situation {
-            Situation::Protected => {
-                return footnote("This queue is protected, so actions are disabled.");
-            }
-            Situation::Ordinary => {
-                return footnote("Open an item in the queue to see its options.");
-            }
             Situation::TakenItem => vec![
                 self.restart(),
                 option_row(
@@ -176,8 +165,14 @@ impl Options {
             view! { <span title=advice>{line}</span> }
         };
 
+        let title = move || {
+            Some(format!(
+                "Restart {}",
+                member_name(&sampled.claim(&self.item.get()?)?.consumer)
+            ))
+        };
         option_row(
-            "Restart the consumer",
+            dynamic(title),
             (dynamic(line), stop_command(remedy)),
             copy_stop_button(remedy),
         )
@@ -225,14 +220,14 @@ impl Options {
 }
 
 fn option_row(
-    title: &'static str,
+    title: impl IntoView + 'static,
     line: impl IntoView + 'static,
     button: impl IntoView + 'static,
 ) -> AnyView {
     view! {
         <li class="remedy" data-testid="remedy">
             <div class="remedy-text">
-                <p class="strong">{title}</p>
+                <p class="strong">{title.into_any()}</p>
                 <p class="remedy-line">{line.into_any()}</p>
             </div>
             {button.into_any()}

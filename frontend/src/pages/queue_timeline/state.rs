@@ -16,7 +16,7 @@ use crate::memo::memo;
 use crate::pages::lanes::{Recording, load_range, sample};
 use crate::router::{Page, Router};
 use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view};
-use crate::timeline::{TimeRange, range_since};
+use crate::timeline::{TimeRange, range_after_action, range_since};
 
 /// Items a second. From here on, each sample replaces all visible rows, which is expensive and too fast to read.
 const BUSY_RATE: f64 = 20.0;
@@ -156,7 +156,11 @@ impl QueuePicture {
         let has_past = memo(move |before: Option<&bool>| {
             before == Some(&true) || given.is_some() || queue.read().is_some()
         });
-        let auto = move |since, now| range_since(began.get(), since, now);
+        let auto = move |since, acted_at: Option<Timestamp>, now| {
+            let acted_at = acted_at.filter(|_| stuck_claim.read().is_none());
+            range_after_action(acted_at, now)
+                .unwrap_or_else(|| range_since(began.get(), since, now))
+        };
         let recording = Recording::follow(&path.get_value(), given, has_past.into(), auto);
         let has_claims = memo(move |_| {
             queue
@@ -186,20 +190,7 @@ impl QueuePicture {
 
         let has_item_history =
             memo(move |_| is_recorded.get() && recording.clock.files().is_none());
-        let is_large = |waits: &ItemWaits| waits.dots.len() >= MANY_DOTS;
-        let waits = load_range(
-            recording.range,
-            has_item_history,
-            is_large,
-            move |cluster, range| {
-                let request = ItemWaitsRequest {
-                    path: path.get_value(),
-                    from: Some(range.from),
-                    to: Some(range.to),
-                };
-                async move { api::read(&cluster, &request).await }
-            },
-        );
+        let waits = load_waits(sampled, recording, has_item_history);
 
         Self {
             sampled,
@@ -226,18 +217,41 @@ impl QueuePicture {
 
     /// The name of the item that causes the problem. Reactive.
     pub(crate) fn suspect_item(self) -> Option<String> {
-        let codes = [
-            FindingCode::TakenLong,
-            FindingCode::PoisonLoop,
-            FindingCode::StuckHead,
-            FindingCode::ConsumerDisconnected,
-        ];
         let stuck = self.stuck_claim.get().map(|claim| claim.item_name);
         stuck.or_else(|| {
-            codes
-                .into_iter()
-                .flat_map(|code| self.sampled.items_with(code))
-                .next()
+            Some(
+                self.sampled
+                    .queue
+                    .read()
+                    .as_ref()?
+                    .suspect_items()
+                    .keys()
+                    .next()?
+                    .name()
+                    .to_owned(),
+            )
         })
     }
+}
+
+pub(super) fn load_waits(
+    queue: SampledQueue,
+    recording: Recording,
+    is_wanted: Memo<bool>,
+) -> Fetch<ItemWaits> {
+    let is_large = |waits: &ItemWaits| waits.dots.len() >= MANY_DOTS;
+
+    load_range(
+        recording.range,
+        is_wanted,
+        is_large,
+        move |cluster, range| {
+            let request = ItemWaitsRequest {
+                path: queue.path.get_value(),
+                from: Some(range.from),
+                to: Some(range.to),
+            };
+            async move { api::read(&cluster, &request).await }
+        },
+    )
 }

@@ -92,6 +92,15 @@ pub struct ItemWaits {
     pub waited: Option<Percentiles>,
     /// In the buckets of [`LockDurations`](crate::history::LockDurations).
     pub waited_histogram: Vec<u32>,
+    /// The last 20 actions that moved or deleted items, the newest first. A job counts once.
+    pub removals: Vec<ItemRemoval>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ItemRemoval {
+    pub at: Timestamp,
+    pub action: ItemAction,
 }
 
 /// The part of a [`LeftItem`] that a chart shows.

@@ -198,7 +198,7 @@ impl StoredAction {
             .map(Self)
     }
 
-    fn parse(self) -> Option<ItemAction> {
+    pub(super) fn parse(self) -> Option<ItemAction> {
         serde_json::from_str(&self.0).ok()
     }
 }

@@ -10,7 +10,7 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 use zooscope_host::storage::open_read_only;
-use zooscope_protocol::item_history::{ItemDot, ItemWaits, LeftItems};
+use zooscope_protocol::item_history::{ItemDot, ItemRemoval, ItemWaits, LeftItems};
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Refusal, SessionId, Timestamp, ZnodePath};
 
@@ -110,11 +110,15 @@ impl Recorder {
             let mut count = 0;
             let mut missed = 0;
             let mut dots = Vec::new();
+            let mut removals = Vec::new();
             let since =
                 Scan::new(&queue, from, to, MAX_ROWS_FOR_WAITS).run(periods, |row, _| {
                     count += u64::from(row.is_znode());
                     missed += u64::from(row.missed);
-                    dots.extend(dot_of(row));
+                    match dot_of(row) {
+                        Some(dot) => dots.push(dot),
+                        None => removals.extend(removal_of(row)),
+                    }
                     ControlFlow::Continue(())
                 })?;
 
@@ -127,10 +131,32 @@ impl Recorder {
                 dots: choose_dots(dots),
                 waited,
                 waited_histogram,
+                removals: last_actions(&removals),
             })
         })
         .await
     }
+}
+
+fn removal_of(row: &Row) -> Option<ItemRemoval> {
+    let action = ItemSummary::of(row)?.removed_by?.parse()?;
+    Some(ItemRemoval {
+        at: row.since,
+        action,
+    })
+}
+
+/// Equal actions in quick succession are the steps of a job.
+fn last_actions(removals: &[ItemRemoval]) -> Vec<ItemRemoval> {
+    const MAX_ACTIONS: usize = 20;
+    const MAX_STEP_MS: u64 = 2_000;
+
+    let jobs =
+        removals.chunk_by(|a, b| a.action == b.action && a.at.0.abs_diff(b.at.0) <= MAX_STEP_MS);
+    jobs.filter_map(<[_]>::first)
+        .take(MAX_ACTIONS)
+        .cloned()
+        .collect()
 }
 
 impl<'a> Scan<'a> {
