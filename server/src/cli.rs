@@ -183,7 +183,7 @@ pub(crate) enum ViewCommand {
     Queues(ViewFlags),
     /// List the applications that use ZooKeeper, and the other subtrees at the top.
     Applications(ViewFlags),
-    /// Show who holds a lock and who waits for it.
+    /// Show who holds or awaits a lock, or has a queue's items.
     ///
     /// With a running console, --at also works without files.
     Who(LockFlags),

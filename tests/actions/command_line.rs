@@ -284,6 +284,7 @@ async fn check_item_commands(client: &Client, operator: &[(&str, &str)]) {
     let give_back = format!("requeue /mail/entries/{name} --confirm mail");
     let to_end = format!("{give_back} --force --to end --dry-run --json");
     expect(&to_end, operator, 0, r#""to":"tail""#).await;
+    expect("who /mail", operator, 0, name).await;
     let candidate = format!("zooscope requeue /mail/entries/{name} --force");
     expect("requeue /mail --force --yes", operator, 2, &candidate).await;
     expect(&format!("{give_back} --to front"), operator, 2, "(taken)").await;

@@ -441,7 +441,7 @@ impl Rewind {
 
         self.toasts.run(async move {
             let path = match &route.page {
-                Page::Lock(path) => ZnodePath::parse(path).ok(),
+                Page::Lock(path) | Page::Queue(path) => ZnodePath::parse(path).ok(),
                 _ => None,
             };
             let step = api::read(&route.cluster, &HistoryStepRequest { at, to, path }).await?;

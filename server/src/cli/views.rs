@@ -13,10 +13,11 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::queue::{Claim, QueueSort};
 use zooscope_protocol::request::{
     ApplicationsRequest, FamiliesRequest, LockRequest, LockTimelineRequest, LocksRequest,
-    NodeDataRequest, ProblemsRequest, QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
+    NodeDataRequest, ProblemsRequest, QueueRequest, QueuesRequest, RecordedPeriodRequest,
+    StartChecksRequest,
 };
 use zooscope_protocol::view::{Application, ApplicationList, Process};
 use zooscope_protocol::{
@@ -91,13 +92,11 @@ pub(super) async fn render(
             let at = recorded_time(client, &lock.flags.files)?;
             let path = lock.path.resolve(client).await?.clone();
 
-            let body = client.read_json(&LockRequest { path, at }).await?;
+            let content = holders_or_consumers(client, path, at, as_json).await?;
             if let Some(at) = at {
                 warn_about_gap(client, at).await?;
             }
-
-            let now = at.unwrap_or_else(|| client.now());
-            format(body, as_json, |body| who(&body, now) + &address_note(&body))?
+            content
         }
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) if as_json => {
             Content::Json(read_children(client, &root.path).await?.value)
@@ -167,6 +166,68 @@ pub(super) async fn render(
         failure,
         has_ensemble_problem,
     })
+}
+
+async fn holders_or_consumers(
+    client: &Client,
+    path: ZnodePath,
+    at: Option<Timestamp>,
+    as_json: bool,
+) -> Result<Content, Failure> {
+    let now = || at.unwrap_or_else(|| client.now());
+
+    match client
+        .read_json(&LockRequest {
+            path: path.clone(),
+            at,
+        })
+        .await
+    {
+        Ok(body) => format(body, as_json, |body| {
+            who(&body, now()) + &address_note(&body)
+        }),
+        Err(failure) if failure.refusal.is_none() => Err(failure),
+        Err(failure) => {
+            let body = client
+                .read_json(&QueueRequest { path, at })
+                .await
+                .or(Err(failure))?;
+            format(body, as_json, |body| consumers(&body, now()))
+        }
+    }
+}
+
+fn consumers(QueueBody { queue, claims, .. }: &QueueBody, now: Timestamp) -> String {
+    let row = |Claim {
+                   consumer,
+                   item_name,
+                   ..
+               }: &Claim| {
+        let time = format_duration(consumer.created.millis_until(now));
+        [
+            cell(&consumer.identity),
+            cell(consumer.session),
+            cell(&consumer.client),
+            time,
+            cell(item_name),
+        ]
+    };
+    let rows = match (claims.is_empty(), queue.in_flight) {
+        (false, _) => table(
+            ["CONSUMER", "SESSION", "ADDRESS", "FOR", "ITEM"],
+            claims.iter().map(row),
+        ),
+        (true, Some(0)) => "No consumer has an item.\n".to_owned(),
+        (true, _) => "The console cannot see the consumers of this queue.\n".to_owned(),
+    };
+
+    let title = format!(
+        "{}: queue, {}, depth {}",
+        Tone::Name.paint(cell(&queue.path)),
+        one_line(&queue.recipe.to_string()),
+        queue.depth
+    );
+    format!("{}\n{rows}", Stream::Output.wrap(&title))
 }
 
 /// The page of all locks that have a row of their own, with the families as a further field.

@@ -5,7 +5,7 @@ use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKi
 use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
 
-use crate::components::{dynamic, figure, text_of};
+use crate::components::{dynamic, figure, text_of, when};
 use crate::format::{format_duration, format_number, or_unknown};
 use crate::memo::memo;
 use crate::pages::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
@@ -103,9 +103,23 @@ fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
 }
 
 fn problem_figures(problem: ProblemMemo) -> AnyView {
+    let has_blocked = move || {
+        problem
+            .read()
+            .as_ref()
+            .is_some_and(|problem| problem.harm.blocked > 0)
+    };
+    let blocked = move || {
+        figure(
+            "Clients blocked",
+            Some("Now, or at the peak if it has ended"),
+            blocked_count(problem),
+        )
+    };
+
     view! {
         {figure("Duration", None, problem_age(problem))}
-        {figure("Clients blocked", Some("Now, or at the peak if it has ended"), blocked_count(problem))}
+        {when(has_blocked, blocked)}
     }
     .into_any()
 }

@@ -1,6 +1,7 @@
 //! The headline of a problem and the sentence below it. Their durations run with the clock of the page.
 
 use leptos::prelude::*;
+use zooscope_protocol::FindingCode;
 use zooscope_protocol::SessionId;
 use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::problem::ProblemRow;
@@ -57,7 +58,9 @@ pub(crate) fn session_headline(session: SessionId) -> AnyView {
             .as_ref()
             .and_then(|client| client.session);
         let is_in_cycle = problem.cycle.iter().any(|wait| wait.session == session);
-        is_in_cycle || blocker == Some(session) && problem.has_holders()
+        is_in_cycle
+            || blocker == Some(session)
+                && problem.finding.code() != FindingCode::ReleasedHolderAlive
     };
     let problem = memo(move |_| problems.find(is_cause));
     let href = move || Some(router.href(page_of(problem.read().as_ref()?)));

@@ -27,7 +27,7 @@ use crate::text;
 use crate::timeline::CHART_WIDTH;
 
 const RATE_HINT: &str = "The average of the last minute";
-const CONSUMERS_HINT: &str = "The consumers that have an item at the moment";
+const CONSUMERS_HINT: &str = "The consumers that had an item in the last minute";
 
 #[derive(Clone, Copy)]
 struct QueueRow {

@@ -56,7 +56,7 @@ pub struct Queue {
     pub claim_limit: Option<TimeLimit>,
     /// For a time in which no item leaves although one is due. `None` if that is never a warning.
     pub pause_limit: Option<TimeLimit>,
-    /// The number of sessions that have taken items. `None` if the recipe does not show it.
+    /// The number of sessions that had an item in the last minute. `None` if the recipe does not show it.
     pub consumers: Option<u32>,
     /// Up to 60 depths at equal intervals, the newest last. The interval grows from one second to four.
     pub trend: Vec<u32>,

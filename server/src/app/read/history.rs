@@ -84,7 +84,16 @@ impl Read for HistorySummaryRequest {
 impl Read for HistoryStepRequest {
     async fn answer(self, source: Source) -> Result<HistoryStep, Refusal> {
         let recorder = source.unredacted.recorder();
-        let nearest = recorder.nearest_change(self.at, self.to, self.path, source.path_filter());
+
+        // The depth of a queue would show when hidden items came and went.
+        let with_hidden_items = self
+            .path
+            .clone()
+            .filter(|path| !source.visible.visibility.can_see_children(path));
+        let is_visible = source.path_filter();
+        let is_shown =
+            move |path: &ZnodePath| is_visible(path) && with_hidden_items.as_ref() != Some(path);
+        let nearest = recorder.nearest_change(self.at, self.to, self.path, is_shown);
 
         Ok(HistoryStep { at: nearest.await? })
     }

@@ -160,7 +160,7 @@ pub(super) fn read_lock(
     })
 }
 
-/// The nearest time at which a contender of a visible lock joined or ended.
+/// The nearest time at which a contender of a visible lock joined or ended. `lock` may also be a queue.
 pub(super) fn nearest_change(
     file: &Path,
     from: Timestamp,
@@ -170,7 +170,31 @@ pub(super) fn nearest_change(
 ) -> rusqlite::Result<Option<Timestamp>> {
     let mut file = open_read_only(file)?;
     let file = file.transaction()?;
-    Ok(change_times(&file, from, direction, lock, is_visible, 1)?.pop())
+
+    let mut times = change_times(&file, from, direction, lock, is_visible, 1)?;
+    if let Some(queue) = lock.filter(|path| is_visible(path)) {
+        times.extend(nearest_depth_change(&file, queue, from, direction)?);
+    }
+    Ok(times.into_iter().min_by_key(|at| at.0.abs_diff(from.0)))
+}
+
+fn nearest_depth_change(
+    file: &Connection,
+    queue: &ZnodePath,
+    from: Timestamp,
+    direction: Direction,
+) -> rusqlite::Result<Option<Timestamp>> {
+    let sql = "
+        SELECT max(at) FILTER (WHERE at < ?2), min(at) FILTER (WHERE at > ?2) FROM (
+            SELECT at, sample ->> 'depth' != lag(sample ->> 'depth') OVER (ORDER BY rowid) AS has_changed
+            FROM queue_sample WHERE queue IN (SELECT id FROM value WHERE value = ?1)
+        ) WHERE has_changed";
+
+    let column = usize::from(direction == Direction::Next);
+    let at: Option<i64> = file.query_row(sql, (queue.as_str().as_bytes(), from.0), |row| {
+        row.get(column)
+    })?;
+    Ok(at.map(Timestamp))
 }
 
 /// The times of up to `count` such changes, the nearest first.
@@ -201,7 +225,7 @@ pub(super) fn change_times(
             let mut changes = times.filter_map(|at| Some((distance(at)?, at))).peekable();
 
             if changes.peek().is_some()
-                && !row.is_claim
+                && (lock.is_some() || !row.is_claim)
                 && row.lock.as_ref().is_some_and(is_wanted)
                 && is_visible(&row.path)
             {

@@ -151,6 +151,12 @@ fn directory_scope(state: &ClusterState, path: &ZnodePath) -> FindingScope {
         FindingScope::Lock(path.clone())
     } else if state.queue(path).is_some() {
         FindingScope::Queue(path.clone())
+    } else if let Some(parent) = path.parent()
+        && state
+            .queue(&parent)
+            .is_some_and(|queue| queue.items == *path)
+    {
+        FindingScope::Queue(parent)
     } else {
         FindingScope::Directory(path.clone())
     }

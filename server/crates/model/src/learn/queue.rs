@@ -1,9 +1,9 @@
 //! One record for each queue: its flow, its orphaned claims and its returning items.
 
-use std::collections::VecDeque;
+use std::collections::{HashMap, VecDeque};
 use std::sync::Arc;
 
-use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, SessionId, Timestamp, ZnodePath, Zxid};
 
 use self::growth::QueueGrowth;
 use self::rhythm::{QueueRhythm, QueueTick};
@@ -12,9 +12,9 @@ use super::{Change, Observations, ReturningItems};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::{DetectedQueue, OrphanedClaim};
-use crate::set_entry;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Tree, names_by_parent};
+use crate::{saturating_u32, set_entry};
 
 pub(super) mod backlog;
 pub(super) mod growth;
@@ -28,6 +28,27 @@ pub(crate) struct QueueTrack {
     /// Each with the time when it was first seen.
     pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
     pub(crate) returning_items: ReturningItems,
+    /// When each session last had an item. It is forgotten when it no longer counts for the rates.
+    consumers: HashMap<SessionId, Timestamp>,
+}
+
+impl QueueTrack {
+    fn observe_consumers(&mut self, queue: &DetectedQueue, at: Timestamp) {
+        const MAX_CONSUMERS: usize = 1_000;
+
+        self.consumers
+            .retain(|_, seen| seen.millis_until(at) < QueueFlow::RATE_WINDOW_MS);
+        if self.consumers.len() < MAX_CONSUMERS {
+            self.consumers.extend(
+                queue
+                    .taken_items
+                    .consumers
+                    .iter()
+                    .flatten()
+                    .map(|session| (*session, at)),
+            );
+        }
+    }
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -199,6 +220,16 @@ impl Observations {
         Some(&self.queues.get(queue)?.returning_items).filter(|items| !items.is_empty())
     }
 
+    /// Includes those that are between two items. `None` if the recipe does not show them.
+    pub(crate) fn consumer_count(&self, path: &ZnodePath, queue: &DetectedQueue) -> Option<u32> {
+        let present = queue.taken_items.consumers.as_ref()?.len();
+        let recent = self
+            .queues
+            .get(path)
+            .map_or(0, |track| track.consumers.len());
+        Some(saturating_u32(present.max(recent)))
+    }
+
     fn queue_mut(&mut self, queue: &ZnodePath) -> Option<&mut QueueTrack> {
         self.queues.get_mut(queue).map(Arc::make_mut)
     }
@@ -221,6 +252,7 @@ impl Observations {
             (orphan.clone(), known.map_or(change.at, |(_, since)| *since))
         });
         track.orphans = orphans.collect();
+        track.observe_consumers(queue, change.at);
     }
 
     /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
@@ -308,6 +340,7 @@ impl Observations {
     ) {
         for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
             let track = Arc::make_mut(self.queues.entry(path.clone()).or_default());
+            track.observe_consumers(queue, at);
             if track.returning_items.has_old(at) {
                 track.returning_items.forget_old(at);
             }

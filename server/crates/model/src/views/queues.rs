@@ -89,7 +89,10 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let (in_flight, consumers) = if has_hidden || has_hidden_claims {
         (None, None)
     } else {
-        (queue.taken_items.in_flight, queue.taken_items.consumers)
+        (
+            queue.taken_items.in_flight,
+            revision.observations.consumer_count(path, queue),
+        )
     };
 
     let stalled = flow.filter(|flow| {

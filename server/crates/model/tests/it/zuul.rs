@@ -14,7 +14,16 @@ use crate::test_tree::{TestTree, hex};
 /// Checks that the update gives the same queues as a new scan.
 fn updated(zk: &TestTree, before: &Revision) -> Revision {
     let revision = zk.after(before);
-    assert_eq!(all_queues(&revision), all_queues(&zk.revision()));
+
+    // A scan does not know the recent consumers.
+    let [updated, scanned] = [&revision, &zk.revision()].map(|revision| {
+        let mut queues = all_queues(revision);
+        for queue in &mut queues {
+            queue.consumers = None;
+        }
+        queues
+    });
+    assert_eq!(updated, scanned);
     revision
 }
 

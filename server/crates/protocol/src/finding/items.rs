@@ -6,7 +6,7 @@ use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::duration::format_usual_claim;
 use crate::fact::{Client, FactPath, fact};
-use crate::summary::Summary;
+use crate::summary::{Phrase, Summary};
 use crate::{SessionId, Timestamp};
 
 fact!(
@@ -37,10 +37,8 @@ impl FindingType for TakenLong {
         at least a minute. Until five claims are known, it takes at least 5 minutes, and is only \
         a warning. To change the limits, set `thresholds.waiting_s` and `thresholds.taken_s`.";
     const FIX: &str = "\
-        Check the consumer, and stop it if it is hung. You can also return the item to the queue, \
-        but if the consumer is still working on it, it will be processed twice. A kazoo consumer \
-        needs a restart after that. In a Curator queue, return the item or start a new consumer: \
-        idle ones do not notice that another has stopped.";
+        Restart the consumer if it hangs. If no other one takes the item then, start another. \
+        You can also requeue the item, but it may be processed twice.";
 
     fn sentence(&self) -> String {
         let sentence = self.claim.sentence("is stuck");
@@ -51,12 +49,22 @@ impl FindingType for TakenLong {
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} took {} at {:#} and still has it.",
-            self.claim.consumer_name().unwrap_or("A consumer"),
-            self.claim.item.name(),
-            self.claim.since
-        )
+        let consumer = self
+            .claim
+            .consumer_name()
+            .map_or("A consumer".into(), |name| Phrase::Blocker(name.to_owned()));
+
+        Summary {
+            headline: vec![consumer, " is stuck on one item".into()],
+            detail: vec![
+                format!(
+                    "It took {} at {:#} and still has it.",
+                    self.claim.item.name(),
+                    self.claim.since
+                )
+                .into(),
+            ],
+        }
     }
 
     fn past(&self) -> Past {
@@ -120,7 +128,7 @@ impl FindingType for ConsumerDisconnected {
     const FIX: &str = "\
         The item becomes available again when the consumer's session expires, but idle Curator \
         consumers notice that only when the queue changes. If you are sure that the consumer is \
-        dead, return the item to the queue now, which also wakes them.";
+        dead, requeue the item now, which also wakes them.";
 
     fn sentence(&self) -> String {
         self.claim.sentence("is unfinished")
@@ -190,7 +198,7 @@ impl ItemClaim {
                  has forgotten the item."
             }
             ConsumerActivity::Unknown => {
-                "Check the consumer. The item will be available again when it is returned or the \
+                "Check the consumer. The item will be available again when it is requeued or the \
                  session ends."
             }
         };

@@ -65,7 +65,7 @@ pub struct HistoryStepRequest {
     /// Where the search starts.
     pub at: Timestamp,
     pub to: Direction,
-    /// The path of a lock. By default all locks.
+    /// The path of a lock, or of a queue for the changes of its claims and its depth. By default all locks.
     pub path: Option<ZnodePath>,
 }
 

@@ -167,8 +167,12 @@ fn stopped_since(
         return None;
     }
 
-    let is_consumed =
-        queue.taken_items.consumers > Some(0) || queue.taken_items.in_flight > Some(0);
+    let is_consumed = queue
+        .taken_items
+        .consumers
+        .iter()
+        .any(|sessions| !sessions.is_empty())
+        || queue.taken_items.in_flight > Some(0);
     let is_retried = state
         .observations
         .returning_items(path)

@@ -461,7 +461,7 @@ impl QueueLayout {
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct TakenItems {
     pub(crate) in_flight: Option<u32>,
-    pub(crate) consumers: Option<u32>,
+    pub(crate) consumers: Option<BTreeSet<SessionId>>,
     /// When the first of them was taken.
     pub(crate) since: Option<Timestamp>,
     pub(crate) orphans: Vec<OrphanedClaim>,
@@ -472,7 +472,7 @@ impl TakenItems {
     pub(crate) const MAX_SCANNED: usize = 1_000;
     const NONE: Self = Self {
         in_flight: Some(0),
-        consumers: Some(0),
+        consumers: Some(BTreeSet::new()),
         since: None,
         orphans: Vec::new(),
     };
@@ -499,7 +499,7 @@ impl TakenItems {
 
         Some(Self {
             in_flight: Some(saturating_u32(holders.len())),
-            consumers: Some(saturating_u32(sessions.len())),
+            consumers: Some(sessions),
             since: holders.iter().map(|holder| holder.ctime).min(),
             orphans: Vec::new(),
         })
@@ -544,7 +544,7 @@ impl TakenItems {
             in_flight: Some(saturating_u32(
                 queue.znode.child_count().min(claims.len() + unscanned),
             )),
-            consumers: Some(saturating_u32(sessions.len())),
+            consumers: Some(sessions),
             since: claims.iter().map(|(_, claim)| claim.stat().ctime).min(),
             orphans: orphans.collect(),
         })
@@ -598,7 +598,7 @@ impl TakenItems {
 
         Some(Self {
             in_flight: Some(saturating_u32(members.len().saturating_sub(orphans.len()))),
-            consumers: Some(saturating_u32(sessions.len())),
+            consumers: Some(sessions),
             since,
             orphans,
         })
