@@ -8,6 +8,7 @@ use std::sync::{Arc, LazyLock};
 use equivalent::{Comparable, Equivalent};
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
+use zooscope_protocol::path::compare_text;
 use zooscope_protocol::{Stat, ZnodePath};
 
 mod builder;
@@ -74,23 +75,18 @@ struct Size {
 #[derive(Debug, Clone)]
 pub(crate) struct Child(Arc<Znode>);
 
-/// Sorts like `str`. For a short name, a loop is faster than a call of `memcmp`.
-struct ShortName<'a>(&'a str);
+/// Sorts like `str`, by [`compare_text`].
+struct NameKey<'a>(&'a str);
 
-impl Equivalent<Name> for ShortName<'_> {
+impl Equivalent<Name> for NameKey<'_> {
     fn equivalent(&self, other: &Name) -> bool {
         *self.0 == **other
     }
 }
 
-impl Comparable<Name> for ShortName<'_> {
+impl Comparable<Name> for NameKey<'_> {
     fn compare(&self, other: &Name) -> Ordering {
-        const MAX_INLINE_BYTES: usize = 12;
-
-        if self.0.len() > MAX_INLINE_BYTES {
-            return self.0.cmp(other);
-        }
-        self.0.bytes().cmp(other.bytes())
+        compare_text(self.0, other)
     }
 }
 
@@ -221,7 +217,7 @@ impl Znode {
         self.below
             .as_ref()?
             .children
-            .get(&ShortName(name))
+            .get(&NameKey(name))
             .map(Child::znode)
     }
 
@@ -502,7 +498,7 @@ impl Tree {
         for name in path.segments() {
             let below = znode.below.as_mut()?;
             below.size = below.size.plus(added);
-            znode = Arc::make_mut(&mut below.children.get_mut(&ShortName(name))?.0);
+            znode = Arc::make_mut(&mut below.children.get_mut(&NameKey(name))?.0);
         }
         Some(znode)
     }

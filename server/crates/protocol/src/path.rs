@@ -1,5 +1,6 @@
 //! The path of a znode.
 
+use std::cmp::Ordering;
 use std::fmt;
 use std::sync::Arc;
 
@@ -10,7 +11,7 @@ const SLASH: [char; 1] = ['/'];
 
 /// An absolute path that ZooKeeper's `PathUtils.validatePath` (3.8) accepts: it starts with `/`, has no empty, `.` or `..`
 /// segment, no trailing `/` except for the root, and no control character.
-#[derive(Clone, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize)]
+#[derive(Clone, PartialEq, Eq, Hash, Serialize)]
 #[serde(transparent)]
 pub struct ZnodePath(Arc<str>);
 
@@ -196,6 +197,41 @@ fn is_forbidden(c: char) -> bool {
     matches!(c, '\0'..='\u{1f}' | '\u{7f}'..='\u{9f}' | '\u{e000}'..='\u{f8ff}' | '\u{fff0}'..='\u{ffff}')
 }
 
+impl Ord for ZnodePath {
+    #[inline]
+    fn cmp(&self, other: &Self) -> Ordering {
+        compare_text(&self.0, &other.0)
+    }
+}
+
+impl PartialOrd for ZnodePath {
+    #[inline]
+    fn partial_cmp(&self, other: &Self) -> Option<Ordering> {
+        Some(self.cmp(other))
+    }
+}
+
+/// The order of `str`. It skips equal bytes eight at a time, because the `memcmp` of musl takes them one by one.
+#[inline]
+pub fn compare_text(left: &str, right: &str) -> Ordering {
+    // Without optimisation the loop is the slower one.
+    if cfg!(debug_assertions) && !cfg!(test) {
+        return left.cmp(right);
+    }
+
+    let (mut left, mut right) = (left.as_bytes(), right.as_bytes());
+    while let (Some((a, after_a)), Some((b, after_b))) = (
+        left.split_first_chunk::<8>(),
+        right.split_first_chunk::<8>(),
+    ) {
+        if a != b {
+            return u64::from_be_bytes(*a).cmp(&u64::from_be_bytes(*b));
+        }
+        (left, right) = (after_a, after_b);
+    }
+    left.iter().cmp(right)
+}
+
 impl std::borrow::Borrow<str> for ZnodePath {
     #[inline]
     fn borrow(&self) -> &str {
@@ -279,5 +315,24 @@ mod tests {
         assert!(path.is_within(&ZnodePath::root()));
         assert!(!path.is_within(&ZnodePath::parse("/app/lock").unwrap()));
         assert_eq!(path.child("a/b"), Err(PathError::EmptySegment));
+    }
+
+    #[test]
+    fn texts_are_ordered_like_str() {
+        let texts = [
+            "",
+            "/a",
+            "/locks/a",
+            "/locks/b",
+            "/locks/a/",
+            "/locks/a/order-10",
+            "/locks/a/order-2",
+            "/löcks/a",
+            "/zocks/0",
+        ];
+
+        for (a, b) in texts.iter().flat_map(|a| texts.map(|b| (*a, b))) {
+            assert_eq!(compare_text(a, b), a.cmp(b), "{a} and {b}");
+        }
     }
 }
