@@ -88,15 +88,18 @@ async fn outage_replaces_every_claim_with_a_banner() {
         assert_no_claim(&browser, screen).await;
     }
 
-    for (screen, title) in [
-        ("audit", "Audit"),
-        ("approvals", "Approvals"),
-        ("settings", "Settings"),
-    ] {
+    for (screen, title) in [("audit", "Audit"), ("approvals", "Approvals")] {
         navigate(&browser, console, screen).await;
         browser.wait_for_text("main h1", title).await;
         assert_eq!(browser.count(BANNER).await, 1, "{screen}");
     }
+
+    // Settings has no banner, because it lists the state of each cluster.
+    navigate(&browser, console, "settings").await;
+    browser
+        .wait_for_texts("main", &["Settings", &proxy.connect()])
+        .await;
+    assert_no_claim(&browser, "settings").await;
 
     navigate(&browser, console, "overview").await;
     check_appearance(&browser, "outage").await;

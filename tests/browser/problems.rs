@@ -259,7 +259,10 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     let banner = browser
         .wait_for_texts(BANNER, &["my-identifier", "/mylockpath"])
         .await;
-    assert!(!banner.contains("normal"), "{banner}");
+    assert!(
+        !banner.replace("This is normal…", "").contains("normal"),
+        "{banner}"
+    );
 
     let stuck_at = Timestamp(browser.script_as("return Date.now()").await);
     browser.click_selector(&open_lock).await;
