@@ -25,7 +25,7 @@ fn seconds(value: u32) -> String {
     format_duration_seconds(u64::from(value) * 1_000).replace(' ', "\u{a0}")
 }
 
-/// The highest value, and whether it still grows. `None` if there is none to build on.
+/// The highest value, and whether it still grows. `None` without a usable measurement.
 pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
     let highest = seen.present.max(seen.earlier).filter(|value| *value > 0)?;
 

@@ -167,7 +167,7 @@ impl Incidents {
         }
     }
 
-    /// After a restart a pause is measured anew, and its limit may be above all thresholds. Its incident lasts until the queue moves.
+    /// A restart resets the timer of a pause, and its limit may be above all thresholds. Its incident lasts until the queue moves.
     pub(super) fn follow_pauses(
         &mut self,
         is_stalled: impl Fn(&ZnodePath) -> bool,
