@@ -325,25 +325,25 @@ fn page_view(page: &Page) -> AnyView {
     match page {
         Page::Overview => pages::overview::Overview().into_any(),
         Page::Locks => pages::locks::Locks().into_any(),
-        Page::Lock(path) => untrack(|| pages::lock::lock_page(path.clone())),
+        Page::Lock(path) => untrack(|| pages::locks::lock::lock_page(path.clone())),
         Page::Family(pattern) => pages::locks::family_page(pattern.clone()),
         Page::Queues => pages::queues::Queues().into_any(),
-        Page::Queue(path) => untrack(|| pages::queue::queue_page(path.clone())),
+        Page::Queue(path) => untrack(|| pages::queues::queue::queue_page(path.clone())),
         Page::Applications | Page::Application(_) => pages::applications::Applications().into_any(),
-        Page::Waits => pages::waits::Waits().into_any(),
-        Page::Sessions | Page::Session(_) => pages::sessions::Sessions().into_any(),
+        Page::Waits => pages::locks::waits::Waits().into_any(),
+        Page::Sessions | Page::Session(_) => pages::locks::sessions::Sessions().into_any(),
         Page::Problems | Page::Problem(_) | Page::Incident(_) => {
             pages::problems::Problems().into_any()
         }
         Page::Settings => untrack(pages::settings::settings_page),
         Page::Tree(_) => pages::tree::Tree().into_any(),
         Page::Ensemble => pages::ensemble::ensemble_page(),
-        Page::Compare => pages::compare::Compare().into_any(),
-        Page::Search => pages::search::Search().into_any(),
+        Page::Compare => pages::tree::compare::Compare().into_any(),
+        Page::Search => pages::tree::search::Search().into_any(),
         Page::History => untrack(pages::history::history_page),
-        Page::Events => pages::events::Events().into_any(),
+        Page::Events => crate::panels::events::Events().into_any(),
         Page::Approvals => pages::approvals::Approvals().into_any(),
-        Page::Audit(_) => pages::audit::Audit().into_any(),
+        Page::Audit(_) => pages::history::audit::Audit().into_any(),
     }
 }
 

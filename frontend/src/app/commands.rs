@@ -13,9 +13,9 @@ use super::FrameDialogs;
 use crate::app::cluster_switch::route_in;
 use crate::components::copy_page_link;
 use crate::format::parse_duration;
-use crate::pages::problem::copy_report;
-use crate::pages::transfer::TransferDraft;
 use crate::pages::tree::TreeDialog;
+use crate::pages::tree::transfer::TransferDraft;
+use crate::panels::problem::parts::copy_report;
 use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
     ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle,

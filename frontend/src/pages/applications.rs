@@ -1,23 +1,24 @@
 //! The list of the applications that use ZooKeeper, and of the other subtrees at the top.
 
+mod application;
+
 use std::cmp::Reverse;
 
 use leptos::prelude::*;
 use zooscope_protocol::View;
 use zooscope_protocol::view::{Application, ApplicationList, Usage};
 
-use crate::components::{
-    Icon, Lines, absence_state, dynamic, icon, keyed_rows, latest, level_class, level_mark,
-    level_of, option_control, text_of, when,
-};
-use crate::format::{UNKNOWN, format_number, format_rate, format_size, or_unknown, visible_name};
+use crate::components::{Icon, Lines, absence_state, dynamic, option_control, text_of};
+use crate::format::{format_size, visible_name};
 use crate::memo::memo;
-use crate::pages::application::{
-    LargestApplications, application_page, application_tile, process_label,
+use crate::pages::applications::application::application_page;
+use crate::panels::applications::{
+    LargestApplications, application_name, change_rate, find, keys, leader, member_count,
+    problem_count, znode_count,
 };
-use crate::pages::list::{Column, List, ListData, ListHead, Row, list_page, use_list};
+use crate::panels::list::{Column, List, ListData, ListHead, Row, list_page, use_list};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, use_view};
+use crate::state::ClusterState;
 use crate::text;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -151,166 +152,6 @@ fn summary_line(data: ListData) -> AnyView {
     dynamic(move || {
         let sentence = sentence.get()?;
         Some(view! { <p class="applications-summary soft" data-testid="applications-summary">{sentence}</p> })
-    })
-    .into_any()
-}
-
-/// The first applications, for the overview.
-pub(super) fn application_section() -> AnyView {
-    const MAX_ROWS: u32 = 10;
-
-    let router = expect_context::<Router>();
-    let view = use_view(|| View::Applications {
-        query: String::new(),
-        limit: MAX_ROWS,
-    });
-    let list = view.select(ApplicationList::clone);
-
-    let row = move |key: String, _| {
-        let href = router.live_href(Page::Application(key.clone()));
-        let application = latest(move || find(&list.read(), &key));
-
-        view! {
-            <tr data-testid="overview-application">
-                <td class="o-path"><a class="row-link" href=href>{application_name(application)}</a></td>
-                <td class="cut" data-label="Leader">{leader(application)}</td>
-                <td class="right num" data-label="Members">{text_of(application, member_count)}</td>
-                <td class="right num" data-label="Znodes">{text_of(application, znode_count)}</td>
-                <td class="right num" data-label="Changes/s">{text_of(application, change_rate)}</td>
-                <td class="right" data-label="Problems">{problem_count(application)}</td>
-            </tr>
-        }
-        .into_any()
-    };
-
-    let panel = move || {
-        view! {
-            <section class="panel">
-                <header class="panel-head">
-                    <h2>"Applications"</h2>
-                    <span class="spacer"></span>
-                    <a class="link" href=router.live_href(Page::Applications)>"All applications"</a>
-                </header>
-                <table class="summary o-applications" aria-label="Applications">
-                    <thead>
-                        <tr>
-                            <th scope="col" class="o-path">"Application and root"</th>
-                            <th scope="col">"Leader"</th>
-                            {["Members", "Znodes", "Changes/s", "Problems"]
-                                .map(|title| view! { <th scope="col" class="o-count right">{title}</th> })}
-                        </tr>
-                    </thead>
-                    <tbody>{keyed_rows(move || keys(&list.read()), row)}</tbody>
-                </table>
-            </section>
-        }
-        .into_any()
-    };
-    when(move || list.read().total > 0, panel).into_any()
-}
-
-fn keys(list: &ApplicationList) -> Vec<String> {
-    list.items
-        .iter()
-        .map(|application| application.key.clone())
-        .collect()
-}
-
-fn find(list: &ApplicationList, key: &str) -> Option<Application> {
-    list.items
-        .iter()
-        .find(|application| application.key == key)
-        .cloned()
-}
-
-fn application_name(application: Row<Application>) -> AnyView {
-    let is_known = application
-        .read_untracked()
-        .as_ref()
-        .is_some_and(|application| application.name.is_some());
-    let subtitle = text_of(application, |application| {
-        visible_name(&text::application_subtitle(application))
-    });
-
-    view! {
-        <span class="application-name" class:known=is_known>
-            {application_tile(application)}
-            <span class="application-title cut">{text_of(application, |application| visible_name(application.title()))}</span>
-            <span class="application-subtitle cut" title=subtitle>{subtitle}</span>
-        </span>
-    }
-    .into_any()
-}
-
-fn leader(application: Row<Application>) -> AnyView {
-    let name = memo(move |_| {
-        Some(text::process_name(
-            application.read().as_ref()?.leader.as_ref()?,
-        ))
-    });
-    dynamic(move || {
-        name.get()
-            .map_or_else(|| UNKNOWN.into_any(), |name| process_label(&name))
-    })
-    .into_any()
-}
-
-fn member_count(application: &Application) -> String {
-    let count = (application.members > 0).then(|| format_number(application.members.into()));
-    or_unknown(count.map(|count| text::lower_bound(application.usage.is_partial, count)))
-}
-
-fn znode_count(application: &Application) -> String {
-    text::lower_bound(
-        application.usage.is_partial,
-        format_number(application.usage.znodes),
-    )
-}
-
-fn change_rate(application: &Application) -> String {
-    let usage = application.usage;
-    let rate = usage
-        .changes_per_second
-        .filter(|rate| *rate > 0.0 || !usage.is_partial);
-    text::lower_bound(usage.is_partial && rate.is_some(), format_rate(rate))
-}
-
-fn problem_count(application: Row<Application>) -> AnyView {
-    let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let problems = memo(move |_| {
-        let application = application.read();
-        let application = application.as_ref()?;
-        Some((level_of(application.severity?), application.problems))
-    });
-
-    let is_partial = memo(move |_| {
-        let application = application.read();
-        application
-            .as_ref()
-            .is_some_and(|application| application.usage.is_partial)
-    });
-    let is_leader_unchecked = memo(move |_| {
-        let application = application.read();
-        application
-            .as_ref()
-            .is_some_and(|application| application.is_leader_unchecked)
-    });
-
-    dynamic(move || match problems.get() {
-        Some((level, count)) => {
-            let class = format!("pill {}", level_class(level));
-            view! { <span class=class data-testid="application-problems">{level_mark(level)} {count}</span> }.into_any()
-        }
-        None if is_partial.get() => {
-            view! { <span class="quiet" title="None found, but some of its znodes are left out.">{UNKNOWN}</span> }.into_any()
-        }
-        None if is_leader_unchecked.get() => {
-            view! { <span class="quiet" title=text::LEADER_UNCHECKED>{UNKNOWN}</span> }.into_any()
-        }
-        None if has_evidence.get() => {
-            view! { <span class="mark ok" role="img" aria-label="None found" title="None found">{icon(Icon::CHECK)}</span> }.into_any()
-        }
-        None => UNKNOWN.into_any(),
     })
     .into_any()
 }

@@ -1,5 +1,7 @@
 //! What happened: incidents, elections and gaps from the recording, and actions from the audit log.
 
+pub(crate) mod audit;
+mod audit_entry;
 mod rows;
 mod strip;
 

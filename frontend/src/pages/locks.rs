@@ -1,12 +1,17 @@
 //! The list of locks, in groups: those with a problem, families, other locks, and elections.
 
 mod family;
+mod family_statistics;
+pub(crate) mod lock;
 mod rows;
+mod session;
+pub(crate) mod sessions;
+pub(crate) mod waits;
 
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{LockList, Overview};
-use zooscope_protocol::{Lock, LockKind, View, ZnodePath};
+use zooscope_protocol::{View, ZnodePath};
 
 pub(crate) use self::family::family_page;
 use self::rows::{family_row, heading_row, lock_row, lock_table, member_row, other_members_row};
@@ -14,13 +19,13 @@ use crate::components::{
     FilterField, Icon, ListHandle, ListState, Tile, dynamic, level_class, loading_state,
     lock_level, no_matches, nothing_detected, span_control, tiles, when,
 };
-use crate::format::{Level, format_number, format_rate, member_name, or_unknown};
+use crate::format::{Level, format_number, or_unknown};
 use crate::lists::{LockGroup, LockLayout, LockLine, OpenParts, has_unloaded_rows};
 use crate::memo::memo;
-use crate::pages::heat::{rate_trend, waiter_trend};
-use crate::pages::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
+use crate::panels::heat::{rate_tile, waiter_trend};
+use crate::panels::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
 use crate::router::{Router, UrlOption};
-use crate::state::{ClusterState, Rewind, shows_files, use_view};
+use crate::state::{ClusterState, use_view};
 use crate::text;
 
 /// The query parameter with the pattern of the open family.
@@ -147,41 +152,6 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
     ])
 }
 
-/// `live` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
-pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Tile {
-    let rewind = expect_context::<Rewind>();
-    let recorded = rate_trend(family.clone());
-
-    let rate = memo(move |_| {
-        let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
-        live.get()
-            .or_else(|| rewind.recorded_rate(family.as_deref()))
-            .or_else(of_trend)
-    });
-
-    let trend = memo(move |_| {
-        let mut trend = recorded.get();
-        let is_live = rewind.moment().is_none() && !shows_files();
-        if is_live && rate.get().is_none() {
-            trend.steps.0.clear();
-        }
-        trend
-    });
-
-    let note = move || match rate.get() {
-        Some(_) => "per second".to_owned(),
-        None => "no current rate".to_owned(),
-    };
-
-    Tile {
-        label: "Acquisitions",
-        figure: Signal::derive(move || format_rate(rate.get())),
-        note: Signal::derive(note),
-        level: Signal::stored(Level::Ok),
-        trend: Some(trend.into()),
-    }
-}
-
 fn grouped_list(data: ListData) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, query, .. } = data;
@@ -289,32 +259,4 @@ fn is_open(router: Router, group: LockGroup) -> bool {
 
 fn known_number(number: Option<u32>) -> String {
     or_unknown(number.map(|number| format_number(number.into())))
-}
-
-/// The standbys of an election don't wait.
-pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
-    match lock.kind {
-        LockKind::Election => 0,
-        _ => lock.waiter_count.into(),
-    }
-}
-
-/// [`blocked_waiters`] for a cell, or `–` if they are unknown.
-pub(crate) fn waiter_text(lock: &Lock) -> String {
-    or_unknown(
-        lock.waiters_are_known()
-            .then(|| format_number(blocked_waiters(lock))),
-    )
-}
-
-pub(crate) fn holder_names(lock: &Lock) -> String {
-    match lock.first_holder() {
-        None => "free".to_owned(),
-        Some(only) if lock.held_by == 1 => member_name(only),
-        Some(first) => format!(
-            "{} {}",
-            member_name(first),
-            text::and_more(lock.held_by.saturating_sub(1))
-        ),
-    }
 }

@@ -1,27 +1,33 @@
 //! The overview: problems first, then the most important locks and queues.
 
+mod applications;
+mod contention;
+mod demo_hints;
 mod figures;
+mod first_steps;
+mod queues;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{View, ZnodePath};
 
 use self::figures::key_figures;
 use crate::components::{Icon, blind_spots, dynamic, icon, loading_state, span_control, when};
 use crate::memo::memo;
-use crate::pages::applications::application_section;
-use crate::pages::contention::contention_section;
-use crate::pages::demo_hints::demo_hints;
-use crate::pages::ensemble::health_panel;
-use crate::pages::events;
-use crate::pages::files::activity::activity_panels;
-use crate::pages::files::start::start_verdicts;
-use crate::pages::first_steps::first_steps;
-use crate::pages::problem::parts::caveat_note;
-use crate::pages::problem::problem_banner;
-use crate::pages::queues::worst_queues;
+use crate::pages::overview::applications::application_section;
+use crate::pages::overview::contention::contention_section;
+use crate::pages::overview::demo_hints::demo_hints;
+use crate::pages::overview::first_steps::first_steps;
+use crate::pages::overview::queues::worst_queues;
+use crate::panels::ensemble::health_panel;
+use crate::panels::events;
+use crate::panels::files::activity::activity_panels;
+use crate::panels::files::start::start_verdicts;
+use crate::panels::problem::banner::problem_banner;
+use crate::panels::problem::parts::caveat_note;
 use crate::router::Router;
 use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view};
+
+use zooscope_protocol::view::Overview as Summary;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {

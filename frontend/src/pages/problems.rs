@@ -1,5 +1,7 @@
 //! One row for each cause of problems: the open ones by harm, then those that have ended.
 
+mod problem;
+
 use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::view::ProblemFilter;
@@ -10,13 +12,13 @@ use crate::components::{
     keyed_rows, latest, loading_state_of, mute_pill, option_control, skeleton, text_of, when,
 };
 use crate::memo::memo;
-use crate::pages::files::start::start_verdicts;
-use crate::pages::problem::parts::{
+use crate::pages::problems::problem::problem_page;
+use crate::panels::files::start::start_verdicts;
+use crate::panels::problem::parts::{
     ProblemMemo, blocked_count, caveat_note, main_action, problem_age, problem_blocker,
     problem_name, problem_subject, state_pill,
 };
-use crate::pages::problem::problem_page;
-use crate::pages::problem::timeline::problem_trend;
+use crate::panels::problem::timeline::problem_trend;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, ViewHandle, shows_files, use_view};
 use crate::text;

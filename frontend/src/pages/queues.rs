@@ -1,27 +1,25 @@
-//! The list of queues, and its worst rows for the Overview.
+//! The list of queues.
 
-mod rows;
+pub(crate) mod queue;
 
 use leptos::prelude::*;
 use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::{Overview, QueueList};
-use zooscope_protocol::{Queue, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Timestamp, View};
 
-use self::rows::{heading_row, queue_row, queue_table};
 use crate::components::{
-    FilterField, Icon, ListHandle, ListState, Tile, absence_note, dynamic, latest, level_class,
-    loading_state, no_matches, nothing_detected, span_control, tiles, when, worst_level,
+    FilterField, Icon, ListHandle, ListState, Tile, dynamic, latest, level_class, loading_state,
+    no_matches, nothing_detected, span_control, tiles, when, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown, visible_name};
 use crate::lists::{QueueLine, queue_lines};
 use crate::memo::memo;
-use crate::pages::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
-use crate::router::{Page, Router, UrlOption};
+use crate::panels::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
+use crate::panels::queue_rows::{find_queue, heading_row, queue_row, queue_table};
+use crate::router::{Router, UrlOption};
 use crate::state::{ClusterState, Stream, use_view};
 use crate::text;
-
-const MAX_OVERVIEW_ROWS: usize = 3;
 
 const SORTS: [UrlOption<QueueSort>; 4] = [
     UrlOption {
@@ -186,42 +184,4 @@ fn grouped_list(ListData { view, limit, query }: ListData) -> AnyView {
     };
 
     view! { {dynamic(rows)} {dynamic(move || truncated_note(count()))} }.into_any()
-}
-
-/// The panel of the Overview.
-pub(super) fn worst_queues(overview: Memo<Overview>) -> AnyView {
-    let router = expect_context::<Router>();
-    let all_queues = memo(move |_| text::all_of(overview.read().queues, "queues"));
-    let paths = memo(move |_| {
-        let overview = overview.read();
-        let queues = overview.top_queues.iter().take(MAX_OVERVIEW_ROWS);
-        queues.map(|queue| queue.path.clone()).collect::<Vec<_>>()
-    });
-    let is_empty = memo(move |_| paths.with(Vec::is_empty));
-
-    let handle = ListHandle::new();
-    let ordered = handle.stable_order(paths, || ());
-    let shown = memo(move |_| ordered.read().keys.clone());
-    let row = move |path: ZnodePath, index: Signal<usize>| {
-        let wanted = path.clone();
-        let queue = latest(move || find_queue(&overview.read().top_queues, &wanted));
-        queue_row("overview-queue", &path, queue, index)
-    };
-
-    view! {
-        <section class="panel" data-testid="overview-queues">
-            <header class="panel-head">
-                <h2>"Queues"</h2>
-                <span class="spacer"></span>
-                <a class="link" href=router.live_href(Page::Queues)>{all_queues}</a>
-            </header>
-            {when(move || !is_empty.get(), move || queue_table(handle, None, shown, row))}
-            {dynamic(move || is_empty.get().then(|| absence_note("No queues found")))}
-        </section>
-    }
-    .into_any()
-}
-
-fn find_queue(queues: &[Queue], path: &ZnodePath) -> Option<Queue> {
-    queues.iter().find(|queue| queue.path == *path).cloned()
 }

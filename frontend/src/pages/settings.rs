@@ -1,6 +1,7 @@
 //! The page Settings, and the dialog with which other pages change the setting of a path.
 
 mod catalogue;
+mod clusters;
 mod draft;
 mod form;
 mod names;
@@ -17,7 +18,7 @@ use crate::api;
 use crate::browser::{find_element, set_focus};
 use crate::components::{SettingDialog, card_dialog, dynamic, error_note, skeleton, when};
 use crate::memo::memo;
-use crate::pages::clusters::{clusters_panel, first_start_page};
+use crate::pages::settings::clusters::{clusters_panel, first_start_page};
 use crate::router::{CLUSTERS_PANEL, PANEL, RECIPES_PANEL, Router};
 use crate::state::{Load, capabilities, is_first_start, use_fetch, use_request};
 

@@ -1,14 +1,18 @@
 //! The tree of znodes. Only visible rows are rendered.
 
+pub(crate) mod compare;
 mod create;
 mod cursor;
 mod directories;
 mod facts;
 mod head;
 mod menu;
+mod node;
 mod row;
 mod saved;
+pub(crate) mod search;
 mod table;
+pub(crate) mod transfer;
 mod width;
 
 use std::ops::Range;
@@ -34,9 +38,9 @@ use crate::components::{
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::memo::memo;
-use crate::pages::node::{export_dialog, node_panel};
-use crate::pages::selection::{SelectableRows, ZnodeSelection};
-use crate::pages::transfer::{TransferDraft, transfer_dialog};
+use crate::pages::tree::node::{export_dialog, node_panel};
+use crate::pages::tree::transfer::{TransferDraft, transfer_dialog};
+use crate::panels::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::ClusterState;
 use crate::text;

@@ -6,9 +6,9 @@ use leptos::prelude::*;
 use zooscope_protocol::ensemble::CostFigure;
 use zooscope_protocol::request::RecordedPeriodRequest;
 
-use super::health::Health;
 use crate::components::dynamic;
 use crate::format::or_unknown;
+use crate::panels::ensemble::health::Health;
 use crate::state::use_request;
 
 const REFRESH_INTERVAL: Duration = Duration::from_secs(15);

@@ -5,13 +5,13 @@ use zooscope_protocol::Timestamp;
 use zooscope_protocol::ensemble::{LoadHistory, Metric};
 use zooscope_protocol::request::LoadHistoryRequest;
 
-use super::health::{Health, ServerKey, series_class};
 use crate::components::{
     ChartData, Panel, Series, Unit, chart, dynamic, legend_entry, option_control, short_time,
 };
 use crate::format::format_duration_seconds;
 use crate::memo::memo;
-use crate::pages::charts::{chart_note, ensemble_mark, use_history, zoomed};
+use crate::panels::charts::{chart_note, ensemble_mark, use_history, zoomed};
+use crate::panels::ensemble::health::{Health, ServerKey, series_class};
 use crate::router::{Router, UrlOption};
 use crate::state::Rewind;
 use crate::timeline::{Steps, TimeRange};

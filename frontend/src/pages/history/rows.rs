@@ -14,9 +14,9 @@ use crate::components::{
 use crate::format::{escape_invisible, format_duration};
 use crate::lists::{ACTION_VERBS, HistoryEntry, HistoryKey};
 use crate::memo::memo;
-use crate::pages::audit_entry::outcome_badge;
-use crate::pages::problem::headline::{headline, headline_detail, names_path};
-use crate::pages::problem::parts::{
+use crate::pages::history::audit_entry::outcome_badge;
+use crate::panels::problem::headline::{headline, headline_detail, names_path};
+use crate::panels::problem::parts::{
     ProblemMemo, problem_age, problem_part, problem_subject, state_pill,
 };
 use crate::router::{Page, Router};

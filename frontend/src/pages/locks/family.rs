@@ -12,10 +12,10 @@ use crate::components::{
     error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
 };
 use crate::memo::memo;
-use crate::pages::family_statistics::family_statistics;
-use crate::pages::heat::{heat_legend, heat_strip};
-use crate::pages::list::{ListData, Row, use_list};
-use crate::pages::longest_wait;
+use crate::pages::locks::family_statistics::family_statistics;
+use crate::panels::cells::longest_wait;
+use crate::panels::heat::{heat_legend, heat_strip};
+use crate::panels::list::{ListData, Row, use_list};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, Rewind};
 use crate::text;

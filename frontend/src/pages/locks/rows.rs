@@ -7,7 +7,7 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::LockList;
 use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
-use super::{OPEN_FAMILY, group_key, holder_names, known_number, waiter_text};
+use super::{OPEN_FAMILY, group_key, known_number};
 use crate::components::{
     Icon, Lines, ListHandle, RELEASE, dynamic, highlighted, icon, latest, level_class, level_mark,
     lock_level, lock_mute_pill, path_text, release_lock, rows_box, text_of, time_axis, when,
@@ -15,11 +15,11 @@ use crate::components::{
 use crate::format::{Level, format_rate, recipe_title, visible_name};
 use crate::lists::{LockGroup, OpenParts};
 use crate::memo::memo;
-use crate::pages::heat::{heat_legend, heat_strip};
-use crate::pages::list::{
+use crate::panels::cells::{holder_names, longest_wait, time_held, waiter_text};
+use crate::panels::heat::{heat_legend, heat_strip};
+use crate::panels::list::{
     Column, Row, Table, cells, grid, row_attributes, sortable_title, wide_row,
 };
-use crate::pages::{longest_wait, time_held};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::{ClusterState, Rewind, ViewHandle};
 use crate::text;

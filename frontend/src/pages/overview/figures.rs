@@ -3,18 +3,17 @@
 use leptos::prelude::*;
 use zooscope_protocol::ensemble::{Ensemble, LoadHistory, Metric};
 use zooscope_protocol::request::LoadHistoryRequest;
-use zooscope_protocol::view::Overview as Summary;
 use zooscope_protocol::{Timestamp, View};
 
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
 use crate::memo::memo;
-use crate::pages::charts::use_history;
-use crate::pages::heat::{map_trend, waiter_trend};
-use crate::pages::locks::rate_tile;
+use crate::panels::charts::use_history;
+use crate::panels::heat::{map_trend, rate_tile, waiter_trend};
 use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view};
 use crate::text;
 use crate::timeline::Steps;
+use zooscope_protocol::view::Overview as Summary;
 
 /// Older figures of the servers say nothing about the present.
 const MAX_LATENCY_AGE_MS: u64 = 10_000;

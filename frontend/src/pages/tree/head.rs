@@ -10,7 +10,7 @@ use crate::browser::{after_dialog_closes, focus_clicked_button};
 use crate::components::{FilterField, Icon, icon, icon_button, menu_choice, popup_menu};
 use crate::format::visible_name;
 use crate::memo::memo;
-use crate::pages::transfer::TransferDraft;
+use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router, UrlOption};
 use crate::state::capabilities;
 use crate::text;

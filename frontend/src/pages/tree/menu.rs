@@ -12,7 +12,7 @@ use crate::components::{
     popup_menu_at, too_long_state, write_clipboard,
 };
 use crate::memo::memo;
-use crate::pages::transfer::TransferDraft;
+use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, Permissions, Reviews, expected_node, shows_files, use_view};
 

@@ -12,7 +12,7 @@ use crate::components::{
 use crate::format::{UNKNOWN, format_preview, format_size, or_unknown, readable_name};
 use crate::lists::join_path;
 use crate::memo::memo;
-use crate::pages::list::{
+use crate::panels::list::{
     Column, FIRST_ROWS, Row, RowCount, Table, cells, column_titles, grid, load_more_rows,
     row_attributes, truncated_note,
 };

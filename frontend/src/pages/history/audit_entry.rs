@@ -1,0 +1,360 @@
+//! One action of the audit log.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::action::Restore;
+use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot};
+use zooscope_protocol::request::{AuditActionRequest, SavedZnodesRequest};
+use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
+
+use crate::components::{
+    CopyButton, Icon, data_text, date_and_time, dynamic, error_state, footnote, guarded_button,
+    icon, local_and_utc, local_time, path_links, plan_details, prose, section, skeleton, when,
+};
+use crate::format::{ZnodeData, escape_invisible, format_size};
+use crate::memo::memo;
+use crate::panels::access_list::access_list;
+use crate::panels::list::detail_head;
+use crate::panels::znode_data::data_view;
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, CurrentUser, Review, Reviews, use_fetch};
+use crate::{api, text};
+
+const REFRESH_INTERVAL: Duration = Duration::from_secs(2);
+
+pub(crate) fn audit_entry_page(id: String) -> AnyView {
+    let request = AuditActionRequest { id: id.clone() };
+    let action = use_fetch(
+        move || Some(request.clone()),
+        |request| async move { api::read_console(&request).await },
+    );
+    action.refresh_every(REFRESH_INTERVAL, move || {
+        action.value(has_outcome) != Some(true)
+    });
+
+    let title = move || {
+        let title = action.value(|action| action.lines.last().map(text::entry_title))??;
+        Some(escape_invisible(&title))
+    };
+
+    // Redraw only if something has changed.
+    let current = memo(move |_| action.value(AuditAction::clone).ok_or(action.error()));
+    let body = move || match current.get() {
+        Ok(action) => entry_body(&action).into_any(),
+        Err(Some(error)) => error_state("Could not load the audit entry", error.message()),
+        Err(None) => skeleton(8),
+    };
+
+    let title = view! { <h1 class="path-title">{dynamic(title)}</h1> };
+    let id_with_copy = view! { <span class="mono">{id.clone()} <CopyButton value=id.clone() what="entry ID"/></span> };
+
+    view! {
+        <section class="page scrolls" aria-label=id.clone() data-testid="entry-page" data-id=id.clone()>
+            {detail_head(title, (), id_with_copy)}
+            <div class="body entry-body">{dynamic(body)}</div>
+        </section>
+    }
+    .into_any()
+}
+
+fn has_outcome(action: &AuditAction) -> bool {
+    action
+        .lines
+        .iter()
+        .any(|line| !matches!(line.outcome, None | Some(AuditOutcome::Unknown)))
+}
+
+fn entry_body(action: &AuditAction) -> impl IntoView + use<> {
+    let stored_plan = action.lines.iter().find_map(|line| line.plan.as_ref());
+    let parsed_plan =
+        stored_plan.and_then(|json| serde_json::from_value::<Plan>(json.clone()).ok());
+    let is_final = parsed_plan.as_ref().is_some_and(Plan::rules_out_undo);
+
+    let plan = stored_plan.map(|json| plan_section(json, parsed_plan.as_ref()));
+    let snapshots = (!action.snapshots.is_empty()).then(|| snapshot_section(action, is_final));
+
+    let hint =
+        view! { <span class="quiet">"Each hash covers the record and the previous hash."</span> };
+    let records =
+        view! { <ol class="audit-lines">{action.lines.iter().map(log_line).collect_view()}</ol> };
+
+    view! {
+        {action.lines.last().map(|last| facts(action, last))}
+        {job_section(action, is_final)}
+        {snapshots}
+        {plan}
+        {section("Log records", hint, records)}
+    }
+}
+
+/// Shows the JSON of a plan that another version has written.
+fn plan_section(json: &serde_json::Value, parsed: Option<&Plan>) -> AnyView {
+    let content = match parsed {
+        Some(plan) => plan_details(plan).into_any(),
+        None => view! { <pre class="data" tabindex="0">{data_text(&format!("{json:#}"))}</pre> }
+            .into_any(),
+    };
+
+    section("Plan", (), content)
+}
+
+/// `is_final` says that the plan rules out an undo.
+fn snapshot_section(action: &AuditAction, is_final: bool) -> AnyView {
+    let snapshots = action.snapshots.iter().map(znode_snapshot).collect_view();
+
+    let restore = (!is_final).then(|| restore_button(action));
+    let download = action.lines.first().map(|entry| {
+        let request = SavedZnodesRequest {
+            audit_id: Some(entry.audit_id.clone()),
+            job: None,
+        };
+        saved_link(&entry.cluster, &request, "saved-by-audit_id")
+    });
+
+    let tools = view! { {restore} {download} };
+    section("Before the action", tools, snapshots)
+}
+
+/// Only administrators may download it, because it has masked data and the hashes of passwords.
+fn saved_link(cluster: &str, request: &SavedZnodesRequest, testid: &'static str) -> AnyView {
+    let user = expect_context::<CurrentUser>();
+    let url = api::link(cluster, request);
+
+    let link = move || {
+        view! { <a class="link" href=url.clone() download="" data-testid=testid>"Download saved znodes"</a> }
+    };
+    let is_admin = move || user.with(|user| user.role) == Some(Role::Admin);
+    when(is_admin, link).into_any()
+}
+
+/// For a transaction of a job that writes a subtree.
+fn job_section(action: &AuditAction, is_final: bool) -> Option<AnyView> {
+    let entry = action.lines.iter().find(|line| line.job.is_some())?;
+    let digest = entry.job.clone()?;
+    let scope = ZnodePath::parse(entry.path.as_deref()?).ok()?;
+
+    let writes_subtree = matches!(
+        entry.kind,
+        AuditKind::Import
+            | AuditKind::Copy
+            | AuditKind::Move
+            | AuditKind::Delete
+            | AuditKind::DeleteTree
+            | AuditKind::SetAcl
+    );
+    if !writes_subtree || is_final {
+        return None;
+    }
+
+    let reviews = expect_context::<Reviews>();
+    let saved = SavedZnodesRequest {
+        audit_id: None,
+        job: Some(digest.clone()),
+    };
+    let download =
+        (!action.snapshots.is_empty()).then(|| saved_link(&entry.cluster, &saved, "saved-by-job"));
+    let disabled_reason = undo_disabled_reason(entry, scope.clone());
+    let undo = Review::undo_of_job(entry.cluster.clone(), scope, digest);
+
+    let button = guarded_button("undo-job", "Undo job…", disabled_reason, move || {
+        reviews.open.set(Some(undo.clone()));
+    });
+    let note = footnote("This entry is one transaction of a job.");
+    Some(section("Whole job", view! { {button} {download} }, note))
+}
+
+fn undo_disabled_reason(
+    entry: &AuditEntry,
+    path: ZnodePath,
+) -> impl Fn() -> Option<String> + use<> {
+    let router = expect_context::<Router>();
+    let cluster = expect_context::<ClusterState>();
+    let entry_cluster = entry.cluster.clone();
+
+    move || {
+        if router.cluster() != entry_cluster {
+            return Some(format!(
+                "This action belongs to the cluster {entry_cluster}. Open that cluster to restore it."
+            ));
+        }
+        cluster.action_disabled_reason(path.as_str(), Permission::Restore)
+    }
+}
+
+/// Restores deleted znodes. Ephemeral znodes cannot be restored.
+fn restore_button(action: &AuditAction) -> Option<impl IntoView + use<>> {
+    let entry = action
+        .lines
+        .iter()
+        .find(|line| line.outcome == Some(AuditOutcome::Done))?;
+    let snapshot = action
+        .snapshots
+        .iter()
+        .find(|snapshot| snapshot.stat.owner().is_none())?;
+
+    let reviews = expect_context::<Reviews>();
+    let scope = snapshot.path.parent().unwrap_or_else(ZnodePath::root);
+    let audit_id = entry.audit_id.clone();
+    let disabled_reason = undo_disabled_reason(entry, snapshot.path.clone());
+
+    let press = move || {
+        let action = Action::Restore(Restore {
+            audit_id: audit_id.clone(),
+        });
+        reviews.start(scope.clone(), action, None);
+    };
+
+    let button = guarded_button("restore-button", "Restore…", disabled_reason, press);
+    Some(
+        view! { <span title="Create the deleted znodes again, with the same data and ACL">{button}</span> },
+    )
+}
+
+fn undone_entry(audit_id: String) -> AnyView {
+    let href = expect_context::<Router>().live_href(Page::Audit(Some(audit_id.clone())));
+
+    view! { <dt>"Undoes"</dt><dd class="mono"><a class="link" href=href data-testid="undoes">{audit_id}</a></dd> }
+        .into_any()
+}
+
+/// `entry` is the last record of the action.
+fn facts(action: &AuditAction, entry: &AuditEntry) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let job = action.lines.iter().find_map(|line| line.job.clone());
+    let undoes = action.lines.iter().find_map(|line| line.undoes.clone());
+
+    let row = |name: &'static str, value: Option<String>| {
+        value.filter(|value| !value.is_empty()).map(|value| {
+            view! { <dt>{name}</dt><dd class="mono">{escape_invisible(&value)}</dd> }
+        })
+    };
+
+    let user_name = entry.who.clone();
+    let filter_link = move || {
+        router
+            .link(Page::Audit(None))
+            .with("who", &user_name)
+            .href()
+    };
+
+    let cluster = if entry.cluster == "*" {
+        "all clusters".to_owned()
+    } else {
+        entry.cluster.clone()
+    };
+
+    let identity = entry.identity.map(|identity| {
+        let czxid = identity.czxid;
+        let version = identity.version;
+        let text = match identity.session {
+            Some(session) => format!("czxid {czxid} · version {version} · session {session}"),
+            None => format!("czxid {czxid} · version {version}"),
+        };
+        view! { <dt>"Znode"</dt><dd class="mono">{text}</dd> }
+    });
+
+    let detail = entry.detail.as_ref().map(|detail| {
+        let sentence = escape_invisible(&detail.to_string());
+        view! { <dd class="prose">{prose(&sentence)}</dd> }
+    });
+    let reason = entry.reason.clone().map(|reason| {
+        view! { <dt>"Reason"</dt><dd class="prose" data-testid="entry-reason">{escape_invisible(&reason)}</dd> }
+    });
+
+    view! {
+        <dl class="facts entry-facts">
+            <dt>"Result"</dt>
+            <dd>{outcome_badge(entry)}</dd>
+            {detail}
+            <dt>"Time"</dt>
+            <dd>{date_and_time(entry.at)}</dd>
+            <dt>"User"</dt>
+            <dd><a class="link" href=filter_link>{escape_invisible(&entry.who)}</a></dd>
+            {row("Role", entry.role.map(|role| role.to_string()))}
+            {row("Address", entry.address.map(|ip| ip.to_string()))}
+            {row("Account", Some(entry.subject.clone()))}
+            {reason}
+            {row("Ticket", entry.ticket.clone())}
+            {row("Job", job)}
+            {undoes.map(undone_entry)}
+            <dt>"Cluster"</dt>
+            <dd>{cluster}</dd>
+            {entry.path.as_deref().map(|path| view! { <dt>"Path"</dt><dd>{path_links(path)}</dd> })}
+            {identity}
+            {entry.created.as_deref().map(|path| view! { <dt>"New znode"</dt><dd>{path_links(path)}</dd> })}
+        </dl>
+    }
+}
+
+fn znode_snapshot(snapshot: &AuditSnapshot) -> impl IntoView + use<> {
+    let data = ZnodeData {
+        bytes: snapshot.data.0.clone(),
+        truncated: snapshot.truncated,
+        ..ZnodeData::default()
+    };
+    let stat = &snapshot.stat;
+    let stat = format!(
+        "czxid {} · mzxid {} · version {} · {}",
+        stat.czxid,
+        stat.mzxid,
+        stat.version,
+        format_size(u64::try_from(stat.data_length).unwrap_or_default())
+    );
+
+    // Actions that only replace the ACL store no data.
+    let has_data = snapshot.truncated || !data.bytes.is_empty();
+    let shown = if snapshot.masked && has_data {
+        view! { <p class="footnote">{text::DATA_MASKED}</p> }.into_any()
+    } else if snapshot.is_null {
+        footnote(text::NULL_DATA)
+    } else {
+        let truncated = snapshot
+            .truncated
+            .then(|| view! { <p class="footnote">"All data is stored."</p> });
+        view! { {has_data.then(|| data_view(Signal::derive(move || data.clone()), None))} {truncated} }
+            .into_any()
+    };
+
+    view! {
+        <div class="image" data-testid="entry-image" data-path=snapshot.path.to_string()>
+            <p>{path_links(snapshot.path.as_str())}</p>
+            <p class="soft mono">{stat}</p>
+            {shown}
+            {access_list(&snapshot.acl)}
+        </div>
+    }
+}
+
+fn log_line(entry: &AuditEntry) -> impl IntoView + use<> {
+    let outcome = entry.outcome.is_some().then(|| outcome_badge(entry));
+    let marker = (entry.has_marker == Some(false)).then_some("without a commit marker");
+    let hash = entry.hash.clone();
+
+    view! {
+        <li>
+            <span class="num quiet">{entry.seq.to_string()}</span>
+            <time class="mono" title=local_and_utc(entry.at)>{local_time(entry.at)}</time>
+            <span class="grow">{text::audit_phase(entry.phase)} " " {marker} {outcome}</span>
+            <span class="hash mono quiet" title=hash.clone()>{hash.clone()}</span>
+            <CopyButton value=hash what="hash"/>
+        </li>
+    }
+}
+
+pub(crate) fn outcome_badge(entry: &AuditEntry) -> impl IntoView + use<> {
+    let (class, symbol) = match entry.outcome {
+        _ if entry.kind == AuditKind::Loss => ("pill warn", Icon::WARN),
+        Some(AuditOutcome::Done) => ("pill ok", Icon::CHECK),
+        Some(AuditOutcome::Refused) => ("pill", Icon::CLOSE),
+        Some(AuditOutcome::Unknown) => ("pill warn", Icon::WARN),
+        Some(AuditOutcome::Denied) | None => ("pill info", Icon::INFO),
+    };
+
+    let label = match entry.outcome {
+        Some(AuditOutcome::Refused) if entry.kind != AuditKind::Loss => "failed",
+        _ => text::outcome_word(entry),
+    };
+
+    view! { <span class=class>{icon(symbol)} {label}</span> }
+}

@@ -1,0 +1,238 @@
+//! The page of one lock: its blocker, its lanes, the distributions of its holds and waits, and the options.
+
+mod distribution;
+mod head;
+mod holds;
+
+use leptos::prelude::*;
+use zooscope_protocol::ensemble::UnknownWatches;
+use zooscope_protocol::finding::holds::HoldDoubt;
+use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::{Confidence, Finding, Lock, LockKind, ZnodePath};
+
+use crate::components::{
+    DetailState, Icon, SettingStart, absence_state, blind_spots, button, command_line_copies,
+    detection_note, dynamic, error_state, footnote, guess_buttons, limit_note, loading_state,
+    protection_note, setting_button, team_note, unless_lock_left_out, when,
+};
+use crate::memo::memo;
+use crate::pages::locks::family_statistics::family_statistics;
+use crate::panels::lanes::{LanesOptions, LockState, lanes_panel};
+use crate::panels::{events, remedies};
+use crate::text;
+use crate::timeline::{TimeRange, is_long_hold, is_long_wait};
+
+pub(crate) fn lock_page(path: String) -> AnyView {
+    let Ok(path) = ZnodePath::parse(&path) else {
+        return error_state("No lock at this path", "There is no page at this address.");
+    };
+
+    let state = LockState::follow(&path, None);
+    let detail = memo(move |_| match (&*state.line.read(), &*state.lock.read()) {
+        (None, _) => DetailState::Loading,
+        (Some(_), None) => DetailState::Missing,
+        (Some(_), Some(_)) => DetailState::Found,
+    });
+
+    let missing_path = path.clone();
+    let top = move || match detail.get() {
+        DetailState::Loading => loading_state(state.view, 6),
+        DetailState::Missing => untrack(|| missing_lock(state, missing_path.clone())),
+        DetailState::Found => untrack(|| head::headline(state)),
+    };
+
+    // The directory of many locks is deleted whenever they are free. Their past stays on the page.
+    let has_panels = move || state.has_past.get() && detail.get() != DetailState::Loading;
+    let own_path = path.clone();
+
+    view! {
+        <section class="page scrolls lock-page" aria-label=path.to_string() data-testid="lock-page">
+            {head::breadcrumb(state, &path)}
+            <div class="body">
+                {dynamic(top)}
+                {warnings(state, &path)}
+                {when(has_panels, move || panels(state, &own_path))}
+                {background(state, &path)}
+            </div>
+        </section>
+    }
+    .into_any()
+}
+
+fn missing_lock(state: LockState, path: ZnodePath) -> AnyView {
+    let can_load_past =
+        move || !state.has_past.get() && state.recording.recorded_since.get().is_some();
+    let past_button = move || {
+        button("show-past", "View history", move || {
+            state.has_past.set(true);
+        })
+    };
+    let absence = || absence_state(Icon::LOCK, "No lock at this path", text::NO_LOCK_BODY);
+
+    view! {
+        <div class="lock-missing">
+            {unless_lock_left_out(path, absence)}
+            {when(can_load_past, past_button)}
+        </div>
+    }
+    .into_any()
+}
+
+/// Whether the headline and the lanes already say what the finding says.
+fn is_in_picture(finding: &Finding) -> bool {
+    is_long_hold(finding) || is_long_wait(finding)
+}
+
+/// Why the lock may be something else, with the answers. Empty if that has no consequence.
+fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
+    let question = memo(move |_| {
+        let (lock, blame) = (state.lock.read(), state.blame.read());
+        let lock = lock.as_ref().filter(|lock| lock.protection.is_none())?;
+
+        match lock.kind {
+            LockKind::Group | LockKind::Barrier => None,
+            _ if blame.doubt == Some(HoldDoubt::Guess) => {
+                Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
+            }
+            _ if lock.kind_evidence == KindEvidence::Declaration => None,
+            LockKind::Election if lock.confidence == Confidence::Likely => {
+                Some((text::GUESSED_LOCK, Some(DeclaredKind::Election)))
+            }
+            _ if lock.confidence == Confidence::Likely => {
+                Some((text::GUESSED_LOCK, Some(DeclaredKind::Mutex)))
+            }
+            _ if lock.kind_evidence == KindEvidence::Missing && blame.severity.is_some() => {
+                Some((text::kind_reason(lock)?, None))
+            }
+            _ => None,
+        }
+    });
+
+    dynamic(move || {
+        let (reason, guess) = question.get()?;
+        let answers = match guess {
+            Some(guess) => guess_buttons(&path, guess),
+            None => setting_button("choose-kind", "Say which it is…", SettingStart::at(&path)),
+        };
+        Some(view! { <p class="footnote kind-mark" data-testid="kind-question">{reason} {answers}</p> })
+    })
+    .into_any()
+}
+
+/// What the operator must know before acting, apart from the headline.
+fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
+    let lock = state.lock;
+
+    let note = memo(move |_| {
+        let lock = lock.read();
+        let mut findings = lock.as_ref()?.findings.iter();
+        findings
+            .find(|finding| is_in_picture(finding))?
+            .note
+            .clone()
+    });
+    let protection = memo(move |_| Some(lock.read().as_ref()?.protection.as_ref()?.to_string()));
+    let findings = memo(move |_| {
+        let lock = lock.read();
+        let findings = lock.iter().flat_map(|lock| &lock.findings);
+        findings
+            .filter(|finding| !is_in_picture(finding))
+            .cloned()
+            .collect::<Vec<_>>()
+    });
+
+    let doubt = move || {
+        let sentence = state
+            .blame
+            .read()
+            .doubt
+            .filter(|doubt| *doubt != HoldDoubt::Guess)?
+            .sentence();
+        Some(view! { <p class="quiet footnote" data-testid="hold-doubt">{sentence}</p> })
+    };
+
+    view! {
+        {dynamic(doubt)}
+        {dynamic(move || note.read().as_deref().map(team_note))}
+        {dynamic(move || protection.get().map(protection_note))}
+        {holds::expired_holder_note(state)}
+        {remedies::findings_with_fixes(state.line, path, findings)}
+        {kind_question(state, path.clone())}
+    }
+    .into_any()
+}
+
+fn panels(state: LockState, path: &ZnodePath) -> AnyView {
+    let options = LanesOptions {
+        has_span_control: true,
+        story: None,
+    };
+    let has_holds = move || state.has_holds();
+    let lock = path.to_string();
+
+    // The holds that remain in a thinned period are only the longest.
+    let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
+    let own_path = path.clone();
+    let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
+
+    let unknown_watches =
+        memo(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
+    let watches_note =
+        |note: String| view! { <p class="quiet footnote" data-testid="unknown-watches">{note}</p> };
+
+    view! {
+        {lanes_panel(state, path, options)}
+        <div class="lock-panels">
+            {when(move || has_holds() && !is_thinned.get(), move || distribution::distributions(state))}
+            {when(move || has_holds() && is_thinned.get(), of_family)}
+            {remedies::remedy_section(state.line, path)}
+        </div>
+        {dynamic(move || unknown_watches.get().map(watches_note))}
+        {when(move || has_holds() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
+    }
+    .into_any()
+}
+
+/// Unlike the range of the lanes, it does not move with each tick of the clock.
+fn loaded_range(state: LockState) -> Memo<TimeRange> {
+    memo(move |_| {
+        let loaded = |timeline: &LockTimeline| TimeRange::between(timeline.from, timeline.to);
+        let loaded = state.recording.timeline.last_value(loaded);
+        loaded.unwrap_or_else(|| state.recording.range.get_untracked())
+    })
+}
+
+/// The events, and how the console recognised the lock.
+fn background(state: LockState, path: &ZnodePath) -> AnyView {
+    let lock = state.lock;
+
+    let explanation = memo(move |_| {
+        Some(
+            state
+                .line
+                .read()
+                .as_ref()?
+                .detection_reason
+                .as_ref()?
+                .to_string(),
+        )
+    });
+    let kind_reason = memo(move |_| {
+        let is_asked = |lock: &&Lock| {
+            lock.kind_evidence == KindEvidence::Missing && state.blame.read().severity.is_some()
+        };
+        text::kind_reason(lock.read().as_ref().filter(|lock| !is_asked(lock))?)
+    });
+
+    view! {
+        {limit_note("A hold", memo(move |_| lock.read().as_ref()?.hold_limit))}
+        {events::recent_events("Recent events", path.clone(), 12)}
+        {when(move || lock.read().is_some(), blind_spots)}
+        {dynamic(move || kind_reason.get().map(footnote))}
+        {dynamic(move || explanation.get().map(detection_note))}
+        {command_line_copies(path.as_str())}
+    }
+    .into_any()
+}

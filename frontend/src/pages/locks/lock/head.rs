@@ -1,0 +1,257 @@
+//! The top of a lock's page: where it is, and who holds or blocks it.
+
+use leptos::prelude::*;
+use zooscope_protocol::{Finding, Lock, LockKind, ZnodePath};
+
+use crate::components::{
+    Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
+    level_class, level_mark, level_of, lock_mute_pill, path_links, recipe_facts, release_lock,
+    settings_button, when,
+};
+use crate::format::Level;
+use crate::memo::memo;
+use crate::panels::cells::places_beside_name;
+use crate::panels::lanes::{LockState, session_link};
+use crate::router::{Page, Router};
+use crate::state::{ClusterState, OpenProblems, shows_files};
+use crate::text::{self, HeadlinePart};
+use crate::timeline::is_long_wait;
+
+/// A problem of the lock, in a few words.
+#[derive(Clone, PartialEq)]
+struct ProblemPill {
+    label: &'static str,
+    level: Level,
+}
+
+/// The worst first. Reactive.
+fn problem_pills(state: LockState) -> Vec<ProblemPill> {
+    let lock = state.lock.read();
+    let Some(lock) = lock.as_ref() else {
+        return Vec::new();
+    };
+
+    let pill = |finding: &Finding| {
+        let is_explained = is_long_wait(finding) && lock.blame.severity.is_some();
+        (!is_explained).then(|| ProblemPill {
+            label: finding.code().names().label,
+            level: level_of(finding.severity),
+        })
+    };
+    let deadlock = lock.deadlocked.then_some(ProblemPill {
+        label: "deadlock",
+        level: lock.blame.severity.map_or(Level::Critical, level_of),
+    });
+
+    // A busy lock has infos now and then. They are no problems.
+    let pills = deadlock
+        .into_iter()
+        .chain(lock.findings.iter().filter_map(pill));
+    let mut pills: Vec<ProblemPill> = pills.filter(|pill| pill.level >= Level::Warn).collect();
+    pills.sort_by_key(|pill| (std::cmp::Reverse(pill.level), pill.label));
+    pills.dedup_by_key(|pill| pill.label);
+    pills
+}
+
+pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let problems = expect_context::<OpenProblems>();
+    let lock = state.lock;
+
+    let recipe = memo(move |_| {
+        let lock = lock.read();
+        let lock = lock.as_ref()?;
+        Some((
+            lock.kind,
+            lock.recipe.clone(),
+            lock.confidence,
+            lock.application.clone(),
+        ))
+    });
+    let recipe_pills = move || {
+        let (kind, names, confidence, application) = recipe.get()?;
+        let facts = recipe_facts(text::lock_kind(kind), &names, confidence);
+        Some(view! { <span class="pill">{facts}</span> {application_chip(application.as_deref())} })
+    };
+
+    let own_path = path.clone();
+    let problem_href = memo(move |_| {
+        let problem = problems.find(|problem| {
+            let mut findings = problem.symptoms.iter().chain([&problem.finding]);
+            findings.any(|finding| finding.locks().contains(&&own_path))
+        });
+        router.href(problem.map_or(Page::Problems, |problem| {
+            Page::Problem(problem.key.to_string())
+        }))
+    });
+    let pills = memo(move |_| problem_pills(state));
+    let pill = move |ProblemPill { label, level, .. }| {
+        view! {
+            <a class=format!("pill {}", level_class(level)) href=move || problem_href.get() data-testid="lock-problem">
+                {level_mark(level)} <span class="pill-label">{label}</span>
+            </a>
+        }
+    };
+
+    let family = memo(move |_| Some(lock.read().as_ref()?.family.as_ref()?.to_string()));
+    let family_link = move || {
+        let pattern = family.get()?;
+        let href = router.live_href(Page::Family(pattern.clone()));
+        Some(
+            view! { <a class="button small" href=href title=pattern>{icon(Icon::LOCK)} "Open family"</a> },
+        )
+    };
+
+    let list_href = move || router.route().map(|route| route.list().href());
+    let tree_href = router.live_href(Page::Tree(Some(path.to_string())));
+
+    view! {
+        <header class="lock-crumbs">
+            <a class="link" href=list_href data-key="Escape">"Locks"</a>
+            {icon(Icon::CHEVRON)}
+            <h1>{path_links(path.as_str())}</h1>
+            {dynamic(recipe_pills)}
+            {dynamic(move || pills.get().into_iter().map(pill).collect_view())}
+            {lock_mute_pill(path.clone())}
+            <span class="spacer"></span>
+            {dynamic(family_link)}
+            {settings_button(path)}
+            <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
+        </header>
+    }
+    .into_any()
+}
+
+pub(super) fn headline(state: LockState) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    let LockState {
+        lock, blame, kind, ..
+    } = state;
+
+    let level = memo(move |_| {
+        let levels = problem_pills(state).into_iter().map(|pill| pill.level);
+        levels.max().unwrap_or(Level::Ok)
+    });
+    let blocker_level = memo(move |_| blame.read().severity.map_or(Level::Ok, level_of));
+    let parts = memo(move |_| {
+        let parts = lock
+            .read()
+            .as_ref()
+            .map(|lock| text::lock_headline(lock, &blame.read()));
+        parts.unwrap_or_default()
+    });
+
+    let part = move |part| match part {
+        HeadlinePart::Words(words) => words.into_any(),
+        HeadlinePart::Holder(name) => view! { <span class="client">{name}</span> }.into_any(),
+        HeadlinePart::Blocker(name) => {
+            let class = move || format!("client {}", level_class(blocker_level.get()));
+            view! { <span class=class data-testid="blocker">{name}</span> }.into_any()
+        }
+        HeadlinePart::WaiterCount(count) => {
+            view! { <span data-testid="waiter-count">{count}</span> }.into_any()
+        }
+    };
+
+    let symbol = move || match kind.get() {
+        LockKind::Election | LockKind::Group | LockKind::Barrier => icon(Icon::SESSIONS),
+        _ => icon(Icon::LOCK),
+    };
+
+    // The members of a group hold nothing, and each of several holders has a button of its own.
+    let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
+    let has_button = move || {
+        kind.get() != LockKind::Group && lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1)
+    };
+    let is_urgent = move || blame.read().severity.is_some() && blame.read().are_waiters_blocked;
+
+    view! {
+        <div class="lock-head">
+            <span class=move || format!("emblem level-{}", level_class(level.get()))>{dynamic(symbol)}</span>
+            <div class="lock-answer">
+                <p class="lock-headline" data-testid="lock-headline">
+                    {move || cluster.is_outdated().then_some("Last known state: ")}
+                    {dynamic(move || parts.get().into_iter().map(part).collect_view())}
+                </p>
+                {hold_facts(state)}
+            </div>
+            <div class="lock-action" class:urgent=is_urgent>
+                {when(has_button, move || release_lock(RELEASE, lock, holder))}
+            </div>
+        </div>
+    }
+    .into_any()
+}
+
+/// How long the first holder has held the lock, and where it is.
+fn hold_facts(state: LockState) -> AnyView {
+    let lock = state.lock;
+    let is_held = move || state.has_holds();
+
+    let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
+    // The usual hold is not recorded, and today's would contradict the percentiles of the past.
+    let usual = memo(move |_| {
+        text::usual_hold(lock.read().as_ref()?)
+            .filter(|_| state.clock.moment.get().is_none() || shows_files())
+    });
+    let hold = move || {
+        view! {
+            <span>
+                {move || state.words().held_for}
+                <b data-testid="held-for">{duration(move || held.get(), || Level::Ok)}</b>
+                {move || usual.get().map(|usual| format!(", typically {usual}"))}
+            </span>
+        }
+    };
+    let usual_alone = move || {
+        let usual = usual.get().filter(|_| held.get().is_none())?;
+        Some(view! { <span>{format!("A hold typically takes {usual}")}</span> })
+    };
+
+    let slots = memo(move |_| {
+        let has_slots = |lock: &&Lock| is_held() && lock.capacity > Some(1);
+        let lock = lock.read();
+        let lock = lock.as_ref().filter(has_slots)?;
+        Some(text::holders(lock.kind, lock.held_by, lock.capacity))
+    });
+
+    let only_holder = memo(move |_| {
+        let lock = lock.read();
+        lock.as_ref()
+            .filter(|lock| lock.held_by == 1 && is_held())?
+            .first_holder()
+            .cloned()
+    });
+    let places = memo(move |_| only_holder.read().as_ref().map(places_beside_name));
+    let place = |(index, (label, value)): (usize, (&'static str, String))| {
+        view! {
+            <span class="fact" data-testid="holder-place">
+                {(index == 0).then(|| icon(Icon::SERVERS))} {label} <span class="mono" title=value.clone()>{value.clone()}</span>
+            </span>
+        }
+    };
+    let place_facts = move || {
+        let places = places.get().unwrap_or_default();
+        places.into_iter().enumerate().map(place).collect_view()
+    };
+    let session = memo(move |_| only_holder.read().as_ref()?.session);
+    let link_subject = move || {
+        Some(LinkSubject {
+            clients: vec![only_holder.read().as_ref()?.into()],
+            since: held.get().map(|held| held.since),
+            until: None,
+        })
+    };
+
+    view! {
+        <p class="lock-facts">
+            {when(move || held.get().is_some(), hold)}
+            {dynamic(usual_alone)}
+            {dynamic(move || slots.get().map(|slots| view! { <span>{slots}</span> }))}
+            {dynamic(place_facts)}
+            {dynamic(move || session.get().map(session_link))}
+            {configured_links(link_subject)}
+        </p>
+    }
+    .into_any()
+}

@@ -1,0 +1,46 @@
+//! The queues that are worst off.
+
+use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::view::Overview;
+
+use crate::components::{ListHandle, absence_note, dynamic, latest, when};
+use crate::memo::memo;
+use crate::panels::queue_rows::{find_queue, queue_row, queue_table};
+use crate::router::{Page, Router};
+use crate::text;
+
+const MAX_OVERVIEW_ROWS: usize = 3;
+
+pub(crate) fn worst_queues(overview: Memo<Overview>) -> AnyView {
+    let router = expect_context::<Router>();
+    let all_queues = memo(move |_| text::all_of(overview.read().queues, "queues"));
+    let paths = memo(move |_| {
+        let overview = overview.read();
+        let queues = overview.top_queues.iter().take(MAX_OVERVIEW_ROWS);
+        queues.map(|queue| queue.path.clone()).collect::<Vec<_>>()
+    });
+    let is_empty = memo(move |_| paths.with(Vec::is_empty));
+
+    let handle = ListHandle::new();
+    let ordered = handle.stable_order(paths, || ());
+    let shown = memo(move |_| ordered.read().keys.clone());
+    let row = move |path: ZnodePath, index: Signal<usize>| {
+        let wanted = path.clone();
+        let queue = latest(move || find_queue(&overview.read().top_queues, &wanted));
+        queue_row("overview-queue", &path, queue, index)
+    };
+
+    view! {
+        <section class="panel" data-testid="overview-queues">
+            <header class="panel-head">
+                <h2>"Queues"</h2>
+                <span class="spacer"></span>
+                <a class="link" href=router.live_href(Page::Queues)>{all_queues}</a>
+            </header>
+            {when(move || !is_empty.get(), move || queue_table(handle, None, shown, row))}
+            {dynamic(move || is_empty.get().then(|| absence_note("No queues found")))}
+        </section>
+    }
+    .into_any()
+}

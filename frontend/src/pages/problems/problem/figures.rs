@@ -1,0 +1,131 @@
+//! The figures of a problem. Those of a lock that is still stuck come from the lock, as on its own page.
+
+use leptos::prelude::*;
+use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
+use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
+
+use crate::components::{dynamic, figure, text_of, when};
+use crate::format::{format_duration, format_number, or_unknown};
+use crate::memo::memo;
+use crate::panels::cells::{longest_wait, time_held};
+use crate::panels::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
+use crate::state::{Fetch, use_view};
+
+pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
+    let harm = problem_part(problem, open_lock, move |lock| match lock {
+        Some(path) => lock_figures(path),
+        None => problem_figures(problem),
+    });
+    let queue_state = problem_part(
+        problem,
+        |problem| problem.queue_state,
+        |state| {
+            state
+                .map(|state| figure("Queue", None, state.label()))
+                .into_any()
+        },
+    );
+    let detection = text_of(problem, |problem| {
+        time_between(problem.began, problem.since)
+    });
+    let count = text_of(problem, |problem| problem.count.to_string());
+
+    let reaction = move || {
+        let first_action = detail.last_value(|detail| {
+            let mut steps = detail.steps.iter();
+            Some(steps.find(|step| step.kind == StepKind::Action)?.at)
+        });
+        time_between(
+            problem.read().as_ref().and_then(|problem| problem.since),
+            first_action.flatten(),
+        )
+    };
+
+    view! {
+        <dl class="figures panel" data-testid="problem-figures">
+            {queue_state}
+            {harm}
+            {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
+            {figure("Time to act", Some("Time from detection to the first action in this console that took effect"), dynamic(reaction))}
+            {figure("Incidents", None, count)}
+        </dl>
+    }
+    .into_any()
+}
+
+fn open_lock(problem: &ProblemRow) -> Option<ZnodePath> {
+    let path = problem.finding.about.path()?;
+    (problem.state == ProblemState::Open && problem.has_holders()).then(|| path.clone())
+}
+
+fn lock_figures(path: ZnodePath) -> AnyView {
+    let view = use_view(move || View::Lock { path: path.clone() });
+    let lock = view.select(|detail: &LockDetail| {
+        let lock = detail.lock.as_deref()?.clone();
+
+        // Their stats decide whether a duration is a bound.
+        Some(Lock {
+            holders: detail.holders.clone(),
+            waiters: detail.waiters.clone(),
+            ..lock
+        })
+    });
+
+    view! {
+        {figure("Held for", None, view! { <span data-testid="held-for">{time_held(lock)}</span> })}
+        {waiter_figure(lock)}
+        {figure("Longest wait", None, view! { <span data-testid="longest-wait">{longest_wait(lock)}</span> })}
+    }
+    .into_any()
+}
+
+fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
+    let is_election = memo(move |_| {
+        let kind = lock.read().as_ref().map(|lock| lock.kind);
+        kind == Some(LockKind::Election)
+    });
+    let count = move || {
+        let lock = lock.read();
+        let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
+        or_unknown(known.map(|lock| format_number(lock.waiter_count.into())))
+    };
+
+    dynamic(move || match is_election.get() {
+        true => figure("Standbys", None, dynamic(count)),
+        false => figure(
+            "Waiting",
+            None,
+            view! { <span data-testid="waiter-count">{dynamic(count)}</span> },
+        ),
+    })
+    .into_any()
+}
+
+fn problem_figures(problem: ProblemMemo) -> AnyView {
+    let has_blocked = move || {
+        problem
+            .read()
+            .as_ref()
+            .is_some_and(|problem| problem.harm.blocked > 0)
+    };
+    let blocked = move || {
+        figure(
+            "Clients blocked",
+            Some("Now, or at the peak if it has ended"),
+            blocked_count(problem),
+        )
+    };
+
+    view! {
+        {figure("Duration", None, problem_age(problem))}
+        {when(has_blocked, blocked)}
+    }
+    .into_any()
+}
+
+/// Unknown unless `to` is later.
+pub(super) fn time_between(from: Option<Timestamp>, to: Option<Timestamp>) -> String {
+    let times = from.zip(to).filter(|(from, to)| from < to);
+    or_unknown(times.map(|(from, to)| format_duration(from.millis_until(to))))
+}

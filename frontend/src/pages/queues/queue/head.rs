@@ -1,0 +1,220 @@
+//! The top of a queue's page: where it is, its state as a sentence, and the item that causes its problem.
+
+use leptos::prelude::*;
+use zooscope_protocol::duration::{Bound, Elapsed, format_usual_claim};
+use zooscope_protocol::queue::Claim;
+use zooscope_protocol::{FindingCode, QueueState, Timestamp};
+
+use crate::components::{
+    Icon, LinkSubject, application_chip, configured_links, duration, dynamic, elapsed, icon,
+    level_class, level_mark, mute_pill, path_links, prose, recipe_facts, settings_button, text_of,
+    when,
+};
+use crate::format::{Level, member_name};
+use crate::memo::memo;
+use crate::panels::cells::places_beside_name;
+use crate::panels::lanes::session_link;
+use crate::panels::problem::parts::queue_fix;
+use crate::panels::queue_timeline::QueuePicture;
+use crate::router::{Page, Router};
+use crate::state::ClusterState;
+use crate::text;
+
+pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
+    let router = expect_context::<Router>();
+    let path = picture.sampled.path.with_value(ToString::to_string);
+
+    let recipe = picture.sampled.select(|detail| {
+        let queue = detail.queue.as_ref()?;
+        Some((
+            queue.kind,
+            queue.recipe.clone(),
+            queue.confidence,
+            queue.application.clone(),
+        ))
+    });
+    let recipe_pills = move || {
+        let (kind, names, confidence, application) = recipe.get()?;
+        let facts = recipe_facts(text::queue_kind(kind), &names, confidence);
+        Some(view! { <span class="pill">{facts}</span> {application_chip(application.as_deref())} })
+    };
+
+    let state = picture
+        .sampled
+        .select(|detail| detail.queue.as_ref()?.state);
+    let problem_href = move || {
+        let key = picture.problem.read().as_ref()?.key.to_string();
+        Some(router.href(Page::Problem(key)))
+    };
+    let state_pill = move || {
+        let label = state.get()?.label();
+        let level = Some(picture.level.get()).filter(|level| *level >= Level::Warn);
+        Some(view! {
+            <a class=format!("pill {}", level.map_or("", level_class)) href=problem_href>
+                {level.map(level_mark)} <span data-testid="queue-state">{label}</span>
+            </a>
+        })
+    };
+
+    let list_href = move || router.route().map(|route| route.list().href());
+    let tree_href = router.live_href(Page::Tree(Some(path.clone())));
+
+    view! {
+        <header class="lock-crumbs">
+            <a class="link" href=list_href data-key="Escape">"Queues"</a>
+            {icon(Icon::CHEVRON)}
+            <h1>{path_links(&path)}</h1>
+            {dynamic(recipe_pills)}
+            {dynamic(state_pill)}
+            {mute_pill(picture.problem)}
+            <span class="spacer"></span>
+            {settings_button(&path)}
+            <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
+        </header>
+    }
+    .into_any()
+}
+
+pub(super) fn headline(picture: QueuePicture) -> AnyView {
+    let cluster = expect_context::<ClusterState>();
+    let QueuePicture {
+        sampled,
+        level,
+        stuck_claim,
+        ..
+    } = picture;
+
+    let blocker = memo(move |_| Some(member_name(&stuck_claim.read().as_ref()?.consumer)));
+    let predicate = move || match sampled.items_with(FindingCode::TakenLong).len() {
+        0 | 1 => " is stuck on one item",
+        _ => " has one of several stuck items",
+    };
+    let sentence = move || match blocker.get() {
+        Some(name) => {
+            let class = format!("client {}", level_class(level.get()));
+            view! { <span class=class data-testid="blocker">{name}</span> {predicate} }.into_any()
+        }
+        None => text_of(sampled.queue, text::queue_sentence).into_any(),
+    };
+    let is_urgent = move || level.get() == Level::Critical;
+
+    view! {
+        <div class="lock-head">
+            <span class=move || format!("emblem level-{}", level_class(level.get()))>{icon(Icon::QUEUE)}</span>
+            <div class="lock-answer">
+                <p class="lock-headline" data-testid="queue-headline">
+                    {move || cluster.is_outdated().then_some("Last known state: ")}
+                    {dynamic(sentence)}
+                </p>
+                <p class="lock-facts" data-testid="queue-facts">
+                    {suspect_link(picture)}
+                    {when(move || blocker.read().is_some(), move || claim_time(picture))}
+                    {when(move || blocker.read().is_none(), move || state_facts(picture))}
+                    {consumer_facts(stuck_claim)}
+                </p>
+            </div>
+            <div class="lock-action" class:urgent=is_urgent>{queue_fix(sampled.path.get_value())}</div>
+        </div>
+    }
+    .into_any()
+}
+
+/// The table may have the item far down, and a phone has the table below the fold.
+fn suspect_link(picture: QueuePicture) -> AnyView {
+    let router = expect_context::<Router>();
+    let name = memo(move |_| picture.suspect_item());
+    let href = move || Some(picture.sampled.item_href(router, &name.get()?));
+
+    let link = move || {
+        view! {
+            <span class="fact">
+                "Item"
+                <a class="link mono" href=href title=move || name.get() data-testid="suspect-item">
+                    {move || name.get().as_deref().map(text::item_suffix)}
+                </a>
+            </span>
+        }
+    };
+    when(move || name.read().is_some(), link).into_any()
+}
+
+fn claim_time(picture: QueuePicture) -> AnyView {
+    let usual = move || {
+        let millis = picture.sampled.queue.read().as_ref()?.usual_claim_ms?;
+        Some(format!(
+            ", typically done in {}",
+            format_usual_claim(millis)
+        ))
+    };
+
+    view! { <span>"Taken " <b>{elapsed(move || picture.began.get())}</b> " ago" {usual}</span> }
+        .into_any()
+}
+
+fn state_facts(picture: QueuePicture) -> AnyView {
+    let queue = picture.sampled.queue;
+    let state = memo(move |_| queue.read().as_ref()?.state);
+
+    // The rates are averages, which hide that consumers have stopped. They may have stopped before the console started.
+    let stall = memo(move |_| {
+        Some(Elapsed::running(
+            queue.read().as_ref()?.stalled_since?,
+            Bound::AtLeast,
+        ))
+    });
+    let stall_fact = move || view! { <span>"Nothing out for " <b>{duration(move || stall.get(), || Level::Ok)}</b></span> };
+
+    let detail = memo(move |_| match &*picture.problem.read() {
+        Some(problem) if problem.finding.code() == FindingCode::NoConsumer => None,
+        Some(problem) => Some(
+            problem
+                .summary
+                .text(Timestamp(picture.recording.clock.now())),
+        ),
+        None if state.get() == Some(QueueState::NotKnownYet) => {
+            Some("Too early to say whether it keeps up".to_owned())
+        }
+        None => queue.read().as_ref()?.state_detail(),
+    });
+    let hides_consumers = move || state.get().is_some() && !picture.has_claims.get();
+
+    view! {
+        {dynamic(move || detail.get().map(|detail| view! { <span>{prose(&detail)}</span> }))}
+        {when(move || stall.get().is_some(), stall_fact)}
+        {when(hides_consumers, || view! { <span class="quiet">"This queue doesn’t show its consumers"</span> })}
+    }
+    .into_any()
+}
+
+/// Where the consumer of a claim runs, with the links to its session and its logs.
+pub(super) fn consumer_facts(claim: Memo<Option<Claim>>) -> AnyView {
+    let place = memo(move |_| {
+        places_beside_name(&claim.read().as_ref()?.consumer)
+            .into_iter()
+            .next()
+    });
+    let place_fact = move || {
+        let (label, value) = place.get()?;
+        Some(
+            view! { <span class="fact">{icon(Icon::SERVERS)} {label} <span class="mono">{value}</span></span> },
+        )
+    };
+
+    let session = memo(move |_| claim.read().as_ref()?.consumer.session);
+    let subject = move || {
+        let claim = claim.read();
+        let consumer = &claim.as_ref()?.consumer;
+        Some(LinkSubject {
+            clients: vec![consumer.into()],
+            since: Some(consumer.created),
+            until: None,
+        })
+    };
+
+    view! {
+        {dynamic(place_fact)}
+        {dynamic(move || session.get().map(session_link))}
+        {configured_links(subject)}
+    }
+    .into_any()
+}

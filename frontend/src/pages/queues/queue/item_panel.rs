@@ -1,0 +1,176 @@
+//! The open item: its data, its consumer and its story.
+
+use leptos::prelude::*;
+use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::{DeadLetterOrigin, Item, ZnodePath};
+
+use crate::components::{
+    CopyButton, Icon, date_and_time, dynamic, icon, latest, path_links, prose, when,
+};
+use crate::format::{ZnodeData, escape_invisible};
+use crate::memo::memo;
+use crate::pages::queues::queue::context::QueueContext;
+use crate::pages::queues::queue::head::consumer_facts;
+use crate::pages::queues::queue::items::primary_action;
+use crate::pages::queues::queue::menu::menu_button;
+use crate::panels::znode_data::data_view;
+use crate::router::{Page, Router};
+use crate::state::{Stream, use_fetch};
+use crate::{api, text};
+
+pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyView>) -> AnyView {
+    let router = expect_context::<Router>();
+    let item_name = name.clone();
+    let item = memo(move |_| context.item(&item_name));
+
+    let last_seen = latest(move || item.get());
+    let item_name = name.clone();
+    let claim = memo(move |_| context.sampled.claim(&item_name));
+
+    // The stream has only a preview. The path stays when the item is consumed, and so does its data.
+    let requested_path = RwSignal::new(None::<ZnodePath>);
+    let at = expect_context::<Stream>().clock.tree_moment;
+    let full_data = use_fetch(
+        move || Some((router.cluster(), requested_path.get()?, at.get())),
+        |(cluster, path, at)| async move {
+            let bytes = Some(NodeRequest::MAX_BYTES);
+            let body = api::read(&cluster, &NodeRequest { path, bytes, at }).await?;
+            Ok(body.node)
+        },
+    );
+
+    let load = Callback::new(move |()| {
+        if untrack(|| full_data.error()).is_some() {
+            full_data.refetch();
+        } else if let Some(item) = item.get_untracked() {
+            requested_path.set(Some(item.path));
+        }
+    });
+
+    let data = move || {
+        let loaded = full_data.value(|node| item_data(node.data.0.clone(), node.truncated));
+        loaded.unwrap_or_else(|| preview_data(last_seen.read().as_ref()))
+    };
+
+    let failed = move || {
+        let error = full_data.error()?.message();
+        Some(view! { <p class="warn">{prose(&error)}</p> })
+    };
+
+    // An item may also be missing because it is further back than the loaded ones.
+    let loaded = context.sampled.select(|detail| detail.items.len());
+    let is_gone = move || {
+        item.read().is_none()
+            && context
+                .queue
+                .read()
+                .as_ref()
+                .is_some_and(|queue| queue.depth as usize <= loaded.get())
+    };
+
+    // A poison item gets a new name each time that it is put back.
+    let item_name = name.clone();
+    let is_returning = memo(move |before: Option<&bool>| {
+        context.is_returning((before != Some(&true)).then_some(&item_name))
+    });
+    let absence = move || {
+        let note = if is_returning.get() {
+            text::ITEM_RETURNS
+        } else {
+            text::ITEM_GONE
+        };
+        is_gone().then(|| view! { <p class="soft">{note}</p> })
+    };
+
+    let has_data = move || last_seen.read().as_ref().is_some_and(Item::has_stat);
+    let data_section = move || {
+        view! {
+            <header class="item-section"><h3>"Data"</h3> <span class="quiet">"Viewing an item does not remove it"</span></header>
+            {data_view(Signal::derive(data), Some(load))}
+        }
+    };
+
+    let is_locked = memo(move |_| item.read().as_ref().is_some_and(|item| !item.has_stat()));
+    let label = name.clone();
+    let title = name.clone();
+    let menu_name = name.clone();
+    let copied = name.clone();
+    let actions = move || {
+        (
+            primary_action(context, item),
+            menu_button(context, menu_name.clone()),
+        )
+    };
+    let origin = memo(move |_| item.read().as_ref()?.dead_letter_origin.clone());
+
+    // The page may be scrolled down to the row.
+    let panel = NodeRef::<leptos::html::Aside>::new();
+    panel.on_load(|panel| request_animation_frame(move || panel.scroll_into_view_with_bool(false)));
+
+    view! {
+        <aside class="panel item-panel" node_ref=panel aria-label=label data-testid="peek">
+            <header class="item-panel-head">
+                <h2 class="mono cut" title=title>{name}</h2>
+                <CopyButton value=copied what="name"/>
+                <span class="spacer"></span>
+                {when(move || last_seen.read().is_some(), actions)}
+                <button
+                    type="button"
+                    class="icon-button"
+                    aria-label="Close"
+                    data-key="Escape"
+                    on:click=move |_| router.set_query("item", "")
+                >
+                    {icon(Icon::CLOSE)}
+                </button>
+            </header>
+            {dynamic(absence)}
+            <p class="lock-facts">{consumer_facts(claim)}</p>
+            {dynamic(failed)}
+            {dynamic(move || origin.get().map(|origin| dead_letter_facts(&origin)))}
+            {when(move || is_locked.get(), || view! { <p class="warn footnote">{text::NOT_READABLE}</p> })}
+            {when(has_data, data_section)}
+            {story}
+        </aside>
+    }
+    .into_any()
+}
+
+fn item_data(bytes: Vec<u8>, truncated: bool) -> ZnodeData {
+    ZnodeData {
+        bytes,
+        truncated,
+        is_queue_item: true,
+        ..ZnodeData::default()
+    }
+}
+
+/// The beginning of the data, which the stream has. Empty if the item is gone.
+fn preview_data(item: Option<&Item>) -> ZnodeData {
+    let preview = item.map(|item| item.preview.0.clone()).unwrap_or_default();
+    let size = item.map_or(0, |item| item.size as usize);
+
+    let is_longer = preview.len() == Item::PREVIEW_BYTES && size > preview.len();
+    let has_more_messages = item.is_some_and(|item| item.messages.is_some());
+    item_data(preview, is_longer || has_more_messages)
+}
+
+fn dead_letter_facts(letter: &DeadLetterOrigin) -> impl IntoView + use<> {
+    let router = expect_context::<Router>();
+    let entry = router.href(Page::Audit(Some(letter.audit_id.clone())));
+
+    view! {
+        <dl class="facts" data-testid="dead-letter-origin">
+            <dt>"Reason"</dt>
+            <dd class="prose">{escape_invisible(&letter.reason)}</dd>
+            <dt>"From"</dt>
+            <dd>{path_links(letter.origin.as_str())}</dd>
+            <dt>"Moved here"</dt>
+            <dd>{date_and_time(letter.at)}</dd>
+            <dt>"By"</dt>
+            <dd>{escape_invisible(&letter.by)}</dd>
+            <dt>"Audit log"</dt>
+            <dd><a class="link" href=entry>"Open entry"</a></dd>
+        </dl>
+    }
+}

@@ -1,0 +1,237 @@
+//! The options for the problem of the queue, safest first.
+
+use leptos::prelude::*;
+use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
+use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::{Action, Permission, QueueState, Target};
+
+use crate::components::{copy_stop_button, dynamic, guarded_button, prose, stop_command, when};
+use crate::format::member_name;
+use crate::memo::memo;
+use crate::pages::queues::queue::context::{ItemControl, QueueContext};
+use crate::panels::queue_timeline::QueuePicture;
+use crate::state::{Reviews, expected_item};
+use crate::text;
+
+const REQUEUE: ItemControl = ItemControl {
+    label: "Requeue…",
+    testid: "option-give-back",
+    permission: Permission::GiveBack,
+};
+const MOVE: ItemControl = ItemControl {
+    label: "Move…",
+    testid: "option-dead-letter",
+    permission: Permission::DeadLetter,
+};
+
+#[derive(Clone, Copy, PartialEq)]
+enum Situation {
+    TakenItem,
+    WaitingItem,
+    Stopped,
+    FallingBehind,
+}
+
+#[derive(Clone, Copy)]
+struct Options {
+    picture: QueuePicture,
+    context: QueueContext,
+    /// The name of the item that they apply to.
+    item: Memo<Option<String>>,
+}
+
+/// Empty without a problem.
+pub(super) fn options_panel(picture: QueuePicture, context: QueueContext) -> AnyView {
+    let item = memo(move |_| picture.suspect_item());
+    let options = Options {
+        picture,
+        context,
+        item,
+    };
+
+    let situation = memo(move |_| options.situation());
+    let rows = move || {
+        let situation = situation.get()?;
+        Some(untrack(|| options.rows(situation)))
+    };
+    let subject = move || Some(format!("Item {}", text::item_suffix(&item.get()?)));
+
+    let panel = move || {
+        view! {
+            <section class="panel options live-only" data-testid="remedies">
+                <header class="panel-head">
+                    <h2>"Options"</h2>
+                    <span class="quiet">"Safest first"</span>
+                    <span class="spacer"></span>
+                    <span class="quiet">{subject}</span>
+                </header>
+                {dynamic(rows)}
+            </section>
+        }
+    };
+    when(move || situation.read().is_some(), panel).into_any()
+}
+
+impl Options {
+    /// Reactive.
+    fn situation(self) -> Option<Situation> {
+        let context = self.context;
+        let queue = context
+            .queue
+            .get()
+            .filter(|queue| queue.protection.is_none() && !queue.findings.is_empty())?;
+
+        Some(match (self.item.get(), queue.state) {
+            // A poison item is taken again and again. The action waits until it is free.
+            (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
+                Situation::WaitingItem
+            }
+            (Some(name), _) if context.sampled.claim(&name).is_some() => Situation::TakenItem,
+            (Some(_), _) => Situation::WaitingItem,
+            (None, Some(QueueState::Stopped)) => Situation::Stopped,
+            (None, Some(QueueState::FallingBehind)) => Situation::FallingBehind,
+            (None, _) => return None,
+        })
+    }
+
+    fn rows(self, situation: Situation) -> AnyView {
+        let give_back = |target| {
+            Action::GiveBack(GiveBack {
+                target,
+                to: ReturnPosition::Same,
+                force: false,
+            })
+        };
+        let dead_letter = |target| Action::DeadLetter(DeadLetter { target, to: None });
+
+        let rows = match situation {
+            Situation::TakenItem => vec![
+                self.restart(),
+                option_row(
+                    "Requeue the item",
+                    "It may be processed twice.",
+                    self.button(REQUEUE, give_back),
+                ),
+            ],
+            Situation::WaitingItem => vec![option_row(
+                "Move it to the dead letters",
+                "You can requeue it later.",
+                self.button(MOVE, dead_letter),
+            )],
+            Situation::Stopped => vec![
+                option_row(
+                    "Check the consumers’ logs",
+                    "They may be failing on the first item.",
+                    (),
+                ),
+                option_row(
+                    "Start or restart a consumer",
+                    "Items stay until a consumer takes them.",
+                    (),
+                ),
+            ],
+            Situation::FallingBehind => vec![
+                option_row("Add consumers", "Or find out why they are slow.", ()),
+                option_row(
+                    "Slow down the producers",
+                    "Until the backlog has shrunk.",
+                    (),
+                ),
+            ],
+        };
+        view! { <ol class="remedies">{rows}</ol> }.into_any()
+    }
+
+    fn restart(self) -> AnyView {
+        let sampled = self.context.sampled;
+        let claim = memo(move |_| Some(sampled.claim(&self.item.get()?)?.consumer.path));
+        let remedy = sampled.select(move |detail| {
+            let claim = claim.get()?;
+            let all = detail.remedies.iter().find(|all| all.path == claim)?;
+            all.remedies
+                .iter()
+                .find(|remedy| remedy.kind == RemedyKind::Stop)
+                .cloned()
+        });
+
+        let advice = move || remedy.read().as_ref().map(text::remedy_advice);
+        let line = move || {
+            let warning = remedy.read().as_ref().and_then(text::pod_warning);
+            let line = prose(
+                warning
+                    .as_deref()
+                    .unwrap_or("The item goes back when its session ends."),
+            );
+            view! { <span title=advice>{line}</span> }
+        };
+
+        let title = move || {
+            Some(format!(
+                "Restart {}",
+                member_name(&sampled.claim(&self.item.get()?)?.consumer)
+            ))
+        };
+        option_row(
+            dynamic(title),
+            (dynamic(line), stop_command(remedy)),
+            copy_stop_button(remedy),
+        )
+    }
+
+    /// Prefers the fix of the problem: it knows whether force is needed, and also reaches an item that is not loaded.
+    fn button(self, control: ItemControl, action: fn(Target) -> Action) -> AnyView {
+        let reviews = expect_context::<Reviews>();
+        let context = self.context;
+
+        let fix = move || {
+            let fix = self
+                .picture
+                .problem
+                .read()
+                .as_ref()?
+                .fix
+                .as_ref()?
+                .action()?;
+            let target = fix.target()?.clone();
+            let is_same =
+                self.item.get()? == target.path.name() && action(target).kind() == fix.kind();
+            is_same.then_some(fix)
+        };
+        let loaded = move || context.item(&self.item.get()?);
+        let disabled_reason = move || {
+            let is_missing = fix().is_none() && loaded().is_none();
+            context
+                .action_disabled_reason(control.permission)
+                .or_else(|| {
+                    is_missing.then(|| "This item is not among the loaded ones.".to_owned())
+                })
+        };
+
+        let press = move || {
+            let queue = context.path.get_value();
+            if let Some(fix) = untrack(fix) {
+                reviews.start(queue, fix, None);
+            } else if let Some(seen) = untrack(loaded).as_ref().map(expected_item) {
+                reviews.start(queue, action(seen.target()), Some(seen));
+            }
+        };
+        guarded_button(control.testid, control.label, disabled_reason, press)
+    }
+}
+
+fn option_row(
+    title: impl IntoView + 'static,
+    line: impl IntoView + 'static,
+    button: impl IntoView + 'static,
+) -> AnyView {
+    view! {
+        <li class="remedy" data-testid="remedy">
+            <div class="remedy-text">
+                <p class="strong">{title.into_any()}</p>
+                <p class="remedy-line">{line.into_any()}</p>
+            </div>
+            {button.into_any()}
+        </li>
+    }
+    .into_any()
+}

@@ -1,0 +1,100 @@
+//! How long items waited, and how long consumers had them. The oldest claim and the next item are marked.
+
+use leptos::prelude::*;
+use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::{QueueKind, Timestamp};
+
+use crate::components::when;
+use crate::format::{Level, or_unknown};
+use crate::memo::memo;
+use crate::panels::histogram::{marked_histogram, percentile_figures, percentile_text};
+use crate::panels::queue_timeline::QueuePicture;
+
+#[derive(Clone, Copy, PartialEq)]
+enum Phase {
+    Processing,
+    Waiting,
+}
+
+pub(super) fn times_panel(picture: QueuePicture) -> AnyView {
+    view! {
+        <section class="panel distributions">
+            {when(move || picture.has_claims.get(), move || distribution(picture, Phase::Processing))}
+            {distribution(picture, Phase::Waiting)}
+        </section>
+    }
+    .into_any()
+}
+
+fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
+    let recording = picture.recording;
+    let (class, testid, title) = match phase {
+        Phase::Processing => (
+            "distribution of-holds",
+            "processing-times",
+            "Processing time",
+        ),
+        Phase::Waiting => ("distribution of-waits", "wait-times", "Wait in the queue"),
+    };
+
+    let recorded = memo(move |_| {
+        let recorded = match phase {
+            // The last answer may be about another range.
+            Phase::Processing if recording.timeline.last_error().is_some() => None,
+            Phase::Waiting if picture.waits.last_error().is_some() => None,
+            Phase::Processing => recording
+                .timeline
+                .last_value(|all| (all.durations.held, all.durations.held_histogram.clone())),
+            Phase::Waiting => picture
+                .waits
+                .last_value(|all| (all.waited, all.waited_histogram.clone())),
+        };
+        recorded.unwrap_or_default()
+    });
+    let counts = memo(move |_| recorded.read().1.clone());
+    let figure = move |value: fn(&Percentiles) -> u64| {
+        let all = recorded.read().0;
+        or_unknown(all.map(|all| percentile_text(&all, value(&all))))
+    };
+
+    let start = picture.sampled.select(move |detail| match phase {
+        Phase::Processing => Some(detail.claims.first()?.consumer.created),
+        // The wait of a delayed item begins when it is due.
+        Phase::Waiting if detail.queue.as_ref()?.kind == QueueKind::Delay => None,
+        Phase::Waiting => Some(
+            detail
+                .items
+                .iter()
+                .find(|item| item.taken_by.is_none())?
+                .created,
+        ),
+    });
+    let present = memo(move |_| {
+        let now = Timestamp(recording.clock.now());
+        let start = start.get().filter(|_| recording.reaches_moment());
+        Vec::from_iter(start.map(|start| start.millis_until(now)))
+    });
+
+    let is_stuck = move || phase == Phase::Processing && picture.stuck_claim.read().is_some();
+    let label = move || match phase {
+        Phase::Processing if is_stuck() => "Stuck item",
+        Phase::Processing => "Longest now",
+        Phase::Waiting => "Next item",
+    };
+    let level = move || {
+        if is_stuck() {
+            picture.level.get()
+        } else {
+            Level::Ok
+        }
+    };
+
+    view! {
+        <div class=class data-testid=testid>
+            <header><h2>{title}</h2></header>
+            {percentile_figures(figure)}
+            {marked_histogram(counts, present, label, level)}
+        </div>
+    }
+    .into_any()
+}

@@ -1,0 +1,293 @@
+//! Compares a subtree of any cluster, or an export, with a subtree of the open cluster. The URL names both.
+
+mod znode;
+
+use leptos::prelude::*;
+use zooscope_protocol::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
+use zooscope_protocol::request::CompareRequest;
+use zooscope_protocol::{ActionKind, Permission};
+
+pub(crate) use self::znode::compare_button;
+
+use crate::api::ComparedTrees;
+use crate::components::{
+    Icon, PathField, absence_state, button, comparison_view, dynamic, empty_state, error_state,
+    form_footer, guarded_button, section, skeleton,
+};
+use crate::format::visible_name;
+use crate::memo::memo;
+use crate::pages::tree::transfer::{
+    SelectOption, TransferDraft, cluster_options, file_field, parse_path, select_field,
+    transfer_dialog,
+};
+use crate::router::{Page, Route, Router};
+use crate::state::{ClusterState, Fetch, Load, Reviews, use_request};
+use crate::text;
+
+const PAGE_SIZE: u32 = 200;
+/// The value of the source field for a file. No cluster has this name.
+const FILE: &str = "";
+
+#[component]
+pub(crate) fn Compare() -> impl IntoView {
+    let router = expect_context::<Router>();
+    let reviews = expect_context::<Reviews>();
+    let trees = memo(move |_| compared_trees(&router.route()?));
+
+    let comparison = use_request(move || Some(compare_request(trees.get()?, router)));
+
+    // A job that was started here has changed the target.
+    reviews.after_job(move || comparison.refetch());
+
+    let draft = RwSignal::new(None);
+    let dialog = move || {
+        let opened = draft.get()?;
+        Some(untrack(|| transfer_dialog(opened, move || draft.set(None))))
+    };
+
+    let result = move || {
+        let Some(trees) = trees.get() else {
+            return empty_state(Icon::COMPARE, "Choose two trees", text::COMPARE_BODY);
+        };
+
+        comparison.with(|load| match load {
+            Load::Failed(error) => error_state("Could not compare", error.message()),
+            Load::Ready(page) if !comparison.is_running() => result_view(trees, page, draft),
+            Load::Pending | Load::Ready(_) => skeleton(8),
+        })
+    };
+
+    view! {
+        <section class="page scrolls" aria-label="Compare">
+            <header class="page-head"><h1 class="page-title">"Compare"</h1></header>
+            <div class="body">{compare_form(comparison)} {dynamic(result)}</div>
+        </section>
+        {dynamic(dialog)}
+    }
+}
+
+/// `None` until the URL has a valid source and target.
+fn compared_trees(route: &Route) -> Option<ComparedTrees> {
+    let source = match route.get("upload") {
+        Some(upload) => TreeSource::Upload {
+            upload: upload.to_owned(),
+        },
+        None => TreeSource::Subtree {
+            cluster: Some(route.get("from").unwrap_or(&route.cluster).to_owned()),
+            path: parse_path(route.get("source")?).ok()?,
+        },
+    };
+
+    Some(ComparedTrees {
+        cluster: route.cluster.clone(),
+        source,
+        target: parse_path(route.get("target")?).ok()?,
+    })
+}
+
+/// The URL has the options and the page. Reactive.
+fn compare_request(trees: ComparedTrees, router: Router) -> CompareRequest {
+    let request = CompareRequest {
+        path: trees.target,
+        source: None,
+        source_cluster: None,
+        upload: None,
+        acl: router.query("acl").parse().ok(),
+        after: router.query("after").parse().ok(),
+        limit: Some(PAGE_SIZE),
+    };
+
+    match trees.source {
+        TreeSource::Upload { upload } => CompareRequest {
+            upload: Some(upload),
+            ..request
+        },
+        TreeSource::Subtree { cluster, path } => CompareRequest {
+            source: Some(path),
+            source_cluster: cluster.filter(|name| !name.is_empty()),
+            ..request
+        },
+    }
+}
+
+/// The fields of the form. Each is a parameter of the URL.
+#[derive(Clone, Copy, Default)]
+struct CompareFields {
+    /// The cluster of the source, or [`FILE`].
+    from: RwSignal<String>,
+    source: RwSignal<String>,
+    upload: RwSignal<String>,
+    target: RwSignal<String>,
+    acl: RwSignal<String>,
+}
+
+impl CompareFields {
+    fn by_parameter(self) -> [(&'static str, RwSignal<String>); 5] {
+        [
+            ("from", self.from),
+            ("source", self.source),
+            ("upload", self.upload),
+            ("target", self.target),
+            ("acl", self.acl),
+        ]
+    }
+
+    /// The browser's Back button changes the URL without opening the page again. Other parameters leave the typed input alone.
+    fn follow_url(self, router: Router) {
+        let parameters = self.by_parameter();
+        let in_url = memo(move |_| {
+            (
+                router.cluster(),
+                parameters.map(|(key, _)| router.query(key)),
+            )
+        });
+
+        Effect::new(move || {
+            let (cluster, values) = in_url.get();
+            for ((_, field), value) in parameters.into_iter().zip(values) {
+                field.set(value);
+            }
+
+            if self.from.read_untracked().is_empty() && self.upload.read_untracked().is_empty() {
+                self.from.set(cluster);
+            }
+        });
+    }
+}
+
+fn compare_form(comparison: Fetch<Comparison>) -> AnyView {
+    let router = expect_context::<Router>();
+    let fields = CompareFields::default();
+    let CompareFields {
+        from,
+        source,
+        upload,
+        target,
+        acl,
+    } = fields;
+
+    fields.follow_url(router);
+
+    let is_file = memo(move |_| *from.read() == FILE);
+    let missing = move || match is_file.get() {
+        true if upload.read().is_empty() => Some("Choose a file.".to_owned()),
+        true => parse_path(&target.read()).err(),
+        false => (parse_path(&source.read()).and(parse_path(&target.read()))).err(),
+    };
+
+    let submit = move |event: web_sys::SubmitEvent| {
+        event.prevent_default();
+        if untrack(missing).is_some() {
+            return;
+        }
+
+        let unused = if is_file.get() { "source" } else { "upload" };
+        let mut route = Route::new(&router.cluster(), Page::Compare);
+        for (key, field) in fields.by_parameter() {
+            if key != unused {
+                route = route.with(key, &field.read_untracked());
+            }
+        }
+
+        if router.route_untracked().as_ref() == Some(&route) {
+            comparison.refetch();
+        }
+        router.navigate(route);
+    };
+
+    let use_file = Callback::new(move |file: Option<Upload>| {
+        if let Some(file) = &file
+            && target.with_untracked(String::is_empty)
+        {
+            target.set(file.path.to_string());
+        }
+        upload.set(file.map(|file| file.id).unwrap_or_default());
+    });
+
+    let cluster_field = move || {
+        let mut options = cluster_options();
+        options.push(SelectOption::new(FILE, "A file"));
+        select_field("Source", "compare-from", from, options)
+    };
+
+    let source_field = move || {
+        match is_file.get() {
+        true => file_field(use_file),
+        false => view! { <PathField label="Source path" testid="compare-source" value=source cluster=from/> }.into_any(),
+    }
+    };
+
+    let acl_options = vec![
+        SelectOption::new("", "Up to 10,000 znodes"),
+        SelectOption::new("true", "Always"),
+        SelectOption::new("false", "Never"),
+    ];
+
+    let main = view! {
+        <button type="submit" class="button solid" data-testid="compare-submit" prop:disabled=move || missing().is_some()>
+            "Compare"
+        </button>
+    };
+
+    view! {
+        <form class="sheet-form compare-form" on:submit=submit>
+            {dynamic(cluster_field)}
+            {dynamic(source_field)}
+            <PathField label="Target path in this cluster" testid="compare-target" value=target/>
+            {select_field("Compare ACLs", "compare-acl", acl, acl_options)}
+            {form_footer(dynamic(missing), (), main)}
+        </form>
+    }
+    .into_any()
+}
+
+fn result_view(
+    trees: ComparedTrees,
+    comparison: &Comparison,
+    draft: RwSignal<Option<TransferDraft>>,
+) -> AnyView {
+    let router = expect_context::<Router>();
+    let cluster = expect_context::<ClusterState>();
+
+    let only_same = ComparisonCounts {
+        same: comparison.counts.same,
+        ..ComparisonCounts::default()
+    };
+    let is_equal = comparison.counts == only_same;
+    let no_differences =
+        is_equal.then(|| absence_state(Icon::CHECK, "No differences", text::NOT_COMPARED));
+
+    let transfer = TransferDraft {
+        kind: match trees.source {
+            TreeSource::Upload { .. } => ActionKind::Import,
+            TreeSource::Subtree { .. } => ActionKind::Copy,
+        },
+        from: Some(trees.source.clone()),
+        to: trees.target.to_string(),
+    };
+
+    let target = transfer.to.clone();
+    let disabled_reason = move || match is_equal {
+        true => Some("There are no differences.".to_owned()),
+        false => cluster.action_disabled_reason(&target, Permission::Create),
+    };
+    let open_dialog = move || draft.set(Some(transfer.clone()));
+    let copy = guarded_button(
+        "compare-copy",
+        "Copy to target…",
+        disabled_reason,
+        open_dialog,
+    );
+
+    let next_page = comparison.next.map(|next| {
+        button("compare-next", "Next page", move || {
+            if let Some(route) = router.route_untracked() {
+                router.navigate(route.with("after", &next.to_string()));
+            }
+        })
+    });
+
+    let head = view! { <span class="mono soft grow cut">{visible_name(trees.target.as_str())}</span> {copy} };
+    let content = view! { {comparison_view(trees, comparison)} {no_differences} {next_page} };
+    section("Differences", head, content)
+}

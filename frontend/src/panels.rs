@@ -1,0 +1,21 @@
+//! Parts of pages that several places share. Unlike most components, they load their own data. They import no page.
+
+pub(crate) mod access_list;
+pub(crate) mod applications;
+pub(crate) mod cells;
+pub(crate) mod charts;
+pub(crate) mod deadlocks;
+pub(crate) mod ensemble;
+pub(crate) mod events;
+pub(crate) mod files;
+pub(crate) mod graph;
+pub(crate) mod heat;
+pub(crate) mod histogram;
+pub(crate) mod lanes;
+pub(crate) mod list;
+pub(crate) mod problem;
+pub(crate) mod queue_rows;
+pub(crate) mod queue_timeline;
+pub(crate) mod remedies;
+pub(crate) mod selection;
+pub(crate) mod znode_data;

@@ -1,0 +1,90 @@
+//! Values of locks and queues that several lists and pages show.
+
+use leptos::prelude::*;
+use zooscope_protocol::address::host_of;
+use zooscope_protocol::duration::Elapsed;
+use zooscope_protocol::finding::Figure;
+use zooscope_protocol::{Lock, LockKind, Member, Queue};
+
+use crate::components::{duration, elapsed_with_level, figure_level, lock_level, sparkline};
+use crate::format::{Level, format_number, location_facts, member_name, or_unknown};
+use crate::panels::list::Row;
+use crate::text;
+
+pub(crate) fn time_held(lock: Row<Lock>) -> AnyView {
+    lock_duration(lock, Lock::time_held, Figure::TimeHeld)
+}
+
+pub(crate) fn longest_wait(lock: Row<Lock>) -> AnyView {
+    lock_duration(lock, Lock::longest_wait, Figure::LongestWait)
+}
+
+/// Has the colour of the lock's findings about this figure.
+fn lock_duration(
+    lock: Row<Lock>,
+    elapsed: fn(&Lock) -> Option<Elapsed>,
+    figure: Figure,
+) -> AnyView {
+    let level = move || {
+        lock.read().as_ref().map_or(Level::Ok, |lock| {
+            figure_level(&lock.findings, figure).min(lock_level(lock))
+        })
+    };
+    duration(move || lock.read().as_ref().and_then(elapsed), level)
+}
+
+pub(crate) fn oldest_item_age(queue: Row<Queue>) -> AnyView {
+    let level = |queue: &Queue| figure_level(&queue.findings, Figure::OldestItem);
+    let level = move || queue.read().as_ref().map_or(Level::Ok, level);
+    elapsed_with_level(move || queue.read().as_ref()?.oldest, level).into_any()
+}
+
+pub(crate) fn depth_trend(queue: Row<Queue>) -> AnyView {
+    let depths = move || {
+        let depths = queue.read().as_ref().map(|queue| queue.trend.clone());
+        depths.unwrap_or_default()
+    };
+    sparkline(depths, crate::text::depth_trend).into_any()
+}
+
+/// The standbys of an election don't wait.
+pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
+    match lock.kind {
+        LockKind::Election => 0,
+        _ => lock.waiter_count.into(),
+    }
+}
+
+/// [`blocked_waiters`] for a cell, or `–` if they are unknown.
+pub(crate) fn waiter_text(lock: &Lock) -> String {
+    or_unknown(
+        lock.waiters_are_known()
+            .then(|| format_number(blocked_waiters(lock))),
+    )
+}
+
+pub(crate) fn holder_names(lock: &Lock) -> String {
+    match lock.first_holder() {
+        None => "free".to_owned(),
+        Some(only) if lock.held_by == 1 => member_name(only),
+        Some(first) => format!(
+            "{} {}",
+            member_name(first),
+            text::and_more(lock.held_by.saturating_sub(1))
+        ),
+    }
+}
+
+/// Its location, or else the host of its connection, unless it is called by that.
+pub(crate) fn places_beside_name(member: &Member) -> Vec<(&'static str, String)> {
+    let name = member_name(member);
+    let facts = location_facts(member.location.as_deref(), &name);
+    if !facts.is_empty() {
+        return facts;
+    }
+
+    let address = member.client.as_deref();
+    let host = address.filter(|address| *address != name).map(host_of);
+    let host = host.filter(|host| *host != name);
+    Vec::from_iter(host.map(|host| ("Host", host.to_owned())))
+}

@@ -1,0 +1,140 @@
+//! The trends of queues and locks, from the recording. Each is loaded again when its range changes: let a range that
+//! follows the present end at [`Rewind::recent`].
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use serde::de::DeserializeOwned;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
+use zooscope_protocol::history::QueueHistory;
+use zooscope_protocol::request::{QueueHistoryRequest, Request};
+
+use crate::components::{
+    ChartMark, Plot, Quantity, Trend, dynamic, prose, trend_chart, trend_shapes,
+};
+use crate::format::{format_number, or_unknown};
+use crate::memo::memo;
+use crate::panels::heat::waiter_trend;
+use crate::router::Router;
+use crate::state::{Fetch, Rewind, use_fetch};
+use crate::timeline::{Steps, TimeRange};
+use crate::{api, text};
+
+const ROW_KEY_STEPS: usize = 60;
+
+pub(crate) fn ensemble_mark(mark: &EnsembleMark) -> ChartMark {
+    ChartMark {
+        at: mark.since,
+        label: mark.label().to_string(),
+        class: match mark.kind {
+            MarkKind::Election | MarkKind::ZxidElection => "",
+            MarkKind::ServerOutage | MarkKind::SlowWrites => "warn",
+            MarkKind::Outage => "critical",
+        },
+    }
+}
+
+pub(crate) fn zoomed(range: Signal<TimeRange>) -> Memo<TimeRange> {
+    let rewind = expect_context::<Rewind>();
+    memo(move |_| rewind.zoom.get().unwrap_or_else(|| range.get()))
+}
+
+/// Says why the chart is missing or old, or else how to use it.
+pub(crate) fn chart_note<T: Send + Sync + 'static>(history: Fetch<T>) -> AnyView {
+    let note = move || match history.last_error() {
+        Some(error) => format!("The history is not available. {}", error.message()),
+        None => text::CHART_HINT.to_owned(),
+    };
+
+    view! { <p class="chart-note quiet">{dynamic(move || prose(&note()))}</p> }.into_any()
+}
+
+/// Keeps each answer with its range, so that a chart moves only when it has the values to fill its width.
+pub(crate) fn use_history<R>(
+    range: Memo<TimeRange>,
+    request: impl Fn(TimeRange) -> Option<R> + Send + Sync + 'static,
+) -> Fetch<(TimeRange, R::Answer)>
+where
+    R: Request + Clone + PartialEq + Send + Sync + 'static,
+    R::Answer: DeserializeOwned + Send + Sync,
+{
+    let router = expect_context::<Router>();
+    let key = move || {
+        let range = Some(range.get()).filter(|range| range.from < range.to)?;
+        Some((router.cluster(), range, request(range)?))
+    };
+
+    use_fetch(key, |(cluster, range, request)| async move {
+        Ok((range, api::read(&cluster, &request).await?))
+    })
+}
+
+fn use_queue_history(path: String, range: Memo<TimeRange>) -> Fetch<(TimeRange, QueueHistory)> {
+    use_history(range, move |range| {
+        Some(QueueHistoryRequest {
+            path: ZnodePath::parse(&path).ok()?,
+            from: Some(range.from),
+            to: Some(range.to),
+        })
+    })
+}
+
+/// In the span of the page. It has no values until they are loaded.
+fn depth_trend(path: String) -> Signal<Trend> {
+    let rewind = expect_context::<Rewind>();
+    let history = use_queue_history(path, memo(move |_| rewind.axis()));
+
+    let trend = memo(move |_| {
+        let loaded = history.last_value(|(range, history)| {
+            (
+                *range,
+                Steps::of_columns(history.from, history.column_ms, &history.depth),
+            )
+        });
+        let (range, steps) = loaded.unwrap_or_else(|| (rewind.axis(), Steps::default()));
+
+        Trend {
+            quantity: Quantity::Items,
+            range,
+            steps,
+        }
+    });
+    trend.into()
+}
+
+/// The depth of a queue in a row of a table.
+pub(crate) fn depth_strip(path: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let label = format!("Items in {path}");
+    let trend = depth_trend(path);
+
+    let value = move |at| {
+        let depth = trend.read().steps.value_at(at);
+        or_unknown(depth.map(|depth| format_number(depth as u64)))
+    };
+    let plot = Plot {
+        testid: "depth-row",
+        label,
+        range: memo(move |_| trend.read().range),
+        key_steps: Signal::stored(ROW_KEY_STEPS),
+        describe: Arc::new(value),
+        open: Callback::new(move |at| rewind.open(at)),
+    };
+
+    let content = view! {
+        {trend_shapes(trend)}
+        <span class="plot-value num">{dynamic(move || rewind.pointed.get().map(value))}</span>
+    };
+    plot.view(content.into_any())
+}
+
+/// The waiters of a lock in the span of the page, on the Overview and on Problems.
+pub(crate) fn waiter_sparkline(path: String) -> AnyView {
+    trend_chart(waiter_trend(Some(path)))
+}
+
+/// The depth of a queue in the same span.
+pub(crate) fn depth_sparkline(path: String) -> AnyView {
+    trend_chart(depth_trend(path))
+}

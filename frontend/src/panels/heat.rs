@@ -1,0 +1,225 @@
+//! Strips and trends from the contention map that [`Rewind`] has loaded. A name is the path of a lock, the pattern of a family, a
+//! client or a session.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use zooscope_protocol::history::{ContentionBy, ContentionMap};
+use zooscope_protocol::request::LockTimelineRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use crate::components::{
+    Plot, Quantity, Tile, Trend, dynamic, gap_legend, legend_entry, problem_level, time_shapes,
+};
+use crate::format::{Level, UNKNOWN, format_average, format_rate, or_unknown};
+use crate::memo::memo;
+use crate::router::Router;
+use crate::state::{OpenProblems, Rewind, Toasts, shows_files};
+use crate::timeline::{
+    CHART_WIDTH, HEAT_LEVELS, Shape, Steps, TimeRange, acquisition_rates, average_waiters,
+    busiest_moment, frame, heat_shapes, mark_shapes,
+};
+use crate::{api, text};
+
+/// The number of contenders to load for finding the busiest moment of a cell.
+const MAX_CONTENDERS: u32 = 1_000;
+
+/// `None` if the map may have left the row out, or has another kind of rows.
+fn waiters_of(map: &ContentionMap, by: ContentionBy, name: &str) -> Option<Steps> {
+    let is_complete =
+        !map.may_have_left_out(name) && (by == ContentionBy::Lock) == name.starts_with('/');
+
+    match map.row(name) {
+        Some(row) => Some(average_waiters(map, &row.columns)),
+        None => is_complete.then(|| average_waiters(map, &vec![0; map.total.len()])),
+    }
+}
+
+/// On the axis of the map. It has no values until the map is loaded.
+pub(crate) fn map_trend(
+    quantity: Quantity,
+    steps: impl Fn(&ContentionMap) -> Option<Steps> + Send + Sync + 'static,
+) -> Signal<Trend> {
+    let rewind = expect_context::<Rewind>();
+
+    let trend = memo(move |_| Trend {
+        quantity,
+        range: rewind.axis(),
+        steps: rewind.with_map(&steps).flatten().unwrap_or_default(),
+    });
+    trend.into()
+}
+
+/// Without a name, of all locks.
+pub(crate) fn waiter_trend(name: Option<String>) -> Signal<Trend> {
+    let by = expect_context::<Rewind>().by;
+
+    map_trend(Quantity::Waiters, move |map| match &name {
+        Some(name) => waiters_of(map, by.get(), name),
+        None => Some(average_waiters(map, &map.total)),
+    })
+}
+
+/// Without a name, of all locks.
+pub(crate) fn rate_trend(name: Option<String>) -> Signal<Trend> {
+    map_trend(Quantity::Acquisitions, move |map| {
+        let acquisitions = match &name {
+            Some(name) => &map.row(name)?.acquisitions,
+            None => &map.acquisitions,
+        };
+        (!acquisitions.is_empty()).then(|| acquisition_rates(map, acquisitions))
+    })
+}
+
+pub(crate) fn heat_legend() -> AnyView {
+    let rewind = expect_context::<Rewind>();
+
+    let hint = move || {
+        rewind.with_map(|map| format!("Averaged over {}", text::round_duration(map.column_ms)))
+    };
+    let levels = HEAT_LEVELS
+        .iter()
+        .map(|level| legend_entry(level.class, level.label));
+
+    view! {
+        <p class="legend quiet" title=hint>
+            <span>"Waiters"</span> {levels.collect_view()} {dynamic(move || gap_legend(&rewind.unrecorded_sides()))}
+        </p>
+    }
+    .into_any()
+}
+
+/// Covers the time since the lock's worst open problem began: one shape below the bars, and one that tints them. Reactive.
+fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<[Shape; 2]> {
+    let problem = problems.find(|problem| {
+        let mut findings = problem.symptoms.iter().chain([&problem.finding]);
+        findings.any(|finding| finding.locks().iter().any(|path| path.as_str() == lock))
+    })?;
+
+    let classes = match problem_level(&problem) {
+        Level::Critical => ["band-critical", "band-critical band-tint"],
+        Level::Warn => ["band-warn", "band-warn band-tint"],
+        Level::Info | Level::Ok => return None,
+    };
+    let left = range.position(problem.began.or(problem.since)?);
+    Some(classes.map(|class| (class, frame((left, CHART_WIDTH)))))
+}
+
+/// The waiters over time. All strips of a page share their scale and their cursor.
+pub(crate) fn heat_strip(name: String) -> AnyView {
+    let rewind = expect_context::<Rewind>();
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+
+    let problems = expect_context::<OpenProblems>();
+    let lock = name.clone();
+    let band = memo(move |_| problem_band(problems, &lock, rewind.axis()));
+
+    let trend = waiter_trend(Some(name.clone()));
+    let value = move |at: Timestamp| {
+        let waiters = trend.read().steps.value_at(at);
+        or_unknown(waiters.map(|waiters| format!("{} waiting", format_average(waiters))))
+    };
+
+    let plot = Plot {
+        testid: "map-row",
+        label: format!("Waiters of {name}"),
+        range: memo(move |_| rewind.axis()),
+        key_steps: Signal::derive(move || trend.read().steps.0.len().saturating_sub(1)),
+        describe: Arc::new(value),
+        open: Callback::new(move |at| open_busiest(rewind, router, toasts, &name, at)),
+    };
+
+    let shapes = move || {
+        let trend = trend.read();
+        let mut shapes = heat_shapes(&trend.steps, trend.range, rewind.most_waiters.get());
+        if let Some([below, tint]) = band.get() {
+            shapes.insert(0, below);
+            shapes.push(tint);
+        }
+        shapes
+    };
+    let marks = move || {
+        let marks = rewind.with_map(|map| mark_shapes(rewind.axis(), &map.marks));
+        marks.unwrap_or_default()
+    };
+
+    let shown_value = move || {
+        let is_left_out = trend.read().steps.0.is_empty() && rewind.with_map(|_| ()).is_some();
+        let pointed = rewind.pointed.get().map(value);
+        pointed.or_else(|| is_left_out.then(|| UNKNOWN.to_owned()))
+    };
+
+    let content = view! {
+        {time_shapes(move || rewind.unrecorded_sides(), shapes, marks)}
+        <span class="plot-value num" data-testid="plot-value">{dynamic(shown_value)}</span>
+    };
+    view! { <div class="heat-strip">{plot.view(content.into_any())}</div> }.into_any()
+}
+
+/// Opens the moment of a cell in which the most clients waited for the lock. For any other row it opens `at`.
+fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: Timestamp) {
+    let is_lock = |map: &ContentionMap| {
+        rewind.by.get() == ContentionBy::Lock && map.rows.iter().any(|row| row.name == name)
+    };
+    let cell = untrack(|| {
+        let lock = rewind
+            .with_map(is_lock)?
+            .then(|| ZnodePath::parse(name).ok())??;
+        Some((lock, rewind.column_at(at)?))
+    });
+    let Some((path, range)) = cell else {
+        return rewind.open(at);
+    };
+
+    let cluster = untrack(|| router.cluster());
+    let request = LockTimelineRequest {
+        path,
+        from: Some(range.from),
+        to: Some(range.to),
+        limit: Some(MAX_CONTENDERS),
+    };
+
+    toasts.run(async move {
+        let timeline = api::read(&cluster, &request).await.ok();
+        let busiest = timeline.and_then(|timeline| busiest_moment(&timeline, range.to));
+
+        rewind.open(busiest.unwrap_or(at));
+        Ok(())
+    });
+}
+
+/// `live` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
+pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Tile {
+    let rewind = expect_context::<Rewind>();
+    let recorded = rate_trend(family.clone());
+
+    let rate = memo(move |_| {
+        let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
+        live.get()
+            .or_else(|| rewind.recorded_rate(family.as_deref()))
+            .or_else(of_trend)
+    });
+
+    let trend = memo(move |_| {
+        let mut trend = recorded.get();
+        let is_live = rewind.moment().is_none() && !shows_files();
+        if is_live && rate.get().is_none() {
+            trend.steps.0.clear();
+        }
+        trend
+    });
+
+    let note = move || match rate.get() {
+        Some(_) => "per second".to_owned(),
+        None => "no current rate".to_owned(),
+    };
+
+    Tile {
+        label: "Acquisitions",
+        figure: Signal::derive(move || format_rate(rate.get())),
+        note: Signal::derive(note),
+        level: Signal::stored(Level::Ok),
+        trend: Some(trend.into()),
+    }
+}

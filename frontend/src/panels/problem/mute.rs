@@ -1,0 +1,130 @@
+//! The menu that turns off the alerts of a problem.
+
+use std::sync::Arc;
+
+use leptos::prelude::*;
+use zooscope_protocol::{Permission, ZnodePath};
+
+use crate::components::dynamic;
+use crate::format::Level;
+use crate::memo::memo;
+use crate::panels::problem::parts::ProblemMemo;
+use crate::router::Router;
+use crate::state::{Permissions, ToastAction, Toasts};
+use crate::{api, text};
+
+struct Mute {
+    minutes: u32,
+    label: &'static str,
+}
+
+const MUTES: [Mute; 4] = [
+    Mute {
+        minutes: 60,
+        label: "For 1 hour",
+    },
+    Mute {
+        minutes: 8 * 60,
+        label: "For 8 hours",
+    },
+    Mute {
+        minutes: 24 * 60,
+        label: "For 1 day",
+    },
+    Mute {
+        minutes: 7 * 24 * 60,
+        label: "For 1 week",
+    },
+];
+const UNMUTE: Mute = Mute {
+    minutes: 0,
+    label: "Unmute",
+};
+
+pub(crate) fn mute_control(problem: ProblemMemo) -> AnyView {
+    let router = expect_context::<Router>();
+    let toasts = expect_context::<Toasts>();
+    let permissions = expect_context::<Permissions>();
+
+    let disabled_reason = memo(move |_| {
+        let problem = problem.read();
+        let problem = problem.as_ref()?;
+        let path = problem.finding.about.path().map_or("/", ZnodePath::as_str);
+        let too_new = problem
+            .incident
+            .is_none()
+            .then(|| text::PROBLEM_TOO_NEW.to_owned());
+
+        permissions
+            .disabled_reason(path, Permission::Mute)
+            .or(too_new)
+    });
+
+    let is_muted = memo(move |_| {
+        problem
+            .read()
+            .as_ref()
+            .is_some_and(|problem| problem.muted_until.is_some())
+    });
+
+    let option =
+        |value: String, label: &'static str| view! { <option value=value>{label}</option> };
+    let options = move || {
+        let offered = MUTES.into_iter().chain(is_muted.get().then_some(UNMUTE));
+
+        let mut options = vec![option(String::new(), "Mute alerts…")];
+        options.extend(offered.map(|mute| option(mute.minutes.to_string(), mute.label)));
+        options
+    };
+
+    let mute = move |event: web_sys::Event| {
+        let incident = problem
+            .read_untracked()
+            .as_ref()
+            .and_then(|problem| problem.incident);
+        let (Ok(minutes), Some(id)) = (event_target_value(&event).parse::<u32>(), incident) else {
+            return;
+        };
+
+        // The list is a menu, and shows no state.
+        if let Some(list) = event.target() {
+            let _ = js_sys::Reflect::set(&list, &"value".into(), &"".into());
+        }
+
+        let cluster = untrack(|| router.cluster());
+        send_mute(toasts, cluster, id, minutes, is_muted.get_untracked());
+    };
+
+    view! {
+        <span class="action" title=move || disabled_reason.get()>
+            <select
+                aria-label="Mute alerts"
+                aria-description=move || disabled_reason.get()
+                prop:disabled=move || disabled_reason.with(Option::is_some)
+                data-testid="problem-mute"
+                on:change=mute
+            >
+                {dynamic(options)}
+            </select>
+        </span>
+    }
+    .into_any()
+}
+
+/// Zero `minutes` unmute. Only the first mute has an undo, because the next one replaces its end.
+fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
+    toasts.run(async move {
+        api::mute_incident(&cluster, incident, minutes).await?;
+
+        let undo = ToastAction {
+            label: "Undo",
+            run: Arc::new(move || send_mute(toasts, cluster.clone(), incident, 0, true)),
+        };
+        let message = match minutes {
+            0 => "Alerts for this problem are unmuted.",
+            _ => "Alerts for this problem are muted.",
+        };
+        toasts.show(Level::Ok, message.to_owned(), (!was_muted).then_some(undo));
+        Ok(())
+    });
+}
