@@ -17,6 +17,7 @@ mod stream;
 mod theme;
 mod toasts;
 mod user;
+pub(crate) mod views;
 
 pub(crate) use self::clock::*;
 pub(crate) use self::cluster::*;

@@ -6,7 +6,7 @@ use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::view::LockList;
 use zooscope_protocol::{
-    Action, ActionKind, Lock, Member, Permission, Target, Timestamp, View, ZnodePath,
+    Action, ActionKind, Lock, Member, Permission, Target, Timestamp, ZnodePath,
 };
 
 use super::FrameDialogs;
@@ -19,7 +19,7 @@ use crate::panels::problem::parts::copy_report;
 use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
     ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle,
-    expected_member, shows_files, use_view,
+    expected_member, shows_files, use_view, views,
 };
 use crate::text;
 
@@ -82,14 +82,14 @@ pub(super) struct Commands {
     /// The query for which `locks` is requested.
     settled_query: Memo<String>,
     /// The locks that match the argument of `release`.
-    locks: ViewHandle,
+    locks: ViewHandle<LockList>,
     pub(super) dialog: RwSignal<Option<TreeDialog>>,
 }
 
 impl Commands {
     pub(super) fn follow(settled_query: Memo<String>) -> Self {
         let locks = use_view(move || {
-            Some(View::Locks {
+            Some(views::Locks {
                 query: argument(&settled_query.read(), "release")?.to_owned(),
                 sort: Default::default(),
                 limit: MAX_LOCKS,

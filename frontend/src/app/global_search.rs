@@ -7,7 +7,7 @@ use leptos::html::Input;
 use leptos::prelude::*;
 use zooscope_protocol::search::{Excerpt, SearchMatch};
 use zooscope_protocol::view::{LockList, QueueList, SessionList};
-use zooscope_protocol::{Session, View, ZnodePath};
+use zooscope_protocol::{Session, ZnodePath};
 
 use crate::app::commands::{Command, Commands, Offer};
 use crate::browser::{scoped_timeout, set_focus};
@@ -16,7 +16,7 @@ use crate::memo::memo;
 use crate::pages::tree::dialog_view;
 use crate::pages::tree::search::excerpt;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, SavedPaths, ZnodeSearch, use_view};
+use crate::state::{ClusterState, SavedPaths, ZnodeSearch, use_view, views};
 use crate::text;
 
 const MAX_RESULTS_PER_KIND: u32 = 6;
@@ -285,28 +285,29 @@ fn follow_results(
     commands: Commands,
     znodes: ZnodeSearch,
 ) -> Memo<Vec<SearchResult>> {
-    let search = move |view: fn(String) -> View| {
-        use_view(move || {
-            let query = settled_query.get();
-            (!query.is_empty()).then(|| view(query))
+    let searched = move || Some(settled_query.get()).filter(|query| !query.is_empty());
+
+    let locks = use_view(move || {
+        Some(views::Locks {
+            query: searched()?,
+            sort: Default::default(),
+            limit: MAX_RESULTS_PER_KIND,
         })
-    };
-
-    let locks = search(|query| View::Locks {
-        query,
-        sort: Default::default(),
-        limit: MAX_RESULTS_PER_KIND,
     });
 
-    let queues = search(|query| View::Queues {
-        query,
-        sort: Default::default(),
-        limit: MAX_RESULTS_PER_KIND,
+    let queues = use_view(move || {
+        Some(views::Queues {
+            query: searched()?,
+            sort: Default::default(),
+            limit: MAX_RESULTS_PER_KIND,
+        })
     });
 
-    let sessions = search(|query| View::Sessions {
-        query,
-        limit: MAX_RESULTS_PER_KIND,
+    let sessions = use_view(move || {
+        Some(views::Sessions {
+            query: searched()?,
+            limit: MAX_RESULTS_PER_KIND,
+        })
     });
 
     // The search for znodes finds only whole paths.

@@ -1,7 +1,6 @@
 //! The sidebar with the places, and the tabs of the open place.
 
 use leptos::prelude::*;
-use zooscope_protocol::View;
 use zooscope_protocol::problem::ProblemList;
 use zooscope_protocol::view::Overview;
 
@@ -10,7 +9,7 @@ use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_i
 use crate::format::{Level, format_number};
 use crate::memo::memo;
 use crate::router::{Audience, ListPage, Page, Place, Router};
-use crate::state::{ClusterState, OpenProblems, Operations, Setup, capabilities, use_view};
+use crate::state::{ClusterState, OpenProblems, Operations, Setup, capabilities, use_view, views};
 use crate::text;
 
 /// Phones show these in their bar, and the others under "More".
@@ -237,7 +236,7 @@ pub(crate) fn Tabs() -> impl IntoView {
     let audience = expect_context::<Memo<Audience>>();
 
     // On every page, this view also makes the console ask the servers for the addresses of their clients.
-    let overview = use_view(|| View::Overview);
+    let overview = use_view(|| views::Overview);
     let deadlocks = memo(move |_| {
         let count = overview.read(|overview: &Overview| overview.deadlocks.len() as u64)?;
         (count > 0 && overview.is_ready() && cluster.has_evidence.get()).then_some(count)

@@ -10,14 +10,14 @@ use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
-    Action, Item, Lock, Member, MemberState, Permission, SessionId, Target, View, ZnodePath,
+    Action, Item, Lock, Member, MemberState, Permission, SessionId, Target, ZnodePath,
 };
 
 use crate::components::{CopyButton, dynamic};
 use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{
-    ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view,
+    ClusterState, Reviews, Toasts, expected_item, expected_member, expected_node, use_view, views,
 };
 use crate::{api, text};
 
@@ -241,7 +241,7 @@ pub(crate) fn release_membership(membership: Memo<Option<LockMembership>>) -> An
 }
 
 pub(crate) fn release_at(lock: ZnodePath, member: ZnodePath) -> AnyView {
-    let view = use_view(move || View::Lock { path: lock.clone() });
+    let view = use_view(move || views::Lock { path: lock.clone() });
     let lock = view.select(|detail: &LockDetail| detail.lock.as_deref().cloned());
     let is_member = move |holder: &&Member| holder.path == member;
     let holder =

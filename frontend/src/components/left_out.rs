@@ -3,14 +3,14 @@
 use leptos::prelude::*;
 use zooscope_protocol::request::LockRequest;
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, View, ZnodePath};
+use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, ZnodePath};
 
 use super::placeholder::{empty_state_with, loading_state_of};
 use crate::components::{Icon, dynamic, loading_state, prose, wrapping_code};
 use crate::format::visible_name;
 use crate::memo::memo;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Stream, use_request, use_view};
+use crate::state::{ClusterState, Stream, use_request, use_view, views};
 use crate::text;
 
 /// Whether the open cluster leaves out any subtree.
@@ -36,13 +36,13 @@ pub(crate) fn unless_left_out(
     let is_possible = follow_has_left_out();
     let view = use_view(move || {
         let range = ChildRange::first(path.clone(), 1);
-        is_possible.get().then_some(View::Children(range))
+        is_possible.get().then_some(views::Children(range))
     });
     let top = view.select(|list: &ChildList| Some(list.left_out.as_ref()?.path.clone()));
     let is_loading = memo(move |_| is_possible.get() && !view.is_ready());
 
     dynamic(move || match top.get().filter(|_| is_possible.get()) {
-        _ if is_loading.get() => loading_state(view, 3),
+        _ if is_loading.get() => loading_state(*view, 3),
         Some(top) => left_out_state("Left out", text::INSIDE_LEFT_OUT_BODY, top_link(&top)),
         None => untrack(&absence),
     })

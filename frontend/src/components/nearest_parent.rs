@@ -7,7 +7,7 @@ use crate::components::{dynamic, wrapping_code};
 use crate::format::visible_name;
 use crate::memo::memo;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, use_view};
+use crate::state::{ClusterState, use_view, views};
 
 /// Names the cluster, and links to the nearest ancestor of `missing` that exists.
 pub(crate) fn nearest_parent_note(missing: &ZnodePath) -> AnyView {
@@ -15,7 +15,7 @@ pub(crate) fn nearest_parent_note(missing: &ZnodePath) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 
     let candidate = RwSignal::new(missing.parent());
-    let view = use_view(move || candidate.get().map(|path| View::Node { path }));
+    let view = use_view(move || candidate.get().map(|path| views::Node { path }));
     let answered_path = move || match view.source()? {
         (_, View::Node { path }) => Some(path),
         _ => None,

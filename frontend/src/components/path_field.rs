@@ -9,7 +9,7 @@ use crate::components::dynamic;
 use crate::lists::join_path;
 use crate::memo::memo;
 use crate::router::Router;
-use crate::state::use_cluster_view;
+use crate::state::{use_cluster_view, views};
 
 /// The server also returns names that have the text in their middle.
 const MAX_NAMES: u32 = 200;
@@ -51,12 +51,12 @@ impl TypedPath {
         Some(typed)
     }
 
-    fn children_view(self) -> (String, View) {
+    fn children_view(self) -> (String, views::Children) {
         let range = ChildRange {
             query: self.name,
             ..ChildRange::first(self.directory, MAX_NAMES)
         };
-        (self.cluster, View::Children(range))
+        (self.cluster, views::Children(range))
     }
 
     /// Empty for the name of an existing znode, so that the list does not cover the form after a whole path.

@@ -8,7 +8,7 @@ use crate::components::{Icon, button, dynamic, prose, sized_icon};
 use crate::connection_status::ConnectionStatus;
 use crate::memo::memo;
 use crate::router::{RECIPES_PANEL, Route, Router};
-use crate::state::{ClusterState, ViewHandle, shows_files};
+use crate::state::{ClusterState, Subscription, shows_files};
 use crate::text;
 
 /// What a list shows. Keep it in a memo, so that the list is not redrawn for each row.
@@ -23,7 +23,7 @@ pub(crate) enum ListState {
 
 impl ListState {
     /// Reactive.
-    pub(crate) fn of(view: ViewHandle, row_count: usize) -> Self {
+    pub(crate) fn of(view: Subscription, row_count: usize) -> Self {
         match row_count {
             _ if !view.is_ready() => Self::Loading,
             0 => Self::Empty,
@@ -49,7 +49,7 @@ pub(crate) enum DetailState {
 
 impl DetailState {
     pub(crate) fn follow<T: Send + Sync + 'static>(
-        view: ViewHandle,
+        view: Subscription,
         object: Memo<Option<T>>,
     ) -> Memo<Self> {
         memo(move |_| match *object.read() {
@@ -213,7 +213,7 @@ pub(crate) fn error_state(title: impl Into<String>, body: impl Into<String>) -> 
 }
 
 /// Shows an error, the state of the cluster or a skeleton.
-pub(crate) fn loading_state(view: ViewHandle, rows: usize) -> AnyView {
+pub(crate) fn loading_state(view: Subscription, rows: usize) -> AnyView {
     loading_state_of(move || view.refusal(), rows)
 }
 

@@ -5,7 +5,6 @@ mod application;
 use std::cmp::Reverse;
 
 use leptos::prelude::*;
-use zooscope_protocol::View;
 use zooscope_protocol::view::{Application, ApplicationList, Usage};
 
 use crate::components::{Icon, Lines, absence_state, dynamic, option_control, text_of};
@@ -18,7 +17,7 @@ use crate::panels::applications::{
 };
 use crate::panels::list::{Column, List, ListData, ListHead, Row, list_page, use_list};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::ClusterState;
+use crate::state::{ClusterState, views};
 use crate::text;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -89,7 +88,7 @@ const COLUMNS: &[Column<Row<Application>>] = &[
 
 #[component]
 pub(crate) fn Applications() -> impl IntoView {
-    let data = use_list(|query, limit| View::Applications { query, limit });
+    let data = use_list(|query, limit| views::Applications { query, limit });
 
     let list = List {
         class: "t-applications",
@@ -138,7 +137,7 @@ pub(crate) fn Applications() -> impl IntoView {
 }
 
 /// Empty while the list is filtered.
-fn summary_line(data: ListData) -> AnyView {
+fn summary_line(data: ListData<ApplicationList>) -> AnyView {
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let sentence = memo(move |_| {
         if !has_evidence.get() || !data.query.read().is_empty() {

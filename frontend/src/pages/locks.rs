@@ -9,9 +9,9 @@ pub(crate) mod sessions;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{LockList, Overview};
-use zooscope_protocol::{View, ZnodePath};
 
 pub(crate) use self::family::family_page;
 use self::rows::{family_row, heading_row, lock_row, lock_table, member_row, other_members_row};
@@ -25,7 +25,7 @@ use crate::memo::memo;
 use crate::panels::heat::{rate_tile, waiter_trend};
 use crate::panels::list::{ListData, MAX_ROWS, PRELOAD_ROWS, RowCount, truncated_note, use_list};
 use crate::router::{Router, UrlOption};
-use crate::state::{ClusterState, use_view};
+use crate::state::{ClusterState, use_view, views};
 use crate::text;
 
 /// The query parameter with the pattern of the open family.
@@ -70,13 +70,13 @@ struct Totals {
 pub(crate) fn Locks() -> impl IntoView {
     let router = expect_context::<Router>();
     let sort = memo(move |_| router.option("sort", &SORTS));
-    let data = use_list(move |query, limit| View::Locks {
+    let data = use_list(move |query, limit| views::Locks {
         query,
         sort: sort.get(),
         limit,
     });
 
-    let overview = use_view(|| View::Overview);
+    let overview = use_view(|| views::Overview);
     let has_locks = overview
         .select(|overview: &Overview| overview.locks > 0 || !overview.top_families.is_empty());
     let totals = overview.select(|overview: &Overview| Totals {
@@ -152,7 +152,7 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
     ])
 }
 
-fn grouped_list(data: ListData) -> AnyView {
+fn grouped_list(data: ListData<LockList>) -> AnyView {
     let router = expect_context::<Router>();
     let ListData { view, query, .. } = data;
     let handle = ListHandle::with_groups();
@@ -194,10 +194,10 @@ fn grouped_list(data: ListData) -> AnyView {
     };
 
     let state = memo(move |_| {
-        ListState::of(view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
+        ListState::of(*view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let rows = move || match state.get() {
-        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Loading => untrack(|| loading_state(*view, 12)),
         ListState::Empty => nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),
@@ -208,7 +208,7 @@ fn grouped_list(data: ListData) -> AnyView {
 
 /// Raises the limit when the user scrolls near the end. `line_count` is `None` if no more rows are needed.
 fn load_near_end(
-    data: ListData,
+    data: ListData<LockList>,
     handle: ListHandle,
     line_count: impl Fn() -> Option<usize> + 'static,
 ) {
@@ -226,7 +226,7 @@ fn load_near_end(
     });
 }
 
-fn truncation(data: ListData) -> AnyView {
+fn truncation(data: ListData<LockList>) -> AnyView {
     let count = data
         .view
         .select(|list: &LockList| (list.rows.len(), list.total));

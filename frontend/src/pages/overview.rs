@@ -8,7 +8,7 @@ mod first_steps;
 mod queues;
 
 use leptos::prelude::*;
-use zooscope_protocol::{View, ZnodePath};
+use zooscope_protocol::ZnodePath;
 
 use self::figures::key_figures;
 use crate::components::{Icon, blind_spots, dynamic, icon, loading_state, span_control, when};
@@ -25,13 +25,13 @@ use crate::panels::files::start::start_verdicts;
 use crate::panels::problem::banner::problem_banner;
 use crate::panels::problem::parts::caveat_note;
 use crate::router::Router;
-use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view};
+use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view, views};
 
 use zooscope_protocol::view::Overview as Summary;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {
-    let view = use_view(move || View::Overview);
+    let view = use_view(move || views::Overview);
     let summary = view.select(Summary::clone);
     let is_files = untrack(shows_files);
     let has_servers = untrack(capabilities).servers;
@@ -45,7 +45,7 @@ pub(crate) fn Overview() -> impl IntoView {
 
     let body = move || {
         if !ready.get() {
-            return loading_state(view, 10);
+            return loading_state(*view, 10);
         }
 
         view! {

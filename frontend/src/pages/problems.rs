@@ -3,9 +3,9 @@
 mod problem;
 
 use leptos::prelude::*;
+use zooscope_protocol::FindingCode;
 use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, View};
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
@@ -20,7 +20,7 @@ use crate::panels::problem::parts::{
 };
 use crate::panels::problem::timeline::problem_trend;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, ViewHandle, shows_files, use_view};
+use crate::state::{ClusterState, ViewHandle, shows_files, use_view, views};
 use crate::text;
 
 const FIRST_ROWS: u32 = 50;
@@ -56,7 +56,7 @@ fn list_page() -> AnyView {
 
     let limit = RwSignal::new(FIRST_ROWS);
     let filter = memo(move |_| url_filter(router, limit.get()));
-    let list = use_view(move || View::Problems(filter.get()));
+    let list = use_view(move || views::Problems(filter.get()));
 
     let open_count = move || {
         let count = list.read_current(|list: &ProblemList| list.open)?;
@@ -104,7 +104,11 @@ fn url_filter(router: Router, limit: u32) -> ProblemFilter {
     }
 }
 
-fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u32>) -> AnyView {
+fn problem_list(
+    list: ViewHandle<ProblemList>,
+    filter: Memo<ProblemFilter>,
+    limit: RwSignal<u32>,
+) -> AnyView {
     let cluster = expect_context::<ClusterState>();
 
     // Old rows may stay while the next ones load. An old empty list proves nothing.
@@ -156,7 +160,7 @@ fn problem_list(list: ViewHandle, filter: Memo<ProblemFilter>, limit: RwSignal<u
 }
 
 /// Says that no problem is open, or that the list may be outdated. Reactive.
-fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
+fn list_note(cluster: ClusterState, list: ViewHandle<ProblemList>) -> Option<&'static str> {
     if cluster.thinned().is_some() {
         return Some(text::THINNED_PROBLEMS);
     }
@@ -179,7 +183,7 @@ fn list_note(cluster: ClusterState, list: ViewHandle) -> Option<&'static str> {
     })
 }
 
-fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
+fn more_rows(list: ViewHandle<ProblemList>, limit: RwSignal<u32>) -> AnyView {
     let rest = memo(move |_| {
         let rest = |list: &ProblemList| (list.total as usize).saturating_sub(list.items.len());
         list.read(rest).unwrap_or(0)
@@ -199,7 +203,7 @@ fn more_rows(list: ViewHandle, limit: RwSignal<u32>) -> AnyView {
 }
 
 /// The open problems, or the others.
-fn problem_table(list: ViewHandle, is_open: bool) -> AnyView {
+fn problem_table(list: ViewHandle<ProblemList>, is_open: bool) -> AnyView {
     let keys: Memo<Vec<String>> = memo(move |_| {
         let keys = |list: &ProblemList| {
             let rows = list

@@ -3,10 +3,10 @@
 pub(crate) mod queue;
 
 use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::{Overview, QueueList};
-use zooscope_protocol::{Timestamp, View};
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, Tile, dynamic, latest, level_class, loading_state,
@@ -18,7 +18,7 @@ use crate::memo::memo;
 use crate::panels::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
 use crate::panels::queue_rows::{find_queue, heading_row, queue_row, queue_table};
 use crate::router::{Router, UrlOption};
-use crate::state::{ClusterState, Stream, use_view};
+use crate::state::{ClusterState, Stream, use_view, views};
 use crate::text;
 
 const SORTS: [UrlOption<QueueSort>; 4] = [
@@ -48,13 +48,13 @@ const SORTS: [UrlOption<QueueSort>; 4] = [
 pub(crate) fn Queues() -> impl IntoView {
     let router = expect_context::<Router>();
     let sort = memo(move |_| router.option("sort", &SORTS));
-    let data = use_list(move |query, limit| View::Queues {
+    let data = use_list(move |query, limit| views::Queues {
         query,
         sort: sort.get(),
         limit,
     });
 
-    let overview = use_view(|| View::Overview).select(Overview::clone);
+    let overview = use_view(|| views::Overview).select(Overview::clone);
     let has_queues = move || overview.read().queues > 0;
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let answer = memo(move |_| {
@@ -140,7 +140,7 @@ fn in_queues(count: u32) -> String {
     }
 }
 
-fn grouped_list(ListData { view, limit, query }: ListData) -> AnyView {
+fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView {
     let handle = ListHandle::with_groups();
     let last_source = StoredValue::new(None);
     let lines = memo(move |before: Option<&Vec<QueueLine>>| {
@@ -174,10 +174,10 @@ fn grouped_list(ListData { view, limit, query }: ListData) -> AnyView {
     };
 
     let state = memo(move |_| {
-        ListState::of(view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
+        ListState::of(*view, lines.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let rows = move || match state.get() {
-        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Loading => untrack(|| loading_state(*view, 12)),
         ListState::Empty => nothing_detected(Icon::QUEUE, "No queues found", text::NO_QUEUES_BODY),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| queue_table(handle, Some(&SORTS), shown, row)),

@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::view::Journal;
-use zooscope_protocol::{Event, EventKind, View, ZnodePath};
+use zooscope_protocol::{Event, EventKind, ZnodePath};
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListState, absence_note, absence_state, dynamic,
@@ -16,7 +16,7 @@ use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
 use crate::memo::memo;
 use crate::panels::list::{Column, Table, cells, column_titles, grid, row_attributes};
 use crate::router::{Page, Route, Router};
-use crate::state::{Stream, use_view};
+use crate::state::{Stream, use_view, views};
 use crate::text;
 
 const MAX_EVENTS: u32 = 2_000;
@@ -61,7 +61,7 @@ fn note_text(event: &Event) -> Option<String> {
 pub(crate) fn Events() -> impl IntoView {
     let router = expect_context::<Router>();
     let filter = memo(move |_| EventFilter::parse(&router.query("q")));
-    let view = use_view(move || View::Journal {
+    let view = use_view(move || views::Journal {
         path: filter.with(EventFilter::common_path),
         limit: MAX_EVENTS,
     });
@@ -94,11 +94,11 @@ pub(crate) fn Events() -> impl IntoView {
 
     let state = memo(move |_| {
         let has_events = !shown.read().events.is_empty();
-        ListState::of(view, matching_events.with(Vec::len)).filtered_if(has_events)
+        ListState::of(*view, matching_events.with(Vec::len)).filtered_if(has_events)
     });
 
     let list = move || match state.get() {
-        ListState::Loading => loading_state(view, 12),
+        ListState::Loading => loading_state(*view, 12),
         ListState::Empty => absence_state(
             Icon::EVENTS,
             "No events yet",
@@ -286,7 +286,7 @@ pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) ->
 fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
     let router = expect_context::<Router>();
     let scope = (!path.is_root()).then(|| path.clone());
-    let view = use_view(move || View::Journal {
+    let view = use_view(move || views::Journal {
         path: scope.clone(),
         limit: limit * EVENTS_PER_LINE,
     });

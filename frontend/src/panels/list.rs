@@ -14,7 +14,8 @@ use crate::components::{
 use crate::format::format_number;
 use crate::memo::memo;
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, ViewContent, ViewHandle, use_view};
+use crate::state::views::{TypedView, ViewContent};
+use crate::state::{ClusterState, ViewHandle, use_view};
 use crate::text;
 
 /// Two screens or more. A busy list sends each of these rows with each update, also those that are not visible.
@@ -124,14 +125,23 @@ impl<C, T: Send + Sync> Clone for List<C, T> {
 
 impl<C, T: Send + Sync> Copy for List<C, T> {}
 
-#[derive(Clone, Copy)]
-pub(crate) struct ListData {
-    pub(crate) view: ViewHandle,
+pub(crate) struct ListData<C> {
+    pub(crate) view: ViewHandle<C>,
     pub(crate) limit: RwSignal<u32>,
     pub(crate) query: Memo<String>,
 }
 
-pub(crate) fn use_list(view: impl Fn(String, u32) -> View + Send + Sync + 'static) -> ListData {
+impl<C> Clone for ListData<C> {
+    fn clone(&self) -> Self {
+        *self
+    }
+}
+
+impl<C> Copy for ListData<C> {}
+
+pub(crate) fn use_list<V: TypedView>(
+    view: impl Fn(String, u32) -> V + Send + Sync + 'static,
+) -> ListData<V::Content> {
     let router = expect_context::<Router>();
     let limit = RwSignal::new(FIRST_ROWS);
     let query = memo(move |_| router.query("q").trim().to_owned());
@@ -147,9 +157,9 @@ pub(crate) struct ListHead {
     pub(crate) notes: Option<AnyView>,
 }
 
-pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
+pub(crate) fn list_page<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'static>(
     list: List<C, T>,
-    data: ListData,
+    data: ListData<C>,
     ListHead { tools, notes }: ListHead,
 ) -> AnyView {
     let router = expect_context::<Router>();
@@ -175,11 +185,11 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
 
     let state = memo(move |_| {
         let row_count = total.get().unwrap_or(0) as usize;
-        ListState::of(view, row_count).filtered_if(!query.read().is_empty())
+        ListState::of(*view, row_count).filtered_if(!query.read().is_empty())
     });
 
     let rows = move || match state.get() {
-        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Loading => untrack(|| loading_state(*view, 12)),
         ListState::Empty => (list.empty_state)(),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| {
@@ -222,9 +232,9 @@ pub(crate) fn list_page<C: ViewContent + 'static, T: Clone + PartialEq + Send + 
     split_page(page.into_any(), selected, list.detail)
 }
 
-fn list_row<C: ViewContent + 'static, T: Clone + PartialEq + Send + Sync + 'static>(
+fn list_row<C: ViewContent, T: Clone + PartialEq + Send + Sync + 'static>(
     list: List<C, T>,
-    view: ViewHandle,
+    view: ViewHandle<C>,
     selected: Memo<Option<String>>,
     key: String,
     index: Signal<usize>,

@@ -103,7 +103,11 @@ pub(crate) fn queue_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     )
 }
 
-pub(crate) fn heading_row(view: ViewHandle, group: QueueGroup, index: Signal<usize>) -> AnyView {
+pub(crate) fn heading_row(
+    view: ViewHandle<QueueList>,
+    group: QueueGroup,
+    index: Signal<usize>,
+) -> AnyView {
     let size = view.select(move |list: &QueueList| group.size(list));
     let size = move || size.get().map(|size| format_number(size as u64));
     let title = match group {

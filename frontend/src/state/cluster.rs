@@ -3,12 +3,12 @@
 use leptos::prelude::*;
 use zooscope_protocol::files::{Certainty, OpeningStage};
 use zooscope_protocol::gap::KeptHolds;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, View, notice};
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, notice};
 
 use crate::connection_status::ConnectionStatus;
 use crate::memo::memo;
 use crate::state::stream::{ClusterUnavailable, use_recorded_status};
-use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view};
+use crate::state::{ConnectionState, CurrentUser, Permissions, Rewind, Stream, use_view, views};
 use crate::text;
 use crate::timeline::TimeRange;
 
@@ -36,7 +36,7 @@ impl ClusterState {
         user: CurrentUser,
         name: Signal<String>,
     ) -> Self {
-        let view = use_view(|| View::Status);
+        let view = use_view(|| views::Status);
         let info = memo(move |_| view.read(ClusterInfo::clone));
         follow_source(stream, info);
 

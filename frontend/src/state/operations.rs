@@ -1,16 +1,15 @@
 //! Requests for approval and jobs of all clusters, from the stream.
 
 use leptos::prelude::*;
-use zooscope_protocol::View;
 use zooscope_protocol::operation::{Operation, OperationState};
 
 use crate::memo::memo;
-use crate::state::{Clock, CurrentUser, ViewHandle, use_view};
+use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};
 
 /// All methods are reactive.
 #[derive(Clone, Copy)]
 pub(crate) struct Operations {
-    view: ViewHandle,
+    view: ViewHandle<Vec<Operation>>,
     /// The newest first, without expired requests. `None` until the stream has sent them.
     pub(crate) all: Memo<Option<Vec<Operation>>>,
     user: CurrentUser,
@@ -18,7 +17,7 @@ pub(crate) struct Operations {
 
 impl Operations {
     pub(crate) fn follow(user: CurrentUser, clock: Clock) -> Self {
-        let view = use_view(|| View::Operations { id: None });
+        let view = use_view(|| views::Operations { id: None });
 
         let all = memo(move |_| {
             let mut all = view.read(Vec::<Operation>::clone)?;

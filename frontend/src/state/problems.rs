@@ -1,24 +1,23 @@
 //! The open problems, for the navigation, the Overview and the time bar.
 
-use zooscope_protocol::View;
 use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::view::ProblemFilter;
 
 use crate::router::Router;
-use crate::state::{ViewHandle, use_view};
+use crate::state::{ViewHandle, use_view, views};
 
 const MAX_OPEN_PROBLEMS: u32 = 50;
 
 #[derive(Clone, Copy)]
 pub(crate) struct OpenProblems {
     router: Router,
-    view: ViewHandle,
+    view: ViewHandle<ProblemList>,
 }
 
 impl OpenProblems {
     pub(crate) fn follow(router: Router) -> Self {
         let view = use_view(|| {
-            View::Problems(ProblemFilter {
+            views::Problems(ProblemFilter {
                 open: Some(true),
                 ..ProblemFilter::first(MAX_OPEN_PROBLEMS)
             })

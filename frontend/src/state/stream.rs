@@ -6,24 +6,18 @@
 
 use std::cell::{Cell, OnceCell, RefCell};
 use std::collections::{HashMap, HashSet};
+use std::marker::PhantomData;
+use std::ops::Deref;
 use std::time::Duration;
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
-use zooscope_protocol::ensemble::Ensemble;
 use zooscope_protocol::frame::ClusterHeartbeat;
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
 use zooscope_protocol::replica::FrameOutcome;
-use zooscope_protocol::view::{
-    ApplicationDetail, ApplicationList, ChildList, Journal, LockDetail, LockList, Overview,
-    QueueDetail, QueueList, SessionDetail, SessionList, WaitGraph,
-};
-use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{
-    Capabilities, ClientFrame, ClusterInfo, Content, Node, Replica, RevisionId, ServerFrame,
+    Capabilities, ClientFrame, ClusterInfo, Content, Replica, RevisionId, ServerFrame,
     SubscriptionId, Timestamp, View,
 };
 
@@ -31,6 +25,7 @@ use crate::api;
 use crate::connection_status::reconnect_delay_ms;
 use crate::memo::memo;
 use crate::router::{Router, console_url};
+use crate::state::views::{TypedView, ViewContent};
 use crate::state::{Clock, browser_time_ms};
 use crate::text;
 
@@ -553,45 +548,24 @@ fn set_listener(socket: &WebSocket, listener: Option<&js_sys::Function>) {
     socket.set_onclose(listener);
 }
 
-/// The content of one kind of view.
-pub(crate) trait ViewContent {
-    fn of(content: &Content) -> Option<&Self>;
+/// A subscription whose content has the type `C`. It only wraps [`Subscription`], because generic code is compiled once for each
+/// type, which the download would show.
+pub(crate) struct ViewHandle<C> {
+    subscription: Subscription,
+    content: PhantomData<fn() -> C>,
 }
 
-macro_rules! view_content {
-    ($($variant:ident: $content:ty,)*) => {$(
-        impl ViewContent for $content {
-            fn of(content: &Content) -> Option<&Self> {
-                if let Content::$variant(content) = content { Some(content) } else { None }
-            }
-        }
-    )*};
+impl<C> Clone for ViewHandle<C> {
+    fn clone(&self) -> Self {
+        *self
+    }
 }
 
-view_content! {
-    Status: ClusterInfo,
-    Overview: Overview,
-    Locks: LockList,
-    Lock: LockDetail,
-    Queues: QueueList,
-    Queue: QueueDetail,
-    Children: ChildList,
-    Sessions: SessionList,
-    Session: SessionDetail,
-    Waits: WaitGraph,
-    Applications: ApplicationList,
-    Application: Option<Box<ApplicationDetail>>,
-    Problems: ProblemList,
-    Problem: Option<Box<ProblemRow>>,
-    Ensemble: Ensemble,
-    Node: Option<Box<Node>>,
-    Watchers: Option<Watchers>,
-    Journal: Journal,
-    Operations: Vec<Operation>,
-}
+impl<C> Copy for ViewHandle<C> {}
 
+/// The state of a subscription, without access to its content.
 #[derive(Clone, Copy)]
-pub(crate) struct ViewHandle {
+pub(crate) struct Subscription {
     stream: Stream,
     shown_id: RwSignal<Option<SubscriptionId>>,
     requested_id: RwSignal<Option<SubscriptionId>>,
@@ -621,6 +595,17 @@ fn needs_past_tree(view: &View) -> bool {
     matches!(view, View::Status | View::Children(_) | View::Node { .. })
 }
 
+/// `None` for the present. Reactive.
+fn shown_moment(stream: Stream, view: &View) -> Option<Timestamp> {
+    if has_past(view) {
+        stream.clock.moment.get()
+    } else if needs_past_tree(view) {
+        stream.clock.tree_moment.get()
+    } else {
+        None
+    }
+}
+
 /// What the source of the page's cluster can do. Reactive.
 pub(crate) fn capabilities() -> Capabilities {
     expect_context::<Stream>().capabilities.get()
@@ -632,36 +617,31 @@ pub(crate) fn shows_files() -> bool {
 }
 
 /// Like [`use_cluster_view`], for the cluster of the page.
-pub(crate) fn use_view<V: Into<Option<View>>>(
+pub(crate) fn use_view<V: TypedView>(
     view: impl Fn() -> V + Send + Sync + 'static,
-) -> ViewHandle {
+) -> ViewHandle<V::Content> {
     let router = expect_context::<Router>();
-    use_cluster_view(move || Some((router.route()?.cluster, view().into()?)))
+    use_cluster_view(move || Some((router.route()?.cluster, view())))
 }
 
 /// Subscribes to a view while the calling component is mounted, at the moment that the page shows. When the view
 /// changes, the old content stays visible until the new content arrives.
-pub(crate) fn use_cluster_view(
-    view: impl Fn() -> Option<(String, View)> + Send + Sync + 'static,
-) -> ViewHandle {
+pub(crate) fn use_cluster_view<V: TypedView>(
+    view: impl Fn() -> Option<(String, V)> + Send + Sync + 'static,
+) -> ViewHandle<V::Content> {
     let stream = expect_context::<Stream>();
     let wanted = memo(move |_| {
         let (cluster, view) = view()?;
-        let at = if has_past(&view) {
-            stream.clock.moment.get()
-        } else if needs_past_tree(&view) {
-            stream.clock.tree_moment.get()
-        } else {
-            None
-        };
+        let view = view.into_view()?;
+        let at = shown_moment(stream, &view);
         Some((cluster, view, at))
     });
 
-    follow_view(stream, wanted)
+    ViewHandle::new(follow_view(stream, wanted))
 }
 
 /// The status that the recording has for the shown moment. It has no content in the present, and for a data directory.
-pub(super) fn use_recorded_status() -> ViewHandle {
+pub(super) fn use_recorded_status() -> ViewHandle<ClusterInfo> {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
     let wanted = memo(move |_| {
@@ -671,17 +651,17 @@ pub(super) fn use_recorded_status() -> ViewHandle {
         is_recorded.then_some((cluster, View::Status, Some(moment)))
     });
 
-    follow_view(stream, wanted)
+    ViewHandle::new(follow_view(stream, wanted))
 }
 
 /// `wanted` has the cluster, the view and the moment.
 fn follow_view(
     stream: Stream,
     wanted: Memo<Option<(String, View, Option<Timestamp>)>>,
-) -> ViewHandle {
+) -> Subscription {
     let unavailable = use_context().map(|ClusterUnavailable(unavailable)| unavailable);
 
-    let handle = ViewHandle {
+    let handle = Subscription {
         stream,
         shown_id: RwSignal::new(None),
         requested_id: RwSignal::new(None),
@@ -735,7 +715,7 @@ fn follow_view(
 
 /// Counts the view in [`Stream::outdated_views`] while its content is that of another moment.
 fn report_outdated_moment(
-    handle: ViewHandle,
+    handle: Subscription,
     moment: impl Fn() -> Option<Timestamp> + Send + Sync + 'static,
 ) {
     let shown_moment = StoredValue::new(None);
@@ -758,36 +738,66 @@ fn report_outdated_moment(
     });
 }
 
-impl ViewHandle {
-    pub(crate) fn with<T>(self, read: impl FnOnce(Option<&Content>) -> T) -> T {
+impl<C: ViewContent> ViewHandle<C> {
+    fn new(subscription: Subscription) -> Self {
+        Self {
+            subscription,
+            content: PhantomData,
+        }
+    }
+
+    /// Reads the content; `None` until it has arrived. Reactive.
+    pub(crate) fn read<T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
+        self.subscription
+            .with(|content| content.and_then(C::of).map(read))
+    }
+
+    /// Like [`Self::read`], but `None` while the content is that of an earlier request, or the connection is lost. Reactive.
+    pub(crate) fn read_current<T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
+        if self.is_current() {
+            self.read(read)
+        } else {
+            None
+        }
+    }
+
+    /// A part of the content that notifies only when it changes. The default value until the content has arrived.
+    pub(crate) fn select<T: Default + PartialEq + Send + Sync + 'static>(
+        self,
+        part: impl Fn(&C) -> T + Send + Sync + 'static,
+    ) -> Memo<T> {
+        memo(move |_| self.read(&part).unwrap_or_default())
+    }
+}
+
+impl<C> Deref for ViewHandle<C> {
+    type Target = Subscription;
+
+    fn deref(&self) -> &Subscription {
+        &self.subscription
+    }
+}
+
+impl Subscription {
+    fn with<T>(self, read: impl FnOnce(Option<&Content>) -> T) -> T {
         match self.shown_id.get() {
             Some(id) => self.stream.with(id, read),
             None => read(None),
         }
     }
 
-    /// Reads the content; `None` until it has arrived. Reactive.
-    pub(crate) fn read<C: ViewContent, T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
-        self.with(|content| content.and_then(C::of).map(read))
+    /// Makes the calling effect or memo depend on the content.
+    pub(crate) fn track(self) {
+        self.with(|_| ());
     }
 
-    /// Like [`Self::read`], but `None` while the content is that of an earlier request, or the connection is lost. Reactive.
-    pub(crate) fn read_current<C: ViewContent, T>(self, read: impl FnOnce(&C) -> T) -> Option<T> {
-        let is_current = self.is_connected() && self.shown_id.get() == self.requested_id.get();
-        if is_current { self.read(read) } else { None }
+    fn is_current(self) -> bool {
+        self.is_connected() && self.shown_id.get() == self.requested_id.get()
     }
 
     /// Reactive.
     pub(crate) fn is_connected(self) -> bool {
         self.stream.connection.get() == ConnectionState::Open
-    }
-
-    /// A part of the content that notifies only when it changes. The default value until the content has arrived.
-    pub(crate) fn select<C: ViewContent, T: Default + PartialEq + Send + Sync + 'static>(
-        self,
-        part: impl Fn(&C) -> T + Send + Sync + 'static,
-    ) -> Memo<T> {
-        memo(move |_| self.read(&part).unwrap_or_default())
     }
 
     /// Identifies the shown list, ignoring its limit.

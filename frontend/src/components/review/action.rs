@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::ExecutionResult;
 use zooscope_protocol::operation::OperationPlanBody;
+use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Action, Outcome};
 
 use super::handover::handover;
@@ -21,7 +22,7 @@ use crate::text;
 /// `job` is shown instead if the console answers with the plan of a job.
 pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Content {
     let review = StoredValue::new(review);
-    let target = replan_on_change(review, dialog.stage, move || dialog.plan());
+    let target = replan_on_change(review, dialog.stage, move || dialog.plan()).lock;
 
     // The last stage has no plan.
     let last_plan = StoredValue::new(None);
@@ -63,7 +64,11 @@ pub(super) fn content(dialog: Dialog, review: ActionReview, job: Content) -> Con
     }
 }
 
-fn plan_view(dialog: Dialog, review: StoredValue<ActionReview>, target: ViewHandle) -> AnyView {
+fn plan_view(
+    dialog: Dialog,
+    review: StoredValue<ActionReview>,
+    target: ViewHandle<LockDetail>,
+) -> AnyView {
     let stage = dialog.stage;
     let plan = memo(move |_| dialog.shown_plan.read().as_ref()?.plan.to_action());
 

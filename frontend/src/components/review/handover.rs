@@ -19,7 +19,7 @@ const MAX_SUCCESSORS: usize = 3;
 pub(super) fn handover(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
-    target: ViewHandle,
+    target: ViewHandle<LockDetail>,
     plan: Memo<Option<Plan>>,
 ) -> AnyView {
     let ActionReview { action, seen, .. } = review.get_value();
@@ -36,7 +36,7 @@ pub(super) fn handover(
     view! { <div class="handover">{holder} {successors}</div> }.into_any()
 }
 
-fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle) -> AnyView {
+fn holder(dialog: Dialog, seen: ExpectedZnode, target: ViewHandle<LockDetail>) -> AnyView {
     let czxid = seen.czxid;
     let is_gone = memo(move |_| matches!(*dialog.stage.read(), Stage::Gone(_)));
 
@@ -98,7 +98,7 @@ fn owner_name(znode: &ExpectedZnode) -> String {
 }
 
 /// Shows the plan's sentence about a next holder until the stream has its name.
-fn successors(target: ViewHandle, plan: Memo<Option<Plan>>) -> AnyView {
+fn successors(target: ViewHandle<LockDetail>, plan: Memo<Option<Plan>>) -> AnyView {
     let waiters = target.select(|detail: &LockDetail| {
         let waiters = detail.waiters.iter().take(MAX_SUCCESSORS);
         waiters.cloned().collect::<Vec<Member>>()

@@ -1,12 +1,12 @@
 //! A job in the review dialog: first its plan, then its progress from the stream.
 
 use leptos::prelude::*;
+use zooscope_protocol::AclEntry;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
 use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobResult, JobState};
 use zooscope_protocol::operation::Operation;
-use zooscope_protocol::{AclEntry, View};
 
 use super::changes::change_list;
 use super::plan_view::is_folded;
@@ -21,7 +21,7 @@ use crate::memo::memo;
 use crate::router::{Page, Route};
 use crate::state::{
     ConnectionState, Review, Stage, Stream, ToastLink, Toasts, ViewHandle, transfer_links,
-    use_cluster_view, use_fetch,
+    use_cluster_view, use_fetch, views,
 };
 use crate::{api, text};
 
@@ -162,8 +162,15 @@ fn skipped_items(plan: &OperationPlan) -> AnyView {
 }
 
 fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
-    let subscription = (cluster.clone(), View::Operations { id: Some(id) });
-    let view = use_cluster_view(move || Some(subscription.clone()));
+    let job_cluster = cluster.clone();
+    let view = use_cluster_view(move || {
+        Some((
+            job_cluster.clone(),
+            views::Operations {
+                id: Some(id.clone()),
+            },
+        ))
+    });
 
     let job = view.select(|jobs: &Vec<Operation>| jobs.first().cloned());
     let progress = memo(move |_| job.read().as_ref()?.progress.clone());
@@ -189,7 +196,7 @@ fn progress_view(dialog: Dialog, cluster: String, id: String) -> AnyView {
     view! {
         <div class="sheet-read">
             <section class="job-progress" data-testid="job-progress" data-state=move || state.get().map(|state| state.to_string())>
-                {when(move || view.with(|content| content.is_none()), || skeleton(3))}
+                {when(move || view.read(|_| ()).is_none(), || skeleton(3))}
                 {when(move || state.get().is_some(), move || job_figures(progress))}
                 {dynamic(move || interruption(view, progress))}
             </section>
@@ -230,7 +237,10 @@ pub(crate) fn job_figures(progress: Memo<Option<JobProgress>>) -> AnyView {
 }
 
 /// Says why the job has ended early, or why its progress is not up to date. Reactive.
-fn interruption(view: ViewHandle, progress: Memo<Option<JobProgress>>) -> Option<AnyView> {
+fn interruption(
+    view: ViewHandle<Vec<Operation>>,
+    progress: Memo<Option<JobProgress>>,
+) -> Option<AnyView> {
     let is_connected = expect_context::<Stream>().connection.get() == ConnectionState::Open;
 
     let text = match &*progress.read() {
@@ -238,7 +248,7 @@ fn interruption(view: ViewHandle, progress: Memo<Option<JobProgress>>) -> Option
             text::as_sentence(&progress.stop_reason.as_ref()?.to_string())
         }
         _ if !is_connected => "Connection lost. Trying again.".to_owned(),
-        None if view.with(|content| content.is_some()) => text::JOB_UNKNOWN.to_owned(),
+        None if view.read(|_| ()).is_some() => text::JOB_UNKNOWN.to_owned(),
         _ => view.refusal()?,
     };
 

@@ -59,7 +59,7 @@ impl Options {
 pub(super) fn release_options(
     dialog: Dialog,
     review: StoredValue<ActionReview>,
-    target: ViewHandle,
+    target: ViewHandle<LockDetail>,
     plan: Memo<Option<Plan>>,
 ) -> AnyView {
     let path = review.read_value().target_path().clone();

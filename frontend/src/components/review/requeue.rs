@@ -7,7 +7,7 @@ use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace};
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::LeftItemsRequest;
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{Content, Member, Plan, QueueKind, RefusalCode, View, Zxid};
+use zooscope_protocol::{Member, Plan, QueueKind, RefusalCode, Zxid};
 
 use super::action::result_view;
 use super::approval::approval_status;
@@ -23,7 +23,7 @@ use crate::components::{
 use crate::format::{Charset, format_number, member_name, visible_name};
 use crate::memo::memo;
 use crate::router::{Page, Route};
-use crate::state::{ActionReview, Review, Stage, ViewHandle, use_cluster_view, use_request};
+use crate::state::{ActionReview, Review, Stage, ViewHandle, use_cluster_view, use_request, views};
 use crate::{api, text};
 
 mod places;
@@ -40,7 +40,7 @@ struct Requeue {
     opened: StoredValue<ActionReview>,
     state: RwSignal<ItemState>,
     place: RwSignal<RequeuePlace>,
-    queue: ViewHandle,
+    queue: ViewHandle<QueueDetail>,
     consumer: Memo<Option<Member>>,
     is_gone: Memo<bool>,
     /// How often a refusal may still correct `state`. 0 once the user has seen a plan.
@@ -101,7 +101,7 @@ impl Requeue {
             let ActionReview { cluster, scope, .. } = opened.get_value();
             Some((
                 cluster,
-                View::Queue {
+                views::Queue {
                     path: scope,
                     start: 0,
                     limit: MAX_POSITION,
@@ -120,9 +120,7 @@ impl Requeue {
             place: RwSignal::new(place),
             queue,
             consumer,
-            is_gone: memo(move |_| {
-                target.with(|content| matches!(content, Some(Content::Node(None))))
-            }),
+            is_gone: memo(move |_| target.node.read(Option::is_none) == Some(true)),
             corrections: StoredValue::new(MAX_CORRECTIONS),
             reviewed_claim: StoredValue::new(None),
             is_interrupted: RwSignal::new(false),

@@ -3,40 +3,72 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{LockDetail, QueueDetail};
-use zooscope_protocol::{Action, Content, View};
+use zooscope_protocol::view::{LockDetail, QueueDetail, SessionDetail};
+use zooscope_protocol::{Action, Node};
 
 use crate::browser::{scoped_interval, throttled};
 use crate::components::change_count;
 use crate::memo::memo;
 use crate::state::{
-    ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view,
+    ActionReview, ClusterState, Stage, ViewHandle, expected_member, use_cluster_view, views,
 };
 
 /// Plans expire after two minutes.
 const REFRESH_INTERVAL: Duration = Duration::from_secs(60);
+
+/// The views of an action's target. At most one of them has content.
+#[derive(Clone, Copy)]
+pub(super) struct TargetViews {
+    pub(super) lock: ViewHandle<LockDetail>,
+    pub(super) node: ViewHandle<Option<Box<Node>>>,
+    session: ViewHandle<SessionDetail>,
+}
+
+impl TargetViews {
+    fn follow(review: StoredValue<ActionReview>) -> Self {
+        let lock = use_cluster_view(move || {
+            let review = review.read_value();
+            let path = review.scope.clone();
+            matches!(review.action, Action::Release(_) | Action::Revoke(_))
+                .then(|| (review.cluster.clone(), views::Lock { path }))
+        });
+
+        let session = use_cluster_view(move || {
+            let review = review.read_value();
+            let Action::Evict(owner) = &review.action else {
+                return None;
+            };
+            let session = owner.session;
+            Some((review.cluster.clone(), views::Session { session }))
+        });
+
+        let node = use_cluster_view(move || {
+            let review = review.read_value();
+            if matches!(
+                review.action,
+                Action::Release(_) | Action::Revoke(_) | Action::Evict(_)
+            ) {
+                return None;
+            }
+            let path = review.target_path().clone();
+            Some((review.cluster.clone(), views::Node { path }))
+        });
+
+        Self {
+            lock,
+            node,
+            session,
+        }
+    }
+}
 
 /// Plans again when the lock or item changes, and before the plan expires.
 pub(super) fn replan_on_change(
     review: StoredValue<ActionReview>,
     stage: RwSignal<Stage>,
     plan: impl Fn() + Copy + 'static,
-) -> ViewHandle {
-    let target = use_cluster_view(move || {
-        let review = review.read_value();
-        let view = match &review.action {
-            Action::Release(_) | Action::Revoke(_) => View::Lock {
-                path: review.scope.clone(),
-            },
-            Action::Evict(owner) => View::Session {
-                session: owner.session,
-            },
-            _ => View::Node {
-                path: review.target_path().clone(),
-            },
-        };
-        Some((review.cluster.clone(), view))
-    });
+) -> TargetViews {
+    let target = TargetViews::follow(review);
 
     // Consumers may take an item without changing its znode.
     let queue = use_cluster_view(move || {
@@ -51,7 +83,7 @@ pub(super) fn replan_on_change(
             action,
             Action::Release(_) | Action::Revoke(_) | Action::Evict(_) | Action::Fix(_)
         );
-        let view = View::Queue {
+        let view = views::Queue {
             path: scope,
             start: 0,
             limit: 1,
@@ -68,7 +100,9 @@ pub(super) fn replan_on_change(
     let is_connected = memo(move |_| cluster.disabled_reason.with(Option::is_none));
 
     let changes = change_count(move || {
-        target.with(|_| ());
+        target.lock.track();
+        target.node.track();
+        target.session.track();
         in_flight.get();
         is_connected.get();
     });
@@ -112,7 +146,7 @@ pub(super) fn replan_on_change(
 }
 
 /// Whether the target was deleted or replaced. Items are exempt, because the server follows them to their new znodes.
-fn is_target_gone(target: ViewHandle, review: &ActionReview) -> bool {
+fn is_target_gone(target: TargetViews, review: &ActionReview) -> bool {
     if matches!(
         review.action,
         Action::Requeue(_) | Action::DeadLetter(_) | Action::Delete(_)
@@ -123,21 +157,28 @@ fn is_target_gone(target: ViewHandle, review: &ActionReview) -> bool {
         return false;
     };
 
-    let is_gone = |content: Option<&Content>| match content {
-        Some(Content::Lock(detail)) => {
-            let mut holders = detail.holders.iter();
-            holders.all(|holder| holder.czxid != seen.czxid)
-        }
-        Some(Content::Node(Some(node))) => node.stat.czxid != seen.czxid,
-        Some(Content::Node(None)) => true,
-        _ => false,
+    let has_left = |detail: &LockDetail| {
+        let mut holders = detail.holders.iter();
+        holders.all(|holder| holder.czxid != seen.czxid)
+    };
+    let is_gone = |node: &Option<Box<Node>>| {
+        node.as_ref()
+            .is_none_or(|node| node.stat.czxid != seen.czxid)
     };
 
-    untrack(|| target.with(is_gone))
+    untrack(|| {
+        target
+            .lock
+            .read(has_left)
+            .or_else(|| target.node.read(is_gone))
+    }) == Some(true)
 }
 
 /// The review for releasing the next holder, if there is exactly one.
-pub(super) fn successor(target: ViewHandle, review: ActionReview) -> Option<ActionReview> {
+pub(super) fn successor(
+    target: ViewHandle<LockDetail>,
+    review: ActionReview,
+) -> Option<ActionReview> {
     if !matches!(review.action, Action::Release(_)) {
         return None;
     }

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::view::{Application, ApplicationDetail, Process};
-use zooscope_protocol::{Finding, Lock, Member, Queue, SessionId, View, ZnodePath};
+use zooscope_protocol::{Finding, Lock, Member, Queue, SessionId, ZnodePath};
 
 use crate::components::{
     DetailState, Icon, absence_state, dynamic, elapsed, finding_item, footnote, icon, keyed_rows,
@@ -19,7 +19,7 @@ use crate::panels::cells::{depth_trend, holder_names, oldest_item_age, time_held
 use crate::panels::list::{Row, detail_head};
 use crate::panels::problem::parts::caveat_note;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, use_view};
+use crate::state::{ClusterState, use_view, views};
 use crate::text;
 
 type Detail = Memo<Option<ApplicationDetail>>;
@@ -114,9 +114,9 @@ const QUEUES: Part<Queue> = Part {
 
 pub(crate) fn application_page(key: String) -> AnyView {
     let label = key.clone();
-    let view = use_view(move || View::Application { key: key.clone() });
+    let view = use_view(move || views::Application { key: key.clone() });
     let detail = view.select(|detail: &Option<Box<ApplicationDetail>>| detail.as_deref().cloned());
-    let state = DetailState::follow(view, detail);
+    let state = DetailState::follow(*view, detail);
 
     let application = memo(move |_| Some(detail.read().as_ref()?.application.clone()));
     let root = memo(move |_| Some(application.read().as_ref()?.root.clone()));
@@ -128,7 +128,7 @@ pub(crate) fn application_page(key: String) -> AnyView {
             "Application not found",
             text::NO_APPLICATION_BODY,
         ),
-        _ => loading_state(view, 6),
+        _ => loading_state(*view, 6),
     };
 
     let size = |application: &Application| {

@@ -1,16 +1,16 @@
 //! Compares the znodes of a requested action with their state at the time of the request.
 
 use leptos::prelude::*;
+use zooscope_protocol::Node;
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::fact::NameSources;
-use zooscope_protocol::{Node, View};
 
 use super::Card;
 use crate::browser::throttled;
 use crate::components::{Dynamic, change_count, dynamic, identity_table, level_class, level_mark};
 use crate::format::Level;
 use crate::memo::memo;
-use crate::state::{expected_node, use_cluster_view};
+use crate::state::{expected_node, use_cluster_view, views};
 use crate::text;
 
 /// The server checks the others.
@@ -58,7 +58,8 @@ fn comparison(
     on_change: impl Fn() + Copy + 'static,
 ) -> Dynamic {
     let path = original.path.clone();
-    let view = use_cluster_view(move || Some((cluster.clone(), View::Node { path: path.clone() })));
+    let view =
+        use_cluster_view(move || Some((cluster.clone(), views::Node { path: path.clone() })));
 
     // `Some(None)` if the znode was deleted.
     let stat =

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::LockList;
-use zooscope_protocol::{LockFamily, View, ZnodePath};
+use zooscope_protocol::{LockFamily, ZnodePath};
 
 use super::rows::{family_waiters, lock_row, lock_table, pattern_text};
 use super::{HELD_SORT, PATH_SORT, Totals, load_near_end, total_tiles, truncation};
@@ -17,7 +17,7 @@ use crate::panels::cells::longest_wait;
 use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::{ListData, Row, use_list};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, Rewind};
+use crate::state::{ClusterState, Rewind, views};
 use crate::text;
 
 const SORTS: [UrlOption<LockSort>; 3] = [
@@ -39,7 +39,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
 
     let sort = memo(move |_| router.option("sort", &SORTS));
     let statistics_path = path.clone();
-    let data = use_list(move |query, limit| View::Family {
+    let data = use_list(move |query, limit| views::Family {
         pattern: path.clone(),
         query,
         sort: sort.get(),
@@ -50,7 +50,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
         .select(|list: &LockList| list.families.first().cloned());
 
     let title = pattern_text(&pattern);
-    let state = DetailState::follow(data.view, family);
+    let state = DetailState::follow(*data.view, family);
     let cluster = expect_context::<ClusterState>();
 
     // The rate and the percentiles of a family outlast its holds.
@@ -59,7 +59,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
         state => state,
     });
     let body = move || match state.get() {
-        DetailState::Loading => untrack(|| loading_state(data.view, 12)),
+        DetailState::Loading => untrack(|| loading_state(*data.view, 12)),
         DetailState::Missing => absence_state(
             Icon::FAMILY,
             "No locks in this family",
@@ -85,7 +85,7 @@ pub(crate) fn family_page(pattern: String) -> AnyView {
     .into_any()
 }
 
-fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> AnyView {
+fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData<LockList>) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
     let cluster = expect_context::<ClusterState>();
@@ -131,7 +131,7 @@ fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData) -> 
     .into_any()
 }
 
-fn members(data: ListData) -> AnyView {
+fn members(data: ListData<LockList>) -> AnyView {
     let ListData { view, query, .. } = data;
     let handle = ListHandle::new();
 
@@ -147,11 +147,11 @@ fn members(data: ListData) -> AnyView {
     });
 
     let state = memo(move |_| {
-        ListState::of(view, paths.with(Vec::len)).filtered_if(!query.read().is_empty())
+        ListState::of(*view, paths.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
     let row = move |path, index| lock_row(view, path, index);
     let rows = move || match state.get() {
-        ListState::Loading => untrack(|| loading_state(view, 12)),
+        ListState::Loading => untrack(|| loading_state(*view, 12)),
         ListState::Empty => absence_note(text::NO_FAMILY_BODY),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),

@@ -38,7 +38,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
 
     let missing_path = path.clone();
     let top = move || match detail.get() {
-        DetailState::Loading => loading_state(state.view, 6),
+        DetailState::Loading => loading_state(*state.view, 6),
         DetailState::Missing => untrack(|| missing_lock(state, missing_path.clone())),
         DetailState::Found => untrack(|| head::headline(state)),
     };

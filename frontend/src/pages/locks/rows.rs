@@ -123,7 +123,11 @@ pub(super) fn lock_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
     rows_box("locks-box", count, grid(handle, table, keys, row))
 }
 
-pub(super) fn lock_row(view: ViewHandle, path: ZnodePath, index: Signal<usize>) -> AnyView {
+pub(super) fn lock_row(
+    view: ViewHandle<LockList>,
+    path: ZnodePath,
+    index: Signal<usize>,
+) -> AnyView {
     let wanted = path.clone();
     let lock = latest(move || {
         view.read(|list: &LockList| list.rows.iter().find(|lock| lock.path == wanted).cloned())?
@@ -132,7 +136,11 @@ pub(super) fn lock_row(view: ViewHandle, path: ZnodePath, index: Signal<usize>) 
     row_of_lock("lock-row", &path, lock, index)
 }
 
-pub(super) fn member_row(view: ViewHandle, path: ZnodePath, index: Signal<usize>) -> AnyView {
+pub(super) fn member_row(
+    view: ViewHandle<LockList>,
+    path: ZnodePath,
+    index: Signal<usize>,
+) -> AnyView {
     let wanted = path.clone();
     let lock = latest(move || {
         view.read(|list: &LockList| {
@@ -289,7 +297,7 @@ pub(super) fn family_waiters(family: &LockFamily) -> Option<u32> {
     family.waiters_are_known.then_some(family.waiter_count)
 }
 
-fn find_family(view: ViewHandle, pattern: ZnodePath) -> Row<LockFamily> {
+fn find_family(view: ViewHandle<LockList>, pattern: ZnodePath) -> Row<LockFamily> {
     latest(move || {
         view.read(|list: &LockList| {
             let mut families = list.families.iter();
@@ -300,7 +308,7 @@ fn find_family(view: ViewHandle, pattern: ZnodePath) -> Row<LockFamily> {
 
 /// A click shows the contended members. The name leads to the page of the family.
 pub(super) fn family_row(
-    view: ViewHandle,
+    view: ViewHandle<LockList>,
     pattern: ZnodePath,
     open: Memo<OpenParts>,
     index: Signal<usize>,
@@ -379,7 +387,7 @@ pub(super) fn pattern_text(pattern: &str) -> AnyView {
 }
 
 pub(super) fn other_members_row(
-    view: ViewHandle,
+    view: ViewHandle<LockList>,
     pattern: ZnodePath,
     index: Signal<usize>,
 ) -> AnyView {
@@ -402,7 +410,7 @@ pub(super) fn other_members_row(
 }
 
 pub(super) fn heading_row(
-    view: ViewHandle,
+    view: ViewHandle<LockList>,
     group: LockGroup,
     open: Memo<OpenParts>,
     index: Signal<usize>,

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::view::{LockMembership, SessionDetail};
 use zooscope_protocol::{
-    ClientInfo, Session, SessionId, SessionSource, SourceKind, View, ZnodePath, notice,
+    ClientInfo, Session, SessionId, SessionSource, SourceKind, ZnodePath, notice,
 };
 
 use crate::components::{
@@ -21,7 +21,7 @@ use crate::panels::files::{ChangesOf, logged_changes};
 use crate::panels::list::detail_head;
 use crate::panels::problem::headline::session_headline;
 use crate::router::{Page, Router};
-use crate::state::{Stream, capabilities, shows_files, use_view};
+use crate::state::{Stream, capabilities, shows_files, use_view, views};
 use crate::text;
 
 const INITIAL_ZNODES: usize = 20;
@@ -33,7 +33,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
         return view! { <section class="page">{error}</section> }.into_any();
     };
 
-    let view = use_view(move || View::Session {
+    let view = use_view(move || views::Session {
         session: session_id,
     });
     let session = view.select(|detail: &SessionDetail| detail.session.as_deref().cloned());
@@ -41,10 +41,10 @@ pub(crate) fn session_page(id: String) -> AnyView {
     let waits = view.select(|detail: &SessionDetail| detail.waits.clone());
     let own_znodes = view.select(|detail: &SessionDetail| detail.ephemerals.clone());
     let sources = view.select(|detail: &SessionDetail| detail.sources.clone());
-    let state = DetailState::follow(view, session);
+    let state = DetailState::follow(*view, session);
 
     let body = move || match state.get() {
-        DetailState::Loading => loading_state(view, 8),
+        DetailState::Loading => loading_state(*view, 8),
         DetailState::Missing => {
             absence_state(Icon::SESSIONS, "Session not found", text::NO_SESSION_BODY)
         }

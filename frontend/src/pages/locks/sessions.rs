@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::SessionList;
-use zooscope_protocol::{Session, View, ZnodePath};
+use zooscope_protocol::{Session, ZnodePath};
 
 use crate::components::{
     Icon, Lines, absence_state, dynamic, harm_level, highlighted, level_mark, path_text, text_of,
@@ -12,7 +12,7 @@ use crate::memo::memo;
 use crate::pages::locks::session::{data_sources, session_page, session_timeout};
 use crate::panels::list::{Column, List, ListHead, Row, list_page, use_list};
 use crate::router::Page;
-use crate::state::ClusterState;
+use crate::state::{ClusterState, views};
 use crate::text;
 
 /// Shows whether a session holds a lock or waits for one.
@@ -128,7 +128,7 @@ const COLUMNS: &[Column<Row<Session>>] = &[
 
 #[component]
 pub(crate) fn Sessions() -> impl IntoView {
-    let data = use_list(|query, limit| View::Sessions { query, limit });
+    let data = use_list(|query, limit| views::Sessions { query, limit });
     let sources = memo(move |_| {
         let sources = data.view.read(|list: &SessionList| list.sources.clone())?;
         if !data.view.is_ready() {

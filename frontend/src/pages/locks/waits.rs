@@ -1,8 +1,8 @@
 //! Sessions that wait for each other: deadlocks, the graph and a table.
 
 use leptos::prelude::*;
+use zooscope_protocol::SessionId;
 use zooscope_protocol::view::{WaitEdge, WaitGraph};
-use zooscope_protocol::{SessionId, View};
 
 use crate::components::{
     Icon, Lines, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state,
@@ -15,19 +15,19 @@ use crate::panels::deadlocks::{deadlock_list, session_cell};
 use crate::panels::graph;
 use crate::panels::list::{Table, grid, row_attributes, split_page};
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{use_view, views};
 use crate::text;
 
 #[component]
 pub(crate) fn Waits() -> impl IntoView {
     let router = expect_context::<Router>();
     let selected = memo(move |_| Some(router.query("session")).filter(|id| !id.is_empty()));
-    let view = use_view(move || View::Waits);
+    let view = use_view(move || views::Waits);
     let waits = view.select(WaitGraph::clone);
     let deadlocks = memo(move |_| waits.read().deadlocks.clone());
     let count = memo(move |_| waits.read().sessions.len());
     let omitted = memo(move |_| waits.read().left_out);
-    let state = memo(move |_| ListState::of(view, count.get()));
+    let state = memo(move |_| ListState::of(*view, count.get()));
 
     let omitted_note = move || {
         let count = omitted.get();
@@ -35,7 +35,7 @@ pub(crate) fn Waits() -> impl IntoView {
     };
 
     let body = move || match state.get() {
-        ListState::Loading => loading_state(view, 10),
+        ListState::Loading => loading_state(*view, 10),
         ListState::Empty | ListState::NoMatch => {
             absence_state(Icon::WAITS, "No waiting clients", text::NO_WAITS_BODY)
         }

@@ -1,7 +1,6 @@
 //! The first applications of their list.
 
 use leptos::prelude::*;
-use zooscope_protocol::View;
 use zooscope_protocol::view::ApplicationList;
 
 use crate::components::{keyed_rows, latest, text_of, when};
@@ -9,13 +8,13 @@ use crate::panels::applications::{
     application_name, change_rate, find, keys, leader, member_count, problem_count, znode_count,
 };
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{use_view, views};
 
 pub(crate) fn application_section() -> AnyView {
     const MAX_ROWS: u32 = 10;
 
     let router = expect_context::<Router>();
-    let view = use_view(|| View::Applications {
+    let view = use_view(|| views::Applications {
         query: String::new(),
         limit: MAX_ROWS,
     });

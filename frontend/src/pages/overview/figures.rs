@@ -1,16 +1,16 @@
 //! The four key figures of the cluster.
 
 use leptos::prelude::*;
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::ensemble::{Ensemble, LoadHistory, Metric};
 use zooscope_protocol::request::LoadHistoryRequest;
-use zooscope_protocol::{Timestamp, View};
 
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
 use crate::memo::memo;
 use crate::panels::charts::use_history;
 use crate::panels::heat::{map_trend, rate_tile, waiter_trend};
-use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view};
+use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view, views};
 use crate::text;
 use crate::timeline::Steps;
 use zooscope_protocol::view::Overview as Summary;
@@ -93,7 +93,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
 fn latency_tile() -> Tile {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
-    let ensemble = use_view(|| View::Ensemble).select(Ensemble::clone);
+    let ensemble = use_view(|| views::Ensemble).select(Ensemble::clone);
 
     let latency_us = memo(move |_| {
         let ensemble = ensemble.read();

@@ -13,7 +13,7 @@ use zooscope_protocol::problem::{
     ProblemState, ProblemStep, StepKind,
 };
 use zooscope_protocol::request::ProblemRequest;
-use zooscope_protocol::{FindingCode, Timestamp, View};
+use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;
 use self::figures::{figures, time_between};
@@ -36,11 +36,11 @@ use crate::panels::problem::parts::{
 };
 use crate::panels::problem::timeline;
 use crate::router::{MOMENT, Page, Route, Router};
-use crate::state::{Fetch, OpenProblems, Stream, Toasts, use_fetch, use_view};
+use crate::state::{Fetch, OpenProblems, Stream, Toasts, use_fetch, use_view, views};
 use crate::{api, text};
 
 pub(super) fn problem_page(key: String) -> AnyView {
-    let view = use_view(move || View::Problem {
+    let view = use_view(move || views::Problem {
         key: ProblemKey(key.clone()),
     });
 

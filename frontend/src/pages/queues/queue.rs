@@ -70,7 +70,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         Some(_) => DetailState::Found,
     });
     let top = move || match detail.get() {
-        DetailState::Loading => loading_state(sampled.view, 6),
+        DetailState::Loading => loading_state(*sampled.view, 6),
         DetailState::Missing => {
             let absence =
                 || absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY);

@@ -13,7 +13,7 @@ use crate::browser::{closest_target, find_element, has_modifier, scoped_timeout,
 use crate::components::{ListHandle, dynamic};
 use crate::lists::{Row, TreeRows, join_path, parent_path};
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{use_view, views};
 
 /// After this pause, typing starts a new name.
 const TYPING_PAUSE: Duration = Duration::from_millis(1_500);
@@ -321,7 +321,7 @@ impl Cursor {
     }
 
     fn follow_lookups(self) {
-        let view = use_view(move || self.lookup.get().map(View::Children));
+        let view = use_view(move || self.lookup.get().map(views::Children));
 
         Effect::new(move || {
             let Some(lookup) = self.lookup.get() else {

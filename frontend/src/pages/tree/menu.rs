@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::compare::TreeSource;
-use zooscope_protocol::{Action, ActionKind, Node, Permission, Target, View, ZnodePath};
+use zooscope_protocol::{Action, ActionKind, Node, Permission, Target, ZnodePath};
 
 use super::{TreeDialog, TreeDialogs};
 use crate::browser::{after_dialog_closes, focus_clicked_button};
@@ -14,7 +14,9 @@ use crate::components::{
 use crate::memo::memo;
 use crate::pages::tree::transfer::TransferDraft;
 use crate::router::{Page, Router};
-use crate::state::{ClusterState, Permissions, Reviews, expected_node, shows_files, use_view};
+use crate::state::{
+    ClusterState, Permissions, Reviews, expected_node, shows_files, use_view, views,
+};
 
 pub(super) fn menu_button(tabindex: &'static str, open: impl Fn() + 'static) -> AnyView {
     view! {
@@ -51,7 +53,7 @@ pub(super) fn menu_dialog(dialogs: TreeDialogs, path: String, pointer: Option<Po
     };
 
     let subscribed_path = znode.clone();
-    let view = use_view(move || View::Node {
+    let view = use_view(move || views::Node {
         path: subscribed_path.clone(),
     });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());

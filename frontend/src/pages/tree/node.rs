@@ -13,7 +13,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::escape::url_decoded;
 use zooscope_protocol::request::NodeRequest;
-use zooscope_protocol::{Node, Stat, Timestamp, View, ZnodePath, Zxid};
+use zooscope_protocol::{Node, Stat, Timestamp, ZnodePath, Zxid};
 
 pub(crate) use self::export::export_dialog;
 
@@ -33,7 +33,7 @@ use crate::panels::events;
 use crate::panels::files::{ChangesOf, logged_changes};
 use crate::panels::list::back_link;
 use crate::router::{Page, Router};
-use crate::state::{Fetch, Stream, capabilities, use_fetch, use_view};
+use crate::state::{Fetch, Stream, capabilities, use_fetch, use_view, views};
 use crate::{api, text};
 
 /// ZooKeeper's default `jute.maxbuffer`. More data is loaded only on request.
@@ -71,11 +71,11 @@ pub(crate) fn node_panel(
     };
 
     let subscribed_path = parsed.clone();
-    let view = use_view(move || View::Node {
+    let view = use_view(move || views::Node {
         path: subscribed_path.clone(),
     });
     let node = view.select(|node: &Option<Box<Node>>| node.as_deref().cloned());
-    let state = DetailState::follow(view, node);
+    let state = DetailState::follow(*view, node);
 
     let max_bytes = RwSignal::new(FIRST_BYTES);
     let fetched = fetch_node(node, max_bytes);
@@ -103,7 +103,7 @@ pub(crate) fn node_panel(
         false => state.get(),
     });
     let body = move || match shown.get() {
-        DetailState::Loading => loading_state(view, 8),
+        DetailState::Loading => loading_state(*view, 8),
         DetailState::Missing => untrack(|| missing_znode(znode)),
         DetailState::Found => untrack(|| znode_tabs(znode, children_table)),
     };

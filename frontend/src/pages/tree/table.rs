@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::{Child, ChildRange, View, ZnodePath};
+use zooscope_protocol::{Child, ChildRange, ZnodePath};
 
 use super::{name_filter, sort_order};
 use crate::components::{
@@ -17,7 +17,7 @@ use crate::panels::list::{
     row_attributes, truncated_note,
 };
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{use_view, views};
 use crate::text;
 
 const COLUMNS: &[Column<Row<Child>>] = &[
@@ -84,7 +84,7 @@ pub(crate) fn children_table(parent: ZnodePath) -> AnyView {
             values: true,
             ..first
         };
-        View::Children(range)
+        views::Children(range)
     });
 
     let names = view.select(move |list: &ChildList| {

@@ -3,11 +3,11 @@
 use leptos::prelude::*;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleHealth, EnsembleServer, ServerRole};
 use zooscope_protocol::finding::CheckTopic;
-use zooscope_protocol::{FindingCode, Timestamp, View};
+use zooscope_protocol::{FindingCode, Timestamp};
 
 use crate::components::{Icon, icon};
 use crate::format::server_labels;
-use crate::state::{Stream, ViewHandle, use_view};
+use crate::state::{Stream, ViewHandle, use_view, views};
 
 /// Older samples say nothing about the present.
 const MAX_AGE_MS: u64 = 10_000;
@@ -27,7 +27,7 @@ pub(crate) const UNKNOWN_HEALTH: &str = "ZooKeeper's health is unknown.";
 #[derive(Clone, Copy)]
 pub(crate) struct Health {
     stream: Stream,
-    view: ViewHandle,
+    view: ViewHandle<Ensemble>,
 }
 
 /// A server has the same label and colour on its card and in the charts.
@@ -50,11 +50,11 @@ impl Health {
     pub(crate) fn follow() -> Self {
         Self {
             stream: expect_context(),
-            view: use_view(|| View::Ensemble),
+            view: use_view(|| views::Ensemble),
         }
     }
 
-    pub(crate) fn view(self) -> ViewHandle {
+    pub(crate) fn view(self) -> ViewHandle<Ensemble> {
         self.view
     }
 

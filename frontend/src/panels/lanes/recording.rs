@@ -12,9 +12,9 @@ use crate::browser::{scoped_timeout, sleep};
 use crate::components::{dynamic, option_control, reset_zoom_button};
 use crate::memo::memo;
 use crate::router::{LOCK_SPAN, Router, UrlOption};
+use crate::state::views::ViewContent;
 use crate::state::{
-    Clock, ClusterState, Fetch, Rewind, Stream, ViewContent, ViewHandle, browser_time_ms,
-    use_fetch, use_request,
+    Clock, ClusterState, Fetch, Rewind, Stream, ViewHandle, browser_time_ms, use_fetch, use_request,
 };
 use crate::timeline::{DAY_MS, HOUR_MS, Shape, TimeRange, clip_at, gap_sides, thinned_shape};
 
@@ -147,12 +147,12 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
 
 /// Copies a change at once, unless the last copy is less than a second old, or two if it `is_busy`. A moment in the past is never delayed.
 pub(crate) fn sample<C>(
-    view: ViewHandle,
+    view: ViewHandle<C>,
     clock: Clock,
     is_busy: fn(&C) -> bool,
 ) -> ReadSignal<Option<C>>
 where
-    C: ViewContent + Clone + PartialEq + Send + Sync + 'static,
+    C: ViewContent + Clone + PartialEq + Send + Sync,
 {
     let (line, set_line) = signal(None::<C>);
     let due = Trigger::new();

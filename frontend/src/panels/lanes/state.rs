@@ -4,11 +4,11 @@ use leptos::prelude::*;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::Blame;
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::memo::memo;
 use crate::panels::lanes::recording::{Recording, sample};
-use crate::state::{Clock, Stream, ViewHandle, use_view};
+use crate::state::{Clock, Stream, ViewHandle, use_view, views};
 use crate::text::{self, LockWords};
 use crate::timeline::{
     Span, TimeRange, auto_range, has_holds, range_after_action, unrecorded_failures,
@@ -21,7 +21,7 @@ const FIRST_MEMBERS: usize = 20;
 #[derive(Clone, Copy)]
 pub(crate) struct LockState {
     /// Changes with every frame. Only for its state of loading.
-    pub(crate) view: ViewHandle,
+    pub(crate) view: ViewHandle<LockDetail>,
     /// Changes at most once a second, however busy the lock is. `None` until it has arrived.
     pub(crate) line: ReadSignal<Option<LockDetail>>,
     /// The lock of [`Self::line`] with its first holders and waiters. `None` if the path is not a lock.
@@ -41,7 +41,7 @@ impl LockState {
         let clock = expect_context::<Stream>().clock;
 
         let subscribed = path.clone();
-        let view = use_view(move || View::Lock {
+        let view = use_view(move || views::Lock {
             path: subscribed.clone(),
         });
         let line = sample::<LockDetail>(view, clock, |_| false);

@@ -7,7 +7,7 @@ use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::queue::Claim;
 use zooscope_protocol::request::{ItemWaitsRequest, QueueHistoryRequest};
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{FindingCode, Queue, Timestamp, View, ZnodePath};
+use zooscope_protocol::{FindingCode, Queue, Timestamp, ZnodePath};
 
 use crate::api;
 use crate::components::worst_level;
@@ -15,7 +15,7 @@ use crate::format::Level;
 use crate::memo::memo;
 use crate::panels::lanes::{Recording, load_range, sample};
 use crate::router::{Page, Router};
-use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view};
+use crate::state::{Fetch, OpenProblems, Stream, ViewHandle, use_view, views};
 use crate::timeline::{TimeRange, range_after_action, range_since};
 
 /// Items a second. From here on, each sample replaces all visible rows, which is expensive and too fast to read.
@@ -27,7 +27,7 @@ const MANY_DOTS: usize = 1_000;
 pub(crate) struct SampledQueue {
     pub(crate) path: StoredValue<ZnodePath>,
     /// Changes with every frame. Only for its state of loading.
-    pub(crate) view: ViewHandle,
+    pub(crate) view: ViewHandle<QueueDetail>,
     /// The number of items to load.
     pub(crate) limit: RwSignal<u32>,
     pub(crate) queue: Memo<Option<Queue>>,
@@ -38,7 +38,7 @@ impl SampledQueue {
     pub(crate) fn follow(path: ZnodePath, limit: u32) -> Self {
         let limit = RwSignal::new(limit);
         let subscribed = path.clone();
-        let view = use_view(move || View::Queue {
+        let view = use_view(move || views::Queue {
             path: subscribed.clone(),
             start: 0,
             limit: limit.get(),

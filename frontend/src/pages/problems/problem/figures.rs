@@ -3,14 +3,14 @@
 use leptos::prelude::*;
 use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
 use zooscope_protocol::view::LockDetail;
-use zooscope_protocol::{Lock, LockKind, Timestamp, View, ZnodePath};
+use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of, when};
 use crate::format::{format_duration, format_number, or_unknown};
 use crate::memo::memo;
 use crate::panels::cells::{longest_wait, time_held};
 use crate::panels::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
-use crate::state::{Fetch, use_view};
+use crate::state::{Fetch, use_view, views};
 
 pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let harm = problem_part(problem, open_lock, move |lock| match lock {
@@ -60,7 +60,7 @@ fn open_lock(problem: &ProblemRow) -> Option<ZnodePath> {
 }
 
 fn lock_figures(path: ZnodePath) -> AnyView {
-    let view = use_view(move || View::Lock { path: path.clone() });
+    let view = use_view(move || views::Lock { path: path.clone() });
     let lock = view.select(|detail: &LockDetail| {
         let lock = detail.lock.as_deref()?.clone();
 

@@ -78,7 +78,7 @@ pub(super) fn item_list(
 
     let row = move |name, index| item_row(context, keys, name, index, open_item, findings);
     let list = move || match state.get() {
-        ListState::Loading => loading_state(sampled.view, 6),
+        ListState::Loading => loading_state(*sampled.view, 6),
         ListState::NoMatch => no_matches(FILTER_KEY),
         ListState::Empty => empty_queue(has_dead_letters),
         ListState::Rows => {

@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use zooscope_protocol::action::{ExpectedZnode, SetAcl};
 use zooscope_protocol::job::{JobAction, JobRequest, SelectedTree, Selection};
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::{AclEntry, Action, ChildRange, Node, View, ZnodePath};
+use zooscope_protocol::{AclEntry, Action, ChildRange, Node, ZnodePath};
 
 use crate::browser::{find_element, set_focus};
 use crate::components::{
@@ -15,7 +15,7 @@ use crate::memo::memo;
 use crate::pages::tree::node::FetchedNode;
 use crate::panels::access_list::access_list;
 use crate::router::Router;
-use crate::state::{Load, Review, expected_node, use_view};
+use crate::state::{Load, Review, expected_node, use_view, views};
 use crate::text;
 
 const READ: u32 = 1;
@@ -279,7 +279,7 @@ fn entry_list(rows: RwSignal<Vec<EntryFields>>) -> impl IntoView {
 
 /// Selects the znode alone or its whole subtree. Hidden if it has no children, or if some are left out.
 fn scope_choice(path: ZnodePath, includes_tree: RwSignal<bool>) -> impl IntoView {
-    let view = use_view(move || View::Children(ChildRange::first(path.clone(), 1)));
+    let view = use_view(move || views::Children(ChildRange::first(path.clone(), 1)));
     let below = view.select(|list: &ChildList| list.descendants);
     let is_partial = view.select(|list: &ChildList| list.is_partial);
 

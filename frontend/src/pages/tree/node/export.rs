@@ -4,12 +4,12 @@ use leptos::prelude::*;
 use zooscope_protocol::escape::quote_for_shell;
 use zooscope_protocol::request::ExportRequest;
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::{AuthMode, ChildRange, View, ZnodePath};
+use zooscope_protocol::{AuthMode, ChildRange, ZnodePath};
 
 use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, when};
 use crate::format::format_size;
 use crate::router::Router;
-use crate::state::{CurrentUser, Stream, use_view};
+use crate::state::{CurrentUser, Stream, use_view, views};
 use crate::{api, text};
 
 /// Same as on the server.
@@ -34,7 +34,7 @@ pub(crate) fn export_dialog(path: &ZnodePath, close: impl Fn() + Copy + 'static)
     let router = expect_context::<Router>();
     let user = expect_context::<CurrentUser>();
     let subscribed_path = path.clone();
-    let view = use_view(move || View::Children(ChildRange::first(subscribed_path.clone(), 1)));
+    let view = use_view(move || views::Children(ChildRange::first(subscribed_path.clone(), 1)));
 
     let size = move || view.read(export_size);
 

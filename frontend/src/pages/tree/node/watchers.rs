@@ -2,13 +2,13 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::znode::{Watcher, Watchers};
-use zooscope_protocol::{SessionSource, View, ZnodePath};
+use zooscope_protocol::{SessionSource, ZnodePath};
 
 use crate::components::{age, dynamic, footnote, prose, section};
 use crate::format::{format_number, identity_name};
 use crate::memo::memo;
 use crate::router::{Page, Router};
-use crate::state::use_view;
+use crate::state::{use_view, views};
 use crate::text;
 
 const UNLISTED_WATCHES: &str =
@@ -16,7 +16,7 @@ const UNLISTED_WATCHES: &str =
 const UNKNOWN_SERVERS: &str = "The ensemble may have servers that the console does not know. Watchers on those servers are not listed.";
 
 pub(super) fn watchers_section(path: ZnodePath) -> AnyView {
-    let view = use_view(move || View::Watchers { path: path.clone() });
+    let view = use_view(move || views::Watchers { path: path.clone() });
     let watchers = view.select(|watchers: &Option<Watchers>| watchers.clone());
 
     // The list keeps its focus and selection when only the time changes.
