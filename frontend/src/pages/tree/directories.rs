@@ -10,7 +10,8 @@ use zooscope_protocol::{Child, ChildRange, SubscriptionId, Timestamp, View, Znod
 
 use crate::components::is_too_long;
 use crate::lists::{Directory, TreeRows, ancestors, next_window_start, parent_path};
-use crate::state::{Stream, ViewContent};
+use crate::state::Stream;
+use crate::state::views::ViewContent;
 
 const WINDOW_SIZE: u32 = 500;
 
