@@ -4,9 +4,11 @@ use std::time::Duration;
 
 use harness::browser::Browser;
 use harness::console::CLUSTER;
+use harness::demo::wait_for_problem;
 use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
+use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::{FindingCode, LockKind, Timestamp};
 
 use crate::appearance::check_appearance;
@@ -23,6 +25,7 @@ const STEPS: &str = "[data-testid=problem-steps]";
 const BLOCKER: &str = "[data-testid=problem-blocker]";
 const EXPLANATION: &str = "[data-testid=problem-explanation]";
 const BANNER: &str = "[data-testid=problem-banner]";
+const MUTE: &str = "[data-testid=problem-mute]";
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\nreturns = 3\n";
 const LINK: &str = "[data-testid=configured-link]";
 /// No client has a pod, so only the first link is shown.
@@ -249,8 +252,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         )
         .await;
 
-    // It may be an election, so the banner proposes no release.
-    let open_lock = format!("{BANNER} [data-testid=problem-scope]");
+    let open_lock = format!("{BANNER} [data-testid=problem-open]");
     eventually("the banner leads to the lock", BANNER_TIMEOUT, async || {
         let buttons = browser.count(&open_lock).await;
         if buttons == 1 { Ok(()) } else { Err(buttons) }
@@ -263,6 +265,9 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         !banner.replace("This is normal…", "").contains("normal"),
         "{banner}"
     );
+
+    // It may be an election, so the banner proposes no release.
+    assert_eq!(browser.count(&format!("{BANNER} .main-fix")).await, 0);
 
     let stuck_at = Timestamp(browser.script_as("return Date.now()").await);
     browser.click_selector(&open_lock).await;
@@ -281,7 +286,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         ending.as_str(),
     ];
     open_screen(&browser, &fixture.console, "problems").await;
-    let row = format!("{ROW}[data-problem='lock:/mylockpath']");
+    let row = format!("{ROW}[data-problem='lock:/mylockpath']:not([data-state=open])");
     browser.wait_for_text(&row, "identifier").await;
 
     browser
@@ -336,7 +341,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     browser.close().await;
 }
 
-/// At a past moment, the lock, its problem and the holder's session link to the logs of the hold up to that moment.
+/// At a past moment, the lock and the holder's session link to the logs of the hold up to that moment.
 async fn assert_links_show_the_hold(
     browser: &Browser,
     fixture: &Fixture,
@@ -350,11 +355,7 @@ async fn assert_links_show_the_hold(
     let to = at.0 + MARGIN_MS;
     let start = format!("https://logs.example/?q=%220x{in_logs}%22&to={to}&from=");
 
-    for screen in [
-        "lock?path=/mylockpath",
-        "problem?key=lock:/mylockpath",
-        &format!("session?id={session}"),
-    ] {
+    for screen in ["lock?path=/mylockpath", &format!("session?id={session}")] {
         let url = format!("/c/{CLUSTER}/{screen}&at={at}");
         browser.open(&fixture.console.url(&url)).await;
         browser.wait_for_count(LINK, 1).await;
@@ -365,7 +366,8 @@ async fn assert_links_show_the_hold(
     }
 }
 
-/// At a past moment, the page of `/mylockpath`, the list of locks and its problem have the same figures, and no other running duration.
+/// At a past moment, the page of `/mylockpath` and the list of locks have the same figures, and no other running duration. The URL of
+/// its problem opens the lock at that moment.
 async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestamp) {
     const FIGURES: [&str; 4] = ["blocker", "waiter-count", "held-for", "longest-wait"];
     const SCREENS: [&str; 3] = [
@@ -425,6 +427,57 @@ async fn only_text(browser: &Browser, id: &str) -> String {
             }
         })
         .await
+}
+
+#[tokio::test]
+async fn open_problem_of_one_lock_opens_that_lock() {
+    const KEY: &str = "lock:/app/billing";
+
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let kazoo = fixture.kazoo().await;
+    let browser = Browser::start().await;
+    kazoo
+        .queue_for_lock(&fixture.client().await, "/app/billing", &["ann", "bob"])
+        .await;
+    let is_incident = |problem: &ProblemRow| problem.current_incident().is_some();
+    wait_for_problem(&fixture.console, CLUSTER, KEY, is_incident).await;
+
+    // The problem's URL leaves no entry in the browser's history.
+    open_screen(&browser, &fixture.console, "problems").await;
+    browser.click("problem-link").await;
+    browser.find_id("lock-page").await;
+    browser.script("history.back()").await;
+    browser.find_id("problems-page").await;
+
+    let url = fixture
+        .console
+        .url(&format!("/c/{CLUSTER}/problem?key={KEY}"));
+    browser.open(&url).await;
+    browser.find_id("lock-page").await;
+    browser.wait_until_enabled(MUTE, true).await;
+    browser
+        .click_selector(&format!("{MUTE} [value='60']"))
+        .await;
+    browser.find(".lock-crumbs [data-testid=muted]").await;
+    assert_eq!(browser.accessibility_problems().await, [""; 0]);
+
+    assert_is_copied(&browser, "report", &["ann", "/app/billing"]).await;
+    assert_is_copied(&browser, "link", &["/incident?id="]).await;
+    let permalink: String = browser.script_as("return window.copied").await;
+
+    // The lock's pill and the permanent link show the incident, although it is open.
+    browser.click("lock-problem").await;
+    browser.wait_for_text(STEPS, "Detected").await;
+    browser.open(&permalink).await;
+    browser.wait_for_text(STEPS, "Detected").await;
+    assert!(browser.location().await.contains("/incident?id="));
+
+    kazoo.release("ann").await.unwrap();
+    open_screen(&browser, &fixture.console, "problems").await;
+    browser.find(&format!("{ROW}:not([data-state=open])")).await;
+    browser.open(&url).await;
+    browser.wait_for_text(STEPS, "Detected").await;
+    browser.close().await;
 }
 
 #[tokio::test]

@@ -156,7 +156,10 @@ async fn rewound_queue_has_the_same_figures_everywhere() {
             .await;
     }
 
+    // The problem was open at that moment, so it leads to the queue.
     open("problem?key=queue:").await;
+    browser.find_id("queue-page").await;
+    browser.find_id("problem-copy-report").await;
     for (name, value) in &figures {
         browser
             .wait_for_exact_text(&format!("[data-testid=queue-{name}]"), value)

@@ -41,7 +41,7 @@ async fn operator_ends_a_false_alarm_and_a_hang_still_pages() {
     receiver.wait_for_messages(1, TIMEOUT * 2).await;
     browser.click("problem-open").await;
     browser
-        .click_selector(".problem-page [data-testid=this-is-normal]")
+        .click_selector(".lock-page [data-testid=this-is-normal]")
         .await;
     browser.wait_for_text(FORM, "still running").await;
     assert_eq!(browser.count("[data-testid=setting-kind]").await, 0);
@@ -49,7 +49,7 @@ async fn operator_ends_a_false_alarm_and_a_hang_still_pages() {
 
     let ending = receiver.wait_for_messages(2, TIMEOUT).await.remove(1);
     assert_eq!(ending["event"], "ended_by_setting");
-    assert!(browser.location().await.contains("/problem"));
+    assert!(browser.location().await.contains("/lock?"));
     kazoo.release("batch").await.unwrap();
     kazoo
         .wait_for_state("next-batch", ObjectState::Holding)

@@ -15,7 +15,8 @@ use crate::components::copy_page_link;
 use crate::format::parse_duration;
 use crate::pages::tree::TreeDialog;
 use crate::pages::tree::transfer::TransferDraft;
-use crate::panels::problem::parts::copy_report;
+use crate::panels::problem::parts::{copy_report, incident_key, scope_page};
+use crate::panels::problem::subject::sole_subject;
 use crate::router::{Audience, Page, Place, Router};
 use crate::state::{
     ClusterState, OpenProblems, Reviews, Rewind, Stream, Theme, Toasts, ViewHandle,
@@ -169,11 +170,7 @@ impl Commands {
         if self.router.is_rewound() && !shows_files() {
             offers.push(Offer::new("Go live", Command::GoLive));
         }
-        if let Some(key) = self
-            .router
-            .route()
-            .and_then(|route| route.page.problem_key())
-        {
+        if let Some(key) = self.shown_problem() {
             offers.push(Offer::new("Copy report", Command::CopyReport(key)));
         }
         offers.retain(|offer| matches(&offer.label, query));
@@ -183,6 +180,17 @@ impl Commands {
         offers.extend(self.release_offers(query));
         offers.extend(self.problem_offers(query));
         offers
+    }
+
+    /// The key of the problem that the page shows. Reactive.
+    fn shown_problem(self) -> Option<String> {
+        let page = self.router.route()?.page;
+        let is_shown = |problem: &ProblemRow| {
+            sole_subject(problem).is_some_and(|subject| scope_page(subject).0 == page)
+        };
+
+        page.problem_key()
+            .or_else(|| Some(incident_key(&self.problems.find(is_shown)?).0))
     }
 
     pub(super) fn run(self, command: Command) {

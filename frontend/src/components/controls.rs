@@ -419,9 +419,17 @@ pub(crate) async fn copy_text(toasts: Toasts, text: &str, confirmation: &str) {
 
 /// A page whose URL changes its meaning over time has a better one in `data-permalink`.
 pub(crate) fn copy_page_link(toasts: Toasts) {
-    let location = window().location();
     let page = crate::browser::find_element("[data-permalink]");
-    let url = match page.and_then(|page| page.get_attribute("data-permalink")) {
+    copy_link(
+        toasts,
+        page.and_then(|page| page.get_attribute("data-permalink")),
+    );
+}
+
+/// Copies the URL of a path of the console, or else the current URL.
+pub(crate) fn copy_link(toasts: Toasts, path: Option<String>) {
+    let location = window().location();
+    let url = match path {
         Some(path) => location.origin().unwrap_or_default() + &path,
         None => location.href().unwrap_or_default(),
     };

@@ -1,7 +1,9 @@
-//! The parts of a problem that its page, its row, the Overview and History share.
+//! The parts of a problem that several places show.
 
 pub(crate) mod banner;
 pub(crate) mod headline;
-pub(crate) mod mute;
+mod mute;
 pub(crate) mod parts;
+pub(crate) mod subject;
 pub(crate) mod timeline;
+pub(crate) mod tools;

@@ -10,7 +10,7 @@ use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{Confidence, Finding, Lock, LockKind, ZnodePath};
+use zooscope_protocol::{Confidence, Finding, FindingScope, Lock, LockKind, ZnodePath};
 
 use crate::components::{
     DetailState, Icon, SettingStart, absence_state, blind_spots, button, command_line_copies,
@@ -20,6 +20,8 @@ use crate::components::{
 use crate::memo::memo;
 use crate::pages::locks::family_statistics::family_statistics;
 use crate::panels::lanes::{LanesOptions, LockState, lanes_panel};
+use crate::panels::problem::subject::use_own_problem;
+use crate::panels::problem::tools::problem_tools;
 use crate::panels::{events, remedies};
 use crate::text;
 use crate::timeline::{TimeRange, is_long_hold, is_long_wait};
@@ -30,6 +32,7 @@ pub(crate) fn lock_page(path: String) -> AnyView {
     };
 
     let state = LockState::follow(&path, None);
+    let own_problem = use_own_problem(FindingScope::Lock(path.clone()));
     let detail = memo(move |_| match (&*state.line.read(), &*state.lock.read()) {
         (None, _) => DetailState::Loading,
         (Some(_), None) => DetailState::Missing,
@@ -49,9 +52,10 @@ pub(crate) fn lock_page(path: String) -> AnyView {
 
     view! {
         <section class="page scrolls lock-page" aria-label=path.to_string() data-testid="lock-page">
-            {head::breadcrumb(state, &path)}
+            {head::breadcrumb(state, &path, own_problem)}
             <div class="body">
                 {dynamic(top)}
+                {problem_tools(own_problem)}
                 {warnings(state, &path)}
                 {when(has_panels, move || panels(state, &own_path))}
                 {background(state, &path)}

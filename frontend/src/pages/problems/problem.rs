@@ -2,6 +2,7 @@
 
 mod cycle;
 mod figures;
+mod redirect;
 
 use leptos::prelude::*;
 use zooscope_protocol::duration::Bound;
@@ -17,39 +18,45 @@ use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;
 use self::figures::{figures, time_between};
+use self::redirect::redirect_to_subject;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
-    CopyButton, Icon, LinkSubject, configured_links, copy_page_link, dynamic, error_state,
-    evidence_links, finding_list, finding_note, footnote, guarded_button, icon, level_class,
-    level_mark, local_and_utc, local_seconds, mute_pill, problem_level, prose, short_time,
-    skeleton, watches_link, when,
+    CopyButton, Icon, LinkSubject, configured_links, dynamic, error_state, evidence_links,
+    finding_list, finding_note, footnote, icon, level_class, level_mark, local_and_utc,
+    local_seconds, mute_pill, problem_level, prose, short_time, skeleton, watches_link, when,
 };
 use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
 use crate::panels::deadlocks::session_link;
 use crate::panels::events::event_line;
 use crate::panels::problem::headline::recap_or_headline;
-use crate::panels::problem::mute::mute_control;
 use crate::panels::problem::parts::{
-    ProblemMemo, fix_actions, incident_key, kind_buttons, normal_button, page_of, problem_blocker,
-    problem_name, problem_part, problem_subject, report_button, scope_link, scope_page, state_pill,
+    ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, page_of, problem_blocker,
+    problem_name, problem_part, problem_subject, scope_link, scope_page, state_pill,
 };
 use crate::panels::problem::timeline;
-use crate::router::{MOMENT, Page, Route, Router};
-use crate::state::{Fetch, OpenProblems, Stream, Toasts, use_fetch, use_view, views};
+use crate::panels::problem::tools::{permalink, problem_tools};
+use crate::router::{MOMENT, Page, Router};
+use crate::state::{Fetch, OpenProblems, Stream, use_fetch, use_view, views};
 use crate::{api, text};
 
 pub(super) fn problem_page(key: String) -> AnyView {
-    let view = use_view(move || views::Problem {
-        key: ProblemKey(key.clone()),
-    });
+    let key = ProblemKey(key);
+    let is_permalink = key.incident().is_some();
+    let view = use_view(move || views::Problem { key: key.clone() });
 
     // The link that has led here is gone.
     request_animation_frame(|| set_focus(find_element("#main")));
 
-    let problem = view.select(|row: &Option<Box<ProblemRow>>| row.as_deref().cloned());
+    let problem = view.select(|row| row.as_deref().cloned());
+    let problem = if is_permalink {
+        problem
+    } else {
+        redirect_to_subject(problem)
+    };
+
     let error = memo(move |_| {
-        let is_missing = view.read(Option::<Box<ProblemRow>>::is_none) == Some(true);
+        let is_missing = view.read(Option::is_none) == Some(true);
         view.refusal()
             .or_else(|| is_missing.then(|| text::NO_SUCH_PROBLEM.to_owned()))
     });
@@ -62,19 +69,8 @@ pub(super) fn problem_page(key: String) -> AnyView {
     };
 
     let router = expect_context::<Router>();
-    let permalink = move || {
-        let page = Page::Incident(problem.read().as_ref()?.current_incident()?.to_string());
-        Some(
-            Route {
-                page,
-                ..router.route()?
-            }
-            .href(),
-        )
-    };
-
     view! {
-        <section class="page scrolls problem-page" data-permalink=permalink aria-label="Problem" data-testid="problem-page">
+        <section class="page scrolls problem-page" data-permalink=move || permalink(router, problem) aria-label="Problem" data-testid="problem-page">
             {problem_head(problem)}
             <div class="body problem-panels">{dynamic(body)}</div>
         </section>
@@ -86,14 +82,6 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let list = move || router.route().map(|route| route.list().href());
 
-    let tools = move || {
-        view! {
-            <span class="live-only">{when(move || is_newest(problem), move || mute_control(problem))}</span>
-            {normal_button(problem)}
-            {link_button()}
-            {report_button(problem)}
-        }
-    };
     let name = problem_name(problem);
     let name = move || {
         if problem.read().is_some() {
@@ -112,16 +100,10 @@ fn problem_head(problem: ProblemMemo) -> AnyView {
             {state_pill(problem)}
             {mute_pill(problem)}
             <span class="spacer"></span>
-            <div class="problem-tools">{when(move || problem.read().is_some(), tools)}</div>
+            {problem_tools(problem)}
         </header>
     }
     .into_any()
-}
-
-fn link_button() -> AnyView {
-    let toasts = expect_context::<Toasts>();
-    let copy = move || copy_page_link(toasts);
-    guarded_button("problem-copy-link", "Copy link", || None, copy)
 }
 
 /// Loads the explanation, and the incidents with their actions. Loads them again when the row shows that they have changed.
@@ -233,13 +215,6 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
         ProblemState::Unwatched => footnote(text::PROBLEM_UNWATCHED),
         ProblemState::Unconfirmed | ProblemState::Resolved => ().into_any(),
     })
-}
-
-fn is_newest(problem: ProblemMemo) -> bool {
-    problem
-        .read()
-        .as_ref()
-        .is_some_and(|problem| !problem.has_returned)
 }
 
 fn return_note(problem: ProblemMemo) -> AnyView {

@@ -13,7 +13,9 @@ mod times;
 
 use leptos::prelude::*;
 use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::{Confidence, DeadLetterOrigin, Finding, FindingCode, Severity, ZnodePath};
+use zooscope_protocol::{
+    Confidence, DeadLetterOrigin, Finding, FindingCode, FindingScope, Severity, ZnodePath,
+};
 
 use crate::components::{
     DetailState, FilterField, Icon, absence_state, detection_note, dynamic, error_state,
@@ -26,6 +28,8 @@ use crate::pages::queues::queue::add_item::{put_button, put_dialog};
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::menu::item_menu;
 use crate::pages::queues::queue::selection_bar::FILTER_KEY;
+use crate::panels::problem::subject::use_own_problem;
+use crate::panels::problem::tools::problem_tools;
 use crate::panels::queue_timeline::{QueuePicture, SampledQueue, timeline_panel};
 use crate::router::{Router, UrlOption};
 use crate::text;
@@ -60,6 +64,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
         return error_state("No queue at this path", "There is no page at this address.");
     };
 
+    let own_problem = use_own_problem(FindingScope::Queue(znode.clone()));
     let context = QueueContext::follow(znode);
     let sampled = context.sampled;
     let picture = QueuePicture::follow(sampled, None);
@@ -82,9 +87,10 @@ pub(crate) fn queue_page(path: String) -> AnyView {
 
     view! {
         <section class="page scrolls lock-page queue-page" aria-label=path data-testid="queue-page">
-            {head::breadcrumb(picture)}
+            {head::breadcrumb(picture, own_problem)}
             <div class="body">
                 {dynamic(top)}
+                {problem_tools(own_problem)}
                 {warnings(sampled)}
                 {when(has_panels, move || Panels::new(picture, context).view())}
                 {background(sampled)}

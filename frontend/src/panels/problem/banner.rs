@@ -13,6 +13,7 @@ use crate::panels::problem::headline::{headline, headline_detail, names_path};
 use crate::panels::problem::parts::{
     ProblemMemo, main_action, normal_button, page_of, problem_name, problem_part, problem_subject,
 };
+use crate::panels::problem::subject::sole_subject;
 use crate::panels::problem::timeline::problem_trend;
 use crate::router::{Page, Router};
 use crate::state::OpenProblems;
@@ -42,6 +43,10 @@ pub(crate) fn problem_banner() -> AnyView {
         }
     };
 
+    // Without a fix, the main action opens the lock or queue, which "Open" may do too.
+    let has_main_action =
+        move || is(|problem| problem.fix.is_some() || sole_subject(problem).is_none());
+
     let banner = move || {
         view! {
             <section class=class aria-label="Worst problem" data-testid="problem-banner">
@@ -55,7 +60,7 @@ pub(crate) fn problem_banner() -> AnyView {
                 <div class="problem-tools banner-tools">
                     <a class="button small" href=href data-testid="problem-open">"Open"</a>
                     {normal_button(worst)}
-                    <span class="main-fix">{main_action(worst)}</span>
+                    {when(has_main_action, move || view! { <span class="main-fix">{main_action(worst)}</span> })}
                 </div>
                 {next_problems(problems)}
             </section>

@@ -41,7 +41,7 @@ const UNMUTE: Mute = Mute {
     label: "Unmute",
 };
 
-pub(crate) fn mute_control(problem: ProblemMemo) -> AnyView {
+pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let permissions = expect_context::<Permissions>();

@@ -34,6 +34,19 @@ pub(crate) fn page_of(problem: &ProblemRow) -> Page {
     Page::Problem(problem.key.to_string())
 }
 
+/// `None` until the problem is an incident.
+pub(crate) fn permalink_page(problem: &ProblemRow) -> Option<Page> {
+    Some(Page::Incident(problem.current_incident()?.to_string()))
+}
+
+/// Whether the problem has not returned since this incident. Reactive.
+pub(crate) fn is_newest(problem: ProblemMemo) -> bool {
+    problem
+        .read()
+        .as_ref()
+        .is_some_and(|problem| !problem.has_returned)
+}
+
 /// Selects the incident that a row describes, or else its problem.
 pub(crate) fn incident_key(problem: &ProblemRow) -> ProblemKey {
     problem
@@ -273,7 +286,7 @@ pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
     fix_actions(memo(move |_| problems.find(&is_fix)))
 }
 
-pub(crate) fn report_button(problem: ProblemMemo) -> AnyView {
+pub(super) fn report_button(problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let toasts = expect_context::<Toasts>();
     let key = text_of(problem, |problem| incident_key(problem).0);

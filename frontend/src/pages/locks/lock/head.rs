@@ -1,17 +1,20 @@
 //! The top of a lock's page: where it is, and who holds or blocks it.
 
 use leptos::prelude::*;
+use zooscope_protocol::problem::ProblemRow;
 use zooscope_protocol::{Finding, Lock, LockKind, ZnodePath};
 
 use crate::components::{
     Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
-    level_class, level_mark, level_of, lock_mute_pill, path_links, recipe_facts, release_lock,
+    level_class, level_mark, level_of, mute_pill, path_links, recipe_facts, release_lock,
     settings_button, when,
 };
 use crate::format::Level;
 use crate::memo::memo;
 use crate::panels::cells::places_beside_name;
 use crate::panels::lanes::{LockState, session_link};
+use crate::panels::problem::parts::ProblemMemo;
+use crate::panels::problem::subject::details_page;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, shows_files};
 use crate::text::{self, HeadlinePart};
@@ -53,7 +56,7 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
     pills
 }
 
-pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
+pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let problems = expect_context::<OpenProblems>();
     let lock = state.lock;
@@ -75,15 +78,19 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
     };
 
     let own_path = path.clone();
+    let is_about_lock = move |problem: &ProblemRow| {
+        let mut findings = problem.symptoms.iter().chain([&problem.finding]);
+        findings.any(|finding| finding.locks().contains(&&own_path))
+    };
+    let problem = memo(move |_| own_problem.get().or_else(|| problems.find(&is_about_lock)));
     let problem_href = memo(move |_| {
-        let problem = problems.find(|problem| {
-            let mut findings = problem.symptoms.iter().chain([&problem.finding]);
-            findings.any(|finding| finding.locks().contains(&&own_path))
-        });
-        router.href(problem.map_or(Page::Problems, |problem| {
-            Page::Problem(problem.key.to_string())
-        }))
+        let page = problem
+            .read()
+            .as_ref()
+            .map_or(Some(Page::Problems), details_page)?;
+        Some(router.href(page))
     });
+
     let pills = memo(move |_| problem_pills(state));
     let pill = move |ProblemPill { label, level, .. }| {
         view! {
@@ -112,7 +119,7 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath) -> AnyView {
             <h1>{path_links(path.as_str())}</h1>
             {dynamic(recipe_pills)}
             {dynamic(move || pills.get().into_iter().map(pill).collect_view())}
-            {lock_mute_pill(path.clone())}
+            {mute_pill(problem)}
             <span class="spacer"></span>
             {dynamic(family_link)}
             {settings_button(path)}

@@ -14,13 +14,14 @@ use crate::format::{Level, member_name};
 use crate::memo::memo;
 use crate::panels::cells::places_beside_name;
 use crate::panels::lanes::session_link;
-use crate::panels::problem::parts::queue_fix;
+use crate::panels::problem::parts::{ProblemMemo, queue_fix};
+use crate::panels::problem::subject::details_page;
 use crate::panels::queue_timeline::QueuePicture;
 use crate::router::{Page, Router};
 use crate::state::ClusterState;
 use crate::text;
 
-pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
+pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> AnyView {
     let router = expect_context::<Router>();
     let path = picture.sampled.path.with_value(ToString::to_string);
 
@@ -42,10 +43,8 @@ pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
     let state = picture
         .sampled
         .select(|detail| detail.queue.as_ref()?.state);
-    let problem_href = move || {
-        let key = picture.problem.read().as_ref()?.key.to_string();
-        Some(router.href(Page::Problem(key)))
-    };
+    let problem = memo(move |_| own_problem.get().or_else(|| picture.problem.get()));
+    let problem_href = move || Some(router.href(details_page(problem.read().as_ref()?)?));
     let state_pill = move || {
         let label = state.get()?.label();
         let level = Some(picture.level.get()).filter(|level| *level >= Level::Warn);
@@ -66,7 +65,7 @@ pub(super) fn breadcrumb(picture: QueuePicture) -> AnyView {
             <h1>{path_links(&path)}</h1>
             {dynamic(recipe_pills)}
             {dynamic(state_pill)}
-            {mute_pill(picture.problem)}
+            {mute_pill(problem)}
             <span class="spacer"></span>
             {settings_button(&path)}
             <a class="button small" href=tree_href>{icon(Icon::TREE)} "Open in Tree"</a>
