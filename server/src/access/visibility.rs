@@ -273,6 +273,7 @@ mod tests {
     use zooscope_protocol::view::{
         ChildPageQuery, FindingsQuery, ListQuery, LockScope, LocksQuery,
     };
+    use zooscope_protocol::znode::ChildSort;
     use zooscope_protocol::{
         ChildRange, ClusterInfo, ClusterStatus, Content, SessionId, Stat, Timestamp, View, Zxid,
     };
@@ -401,6 +402,10 @@ mod tests {
             });
             views.push(View::Children(ChildRange {
                 values: true,
+                ..ChildRange::first(path.clone(), all)
+            }));
+            views.push(View::Children(ChildRange {
+                sort: ChildSort::Line,
                 ..ChildRange::first(path.clone(), all)
             }));
             views.push(View::Watchers { path: path.clone() });

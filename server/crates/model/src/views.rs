@@ -19,6 +19,7 @@ mod families;
 mod findings;
 mod frames;
 mod hosts;
+mod lines;
 mod list;
 mod locks;
 mod overview;

@@ -120,7 +120,7 @@ impl<T: Redact> Redact for Page<T> {
 pub struct ChildrenBody {
     #[serde(flatten)]
     pub page: Page<Child>,
-    /// The order of the children. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    /// The order of the children. Except for `line`, it is by name if more than [`ChildSort::MAX_CHILDREN`] match.
     pub sort: ChildSort,
 }
 

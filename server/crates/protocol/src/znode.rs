@@ -59,6 +59,35 @@ pub struct Child {
     pub recipe_state: Option<RecipeState>,
     /// The application that owns it, unless that application also owns its parent.
     pub application: Option<String>,
+    /// A sort key for its place in a lock or queue. Only set if the children are sorted by `line`.
+    pub rank: Option<String>,
+    /// Its role in a lock or queue. `None` if it has none, or if the console is not sure.
+    pub mark: Option<ChildMark>,
+}
+
+/// The role of a znode in a lock or queue, with its client.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ChildMark {
+    pub role: ChildRole,
+    /// The name of the contender's or consumer's client, or else its address.
+    pub client: Option<String>,
+    /// The session of that client.
+    pub session: Option<SessionId>,
+}
+
+/// The role of a znode in a lock or queue.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum ChildRole {
+    Holder,
+    Waiter,
+    Leader,
+    Standby,
+    /// The first item that no consumer has taken.
+    NextItem,
+    TakenItem,
 }
 
 /// The main figures of a lock or queue, as in the lists of locks and queues.
@@ -86,6 +115,11 @@ pub fn begins_with(name: &str, prefix: &str) -> bool {
     wanted.all(|letter| letters.next() == Some(letter))
 }
 
+/// The ascending sort key of [`ChildSort::Line`], from the [rank](Child::rank) and the name of a child.
+pub fn line_key<'a>(rank: Option<&'a str>, name: &'a str) -> (bool, Option<&'a str>, &'a str) {
+    (rank.is_none(), rank, name)
+}
+
 /// How the children of a znode are sorted.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
@@ -103,6 +137,8 @@ pub enum ChildSort {
     Size,
     /// The most descendants first.
     Descendants,
+    /// The members of a lock or queue in their order, then the other children by name. Other directories are sorted by name.
+    Line,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
@@ -236,6 +272,11 @@ impl Child {
 
     /// The order of two children. Never equal, because the name decides last.
     pub fn order(&self, other: &Self, sort: ChildSort) -> Ordering {
+        if sort == ChildSort::Line {
+            let own = line_key(self.rank.as_deref(), &self.name);
+            return own.cmp(&line_key(other.rank.as_deref(), &other.name));
+        }
+
         let key = |child: &Self| {
             sort.key(
                 &child.name,
@@ -255,10 +296,10 @@ impl Child {
 }
 
 impl ChildSort {
-    /// Larger directories are always sorted by name.
+    /// Larger directories are sorted by name, unless the order is [`Self::Line`].
     pub const MAX_CHILDREN: u32 = 10_000;
 
-    /// The ascending sort key. Children with equal keys are sorted by name.
+    /// The ascending sort key. Children with equal keys are sorted by name. [`Self::Line`] has its own: [`line_key`].
     pub fn key(
         self,
         name: &str,
@@ -269,7 +310,7 @@ impl ChildSort {
     ) -> i64 {
         let largest_first = |number: u64| i64::try_from(number).map_or(i64::MIN, |number| -number);
         match self {
-            Self::Name => 0,
+            Self::Name | Self::Line => 0,
             Self::Number => trailing_number(name).unwrap_or(i64::MAX),
             Self::Created => created.0.saturating_neg(),
             Self::Changed => modified.0.saturating_neg(),

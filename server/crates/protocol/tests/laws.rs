@@ -177,6 +177,8 @@ left_out: None,
             recipe: None,
             recipe_state: None,
             application: None,
+            rank: (size > 0).then(|| version.to_string()),
+            mark: None,
         }
     }
 }
@@ -280,9 +282,9 @@ fn queue_detail() -> impl Strategy<Value = QueueDetail> {
 }
 
 fn child_list() -> impl Strategy<Value = ChildList> {
-    use ChildSort::{Created, Descendants, Name, Number, Size};
+    use ChildSort::{Created, Descendants, Line, Name, Number, Size};
 
-    select(&[Name, Number, Created, Size, Descendants]).prop_flat_map(|sort| {
+    select(&[Name, Number, Created, Size, Descendants, Line]).prop_flat_map(|sort| {
         let rows = rows(child(), move |a, b| a.order(b, sort));
         let list = move |(stat, readable, total, start, rows)| ChildList {
             stat,

@@ -144,6 +144,15 @@ impl HolderRule {
         self.contenders(directory)?.member(path)
     }
 
+    /// Like [`Self::member`], for many znodes. Some rules scan the directory first, which this does only once.
+    pub(crate) fn member_finder<'a>(
+        &self,
+        directory: &Directory<'a>,
+    ) -> Option<impl Fn(&ZnodePath) -> Option<Member> + use<'a>> {
+        let contenders = self.contenders(directory)?;
+        Some(move |path: &ZnodePath| contenders.member(path))
+    }
+
     /// The maximum number of holders, if it is known.
     pub(crate) fn capacity(&self, directory: &Directory<'_>) -> Option<u32> {
         match self {

@@ -61,15 +61,22 @@ impl<'a> QueueItems<'a> {
     }
 
     pub(crate) fn window(&self, start: usize, limit: usize) -> Vec<Item> {
+        self.visible_items(self.names(), start, limit)
+    }
+
+    fn names(&self) -> Box<dyn Iterator<Item = &'a Name> + 'a> {
         if self.is_by_number() {
-            self.visible_items(self.members.in_creation_order(), start, limit)
+            self.members.in_creation_order()
         } else {
-            self.visible_items(
-                self.members.ordered.iter().map(|position| &position.name),
-                start,
-                limit,
-            )
+            Box::new(self.members.ordered.iter().map(|position| &position.name))
         }
+    }
+
+    /// The name of the first item without a claim, visible or not. `None` if very many are taken.
+    pub(crate) fn first_untaken(&self) -> Option<&'a str> {
+        let mut names = self.names().take(TakenItems::MAX_SCANNED);
+        let name = names.find(|name| self.claim(name).is_none())?;
+        Some(name)
     }
 
     pub(crate) fn first(&self) -> Option<Item> {

@@ -6,7 +6,7 @@ use zooscope_protocol::queue::{Claim, QueueSort};
 use zooscope_protocol::recipe::DetectionReason;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
-use zooscope_protocol::{Item, Queue, QueueKind, ZnodePath};
+use zooscope_protocol::{Item, Member, Queue, QueueKind, ZnodePath};
 
 use super::Query;
 use super::backlogs::{backlog_items, backlog_paths, backlog_queue};
@@ -295,15 +295,19 @@ fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
 
 /// A hidden claim does not show who has taken the item.
 fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
-    let full = revision.full();
-    let holder = full
-        .consumer(claim)
-        .or_else(|| Some(full.contender(claim)?.2));
-
     item.taken_by.take_if(|_| !revision.shows(claim));
-    if let Some(consumer) = holder.and_then(|holder| revision.visible_member(holder)) {
+    if let Some(consumer) = visible_claimant(revision, claim) {
         item.owner = consumer.identity;
         item.client = consumer.client;
         item.location = consumer.location;
     }
+}
+
+/// The consumer that has taken an item with a claim, or with the contender of a whole lock. `None` if that znode is hidden.
+pub(super) fn visible_claimant(revision: &Revision, claim: &ZnodePath) -> Option<Member> {
+    let full = revision.full();
+    let holder = full
+        .consumer(claim)
+        .or_else(|| Some(full.contender(claim)?.2))?;
+    revision.visible_member(holder)
 }

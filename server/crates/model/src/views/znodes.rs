@@ -5,10 +5,13 @@ use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     ChildList, ChildPage, ChildPageQuery, LeftOutQuery, NodeQuery, WatchersQuery,
 };
-use zooscope_protocol::znode::{ChildSort, PartOf, RecipeState, Watcher, Watchers, begins_with};
+use zooscope_protocol::znode::{
+    ChildSort, PartOf, RecipeState, Watcher, Watchers, begins_with, line_key,
+};
 use zooscope_protocol::{Bytes, Child, ChildRange, LeftOut, Node, RecipeNames, ZnodePath};
 
 use super::Query;
+use super::lines::{Line, marks};
 use super::locks::has_lease_ended;
 use super::queues::visible_depth;
 use crate::recognize::recipes::{DetectedRecipe, outer_directory};
@@ -159,11 +162,9 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
         };
     };
 
-    let (total, sort) = count_children(znode, range);
-    let start = start_of(znode, range, sort).unwrap_or(total);
-    let rows = sorted(znode, range, sort)
-        .skip(start)
-        .take(range.limit as usize);
+    let listing = Listing::new(revision, range, znode);
+    let start = listing.start().unwrap_or(listing.total);
+    let names = listing.names().skip(start).take(range.limit as usize);
 
     ChildList {
         stat: Some(*znode.stat()),
@@ -172,31 +173,11 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
         subtree_bytes: znode.subtree_bytes(),
         is_partial: znode.is_partial(),
         left_out: znode.left_out(&range.path),
-        total: saturating_u32(total),
-        sort,
+        total: saturating_u32(listing.total),
+        sort: listing.sort,
         start: saturating_u32(start),
-        rows: rows
-            .map(|(name, child)| child_row(revision, range, name, child))
-            .collect(),
+        rows: listing.rows(names),
     }
-}
-
-/// The index of the first child of a range. `None` if no name has its prefix.
-fn start_of(znode: &Znode, range: &ChildRange, sort: ChildSort) -> Option<usize> {
-    let names = || sorted(znode, range, sort).map(|(name, _)| name);
-    if let Some(prefix) = &range.prefix {
-        return names().position(|name| begins_with(name, prefix));
-    }
-
-    // By name, the next child takes the place of a missing one.
-    let is_at =
-        |name: &str, around: &str| name == around || (sort == ChildSort::Name && name > around);
-    let position = |around| names().position(|name| is_at(name, around));
-    let middle = range.around.as_deref().and_then(position);
-
-    Some(middle.map_or(range.start as usize, |middle| {
-        middle.saturating_sub(range.limit as usize / 2)
-    }))
 }
 
 /// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.
@@ -209,82 +190,158 @@ pub fn children_after(
     after: Option<&str>,
 ) -> Option<ChildPage> {
     let znode = revision.tree.get(&range.path)?;
-    let (total, sort) = count_children(znode, range);
+    let listing = Listing::new(revision, range, znode);
     let limit = range.limit as usize;
 
-    let last = after.map(|cursor| {
-        let (key, name) = cursor.split_once('/').unwrap_or(("", cursor));
-        let known = || {
-            znode
-                .child(name)
-                .map_or(0, |child| sort_key(sort, name, child))
-        };
-        (key.parse().unwrap_or_else(|_| known()), name)
-    });
-
-    let mut found: Vec<_> = match (sort, last) {
-        (ChildSort::Name, Some((_, name))) => znode
-            .children_after(name)
-            .filter(matches(&range.query))
-            .take(limit + 1)
-            .collect(),
-        _ => sorted(znode, range, sort)
-            .skip_while(|(name, child)| Some((sort_key(sort, name, child), *name)) <= last)
-            .take(limit + 1)
-            .collect(),
+    let mut names: Vec<&str> = match after {
+        Some(cursor) => listing.names_after(cursor).take(limit + 1).collect(),
+        None => listing.names().take(limit + 1).collect(),
     };
-    let has_more = found.len() > limit;
-    found.truncate(limit);
+    let has_more = names.len() > limit;
+    names.truncate(limit);
 
-    let last = if has_more { found.last() } else { None };
-    let next = last.map(|(name, child)| match sort {
-        ChildSort::Name => (*name).to_owned(),
-        _ => format!("{}/{name}", sort_key(sort, name, child)),
-    });
-
-    let rows = found
-        .into_iter()
-        .map(|(name, child)| child_row(revision, range, name, child))
-        .collect();
-
+    let last = names.last().filter(|_| has_more);
     Some(ChildPage {
-        total: total as u64,
-        sort,
-        rows,
-        next,
+        total: listing.total as u64,
+        sort: listing.sort,
+        next: last.map(|name| listing.cursor(name)),
+        rows: listing.rows(names.into_iter()),
     })
 }
 
-/// The number of children that match, and their order.
-fn count_children(znode: &Znode, range: &ChildRange) -> (usize, ChildSort) {
-    let total = match range.query.as_str() {
-        "" => znode.child_count(),
-        query => znode.children().filter(matches(query)).count(),
-    };
+type Names<'a> = Box<dyn Iterator<Item = &'a str> + 'a>;
 
-    (
-        total,
-        if total > ChildSort::MAX_CHILDREN as usize {
-            ChildSort::Name
-        } else {
-            range.sort
-        },
-    )
+/// The children that match the query of a range, in their order.
+struct Listing<'a> {
+    revision: &'a Revision,
+    range: &'a ChildRange,
+    parent: &'a Znode,
+    total: usize,
+    /// It is by name if the requested order does not apply.
+    sort: ChildSort,
+    /// Set if the order is [`ChildSort::Line`].
+    line: Option<Line<'a>>,
 }
 
-fn sorted<'a>(
-    znode: &'a Znode,
-    range: &ChildRange,
-    sort: ChildSort,
-) -> Box<dyn Iterator<Item = (&'a str, &'a Znode)> + 'a> {
-    let matching = znode.children().filter(matches(&range.query));
-    if sort == ChildSort::Name {
-        return Box::new(matching);
+impl<'a> Listing<'a> {
+    fn new(revision: &'a Revision, range: &'a ChildRange, parent: &'a Znode) -> Self {
+        let total = match range.query.as_str() {
+            "" => parent.child_count(),
+            query => names_of(parent).filter(matches(query)).count(),
+        };
+
+        let line = match range.sort {
+            ChildSort::Line => Line::at(revision, &range.path),
+            _ => None,
+        };
+        let sort = match range.sort {
+            ChildSort::Line if line.is_some() => ChildSort::Line,
+            ChildSort::Line => ChildSort::Name,
+            _ if total > ChildSort::MAX_CHILDREN as usize => ChildSort::Name,
+            sort => sort,
+        };
+
+        Self {
+            revision,
+            range,
+            parent,
+            total,
+            sort,
+            line,
+        }
     }
-    let mut children: Vec<_> = matching.collect();
-    // Stable, so that children with equal keys stay sorted by name.
-    children.sort_by_cached_key(|(name, child)| sort_key(sort, name, child));
-    Box::new(children.into_iter())
+
+    fn names(&self) -> Names<'_> {
+        let is_match = matches(&self.range.query);
+        if let Some(line) = &self.line {
+            return Box::new(line.names().filter(is_match));
+        }
+        if self.sort == ChildSort::Name {
+            return Box::new(names_of(self.parent).filter(is_match));
+        }
+
+        let children = self.parent.children();
+        let mut children: Vec<_> = children.filter(|(name, _)| is_match(name)).collect();
+        // Stable, so that children with equal keys stay sorted by name.
+        children.sort_by_cached_key(|(name, child)| sort_key(self.sort, name, child));
+        Box::new(children.into_iter().map(|(name, _)| name))
+    }
+
+    /// The index of the first child of the range. `None` if no name has its prefix.
+    fn start(&self) -> Option<usize> {
+        let range = self.range;
+        if let Some(prefix) = &range.prefix {
+            return self.names().position(|name| begins_with(name, prefix));
+        }
+
+        let middle = range.around.as_deref().and_then(|around| match self.sort {
+            // The next child takes the place of a missing one.
+            ChildSort::Name => self.names().position(|name| name >= around),
+            _ if self.parent.child(around).is_none() => None,
+            _ => self.names().position(|name| name == around),
+        });
+
+        Some(middle.map_or(range.start as usize, |middle| {
+            middle.saturating_sub(range.limit as usize / 2)
+        }))
+    }
+
+    fn cursor(&self, name: &str) -> String {
+        match self.sort {
+            ChildSort::Name => name.to_owned(),
+            ChildSort::Line => format!("{}/{name}", self.rank(name).unwrap_or_default()),
+            _ => format!("{}/{name}", self.key(name)),
+        }
+    }
+
+    fn names_after<'b>(&'b self, cursor: &'b str) -> Names<'b> {
+        let (key, last) = cursor.split_once('/').unwrap_or(("", cursor));
+
+        match self.sort {
+            ChildSort::Name => {
+                let names = self.parent.children_after(last).map(|(name, _)| name);
+                Box::new(names.filter(matches(&self.range.query)))
+            }
+            ChildSort::Line => {
+                let rank = Some(key).filter(|key| !key.is_empty());
+                Box::new(self.names().skip_while(move |name| {
+                    line_key(self.rank(name).as_deref(), name) <= line_key(rank, last)
+                }))
+            }
+            _ => {
+                let key = key.parse().unwrap_or_else(|_| self.key(last));
+                let is_listed = move |name: &&str| (self.key(name), *name) <= (key, last);
+                Box::new(self.names().skip_while(is_listed))
+            }
+        }
+    }
+
+    fn key(&self, name: &str) -> i64 {
+        let child = self.parent.child(name);
+        child.map_or(0, |child| sort_key(self.sort, name, child))
+    }
+
+    fn rank(&self, name: &str) -> Option<String> {
+        self.line.as_ref()?.rank(name)
+    }
+
+    fn rows<'b>(&self, names: impl Iterator<Item = &'b str>) -> Vec<Child> {
+        let marks = marks(self.revision, &self.range.path);
+
+        let row = |name: &str| {
+            let path = self.range.path.child(name).ok();
+            Some(Child {
+                rank: self.rank(name),
+                mark: path.as_ref().and_then(&marks),
+                ..child_row(self.revision, self.range, name, self.parent.child(name)?)
+            })
+        };
+        names.filter_map(row).collect()
+    }
+}
+
+fn names_of(parent: &Znode) -> impl Iterator<Item = &str> {
+    parent.children().map(|(name, _)| name)
 }
 
 fn sort_key(sort: ChildSort, name: &str, znode: &Znode) -> i64 {
@@ -298,9 +355,9 @@ fn sort_key(sort: ChildSort, name: &str, znode: &Znode) -> i64 {
     )
 }
 
-fn matches(query: &str) -> impl Fn(&(&str, &Znode)) -> bool + use<> {
+fn matches(query: &str) -> impl Fn(&&str) -> bool + use<> {
     let query = query.to_lowercase();
-    move |(name, _)| {
+    move |name| {
         let matches = |name: &str| name.to_lowercase().contains(&query);
         query.is_empty() || matches(name) || url_decoded(name).is_some_and(|name| matches(&name))
     }
@@ -350,5 +407,7 @@ fn child_row(revision: &Revision, range: &ChildRange, name: &str, znode: &Znode)
         recipe: path.as_ref().and_then(|path| recipe(revision, path)),
         recipe_state: path.and_then(|path| recipe_state(revision, &path)),
         application: owner.map(str::to_owned),
+        rank: None,
+        mark: None,
     }
 }

@@ -1,12 +1,15 @@
 //! Ranges and pages of the children of a znode.
 
+use std::sync::Arc;
+
 use zooscope_model::{Revision, views};
 use zooscope_protocol::view::ChildList;
-use zooscope_protocol::znode::{ChildSort, RecipeState};
+use zooscope_protocol::znode::{ChildMark, ChildSort, RecipeState};
 use zooscope_protocol::{ChildRange, LockKind};
 
-use crate::support::at;
-use crate::test_tree::TestTree;
+use crate::restricted::NameRules;
+use crate::support::{at, framed};
+use crate::test_tree::{TestTree, guid, hex};
 
 fn names(list: &ChildList) -> Vec<&str> {
     list.rows.iter().map(|child| child.name.as_str()).collect()
@@ -183,4 +186,162 @@ fn large_directories_are_sorted_by_name() {
         ..newest
     };
     assert_eq!(names(&views::children(&revision, &some)), ["010000"]);
+}
+
+/// The role and the client of each child, in line order. Empty without a mark.
+fn marks(revision: &Revision, path: &str) -> Vec<String> {
+    let range = ChildRange {
+        path: at(path),
+        ..range(ChildSort::Line, 10)
+    };
+    let rows = views::children(revision, &range).rows.into_iter();
+
+    let describe = |mark: ChildMark| match mark.client {
+        Some(client) => format!("{:?} {client}", mark.role),
+        None => format!("{:?}", mark.role),
+    };
+    rows.map(|child| child.mark.map(describe).unwrap_or_default())
+        .collect()
+}
+
+/// A kazoo lock at `/d`, whose contenders sort by name in the reverse of their order.
+fn lock_with_three_workers() -> (TestTree, Vec<String>) {
+    let mut zk = TestTree::default();
+    let mut names = Vec::new();
+
+    for (number, client) in (0..).zip(["worker-a", "worker-b", "worker-c"]) {
+        let name = format!("{}__lock__{number:010}", hex(9 - number));
+        zk.create(
+            &format!("/d/{name}"),
+            (number + 1).into(),
+            client.as_bytes(),
+        );
+        names.push(name);
+    }
+    (zk, names)
+}
+
+fn restricted(zk: &TestTree, hidden: &str, masked: &str) -> Revision {
+    let rules = NameRules {
+        hidden,
+        masked,
+        ..NameRules::default()
+    };
+    Revision::restricted(&Arc::new(zk.revision()), &rules, None)
+}
+
+#[test]
+fn contenders_stand_in_line_before_other_children() {
+    let (mut zk, mut expected) = lock_with_three_workers();
+    for name in ["0-config", "readme"] {
+        zk.create(&format!("/d/{name}"), 0, b"");
+        expected.push(name.to_owned());
+    }
+
+    let revision = zk.revision();
+    let list = views::children(&revision, &range(ChildSort::Line, 10));
+    assert_eq!(names(&list), expected);
+    assert!(list.rows.is_sorted_by(|a, b| a.order(b, list.sort).is_lt()));
+
+    for limit in 1..4 {
+        let range = range(ChildSort::Line, limit);
+        assert_eq!(paged_names(&revision, &range), expected, "{limit} each");
+    }
+}
+
+#[test]
+fn plain_directory_has_no_line() {
+    let mut zk = TestTree::default();
+    zk.create("/d/b", 0, b"");
+    zk.create("/d/a", 0, b"");
+
+    let list = views::children(&zk.revision(), &range(ChildSort::Line, 10));
+    assert_eq!((names(&list), list.sort), (vec!["a", "b"], ChildSort::Name));
+}
+
+#[test]
+fn large_queue_keeps_its_line() {
+    let mut zk = TestTree::default();
+    for number in 0..=ChildSort::MAX_CHILDREN {
+        let name = format!("/d/queue-|id{}|{number:010}", 9 - number % 10);
+        zk.create(&name, 0, &framed(b"job"));
+    }
+
+    let list = views::children(&zk.revision(), &range(ChildSort::Line, 2));
+    assert_eq!(
+        names(&list),
+        ["queue-|id9|0000000000", "queue-|id8|0000000001"]
+    );
+}
+
+#[test]
+fn holder_and_waiters_are_marked_by_name() {
+    let (zk, _) = lock_with_three_workers();
+
+    assert_eq!(
+        marks(&zk.revision(), "/d"),
+        ["Holder worker-a", "Waiter worker-b", "Waiter worker-c",]
+    );
+}
+
+#[test]
+fn election_has_a_leader_and_standbys() {
+    let mut zk = TestTree::default();
+    for (number, client) in (0..).zip(["server-a", "server-b"]) {
+        let name = format!("/d/_c_{}-latch-{number:010}", guid(9 - number));
+        zk.create(&name, (number + 1).into(), client.as_bytes());
+    }
+
+    assert_eq!(
+        marks(&zk.revision(), "/d"),
+        ["Leader server-a", "Standby server-b",]
+    );
+}
+
+#[test]
+fn lock_of_two_libraries_has_no_marks() {
+    let mut zk = TestTree::default();
+    zk.kazoo("/d", &[1]);
+    zk.curator("/d", &[2]);
+
+    assert_eq!(marks(&zk.revision(), "/d"), ["", ""]);
+}
+
+#[test]
+fn masked_contenders_have_no_names() {
+    let (zk, _) = lock_with_three_workers();
+
+    assert_eq!(
+        marks(&restricted(&zk, "", "d"), "/d"),
+        ["Holder", "Waiter", "Waiter"]
+    );
+}
+
+#[test]
+fn waiter_behind_a_hidden_holder_still_waits() {
+    let (zk, _) = lock_with_three_workers();
+
+    assert_eq!(
+        marks(&restricted(&zk, "__lock__0000000000", ""), "/d"),
+        ["Waiter worker-b", "Waiter worker-c",]
+    );
+}
+
+#[test]
+fn items_are_marked_as_far_as_claims_are_visible() {
+    let mut zk = TestTree::default();
+    for number in 0..3 {
+        zk.create(&format!("/q/queue-{number:010}"), 0, &framed(b"job"));
+    }
+    zk.create("/q-locks/queue-0000000000", 7, b"worker-a");
+
+    assert_eq!(
+        marks(&zk.revision(), "/q"),
+        ["TakenItem worker-a", "NextItem", ""]
+    );
+    assert_eq!(
+        marks(&restricted(&zk, "", "q-locks"), "/q"),
+        ["TakenItem", "NextItem", ""]
+    );
+    assert_eq!(marks(&restricted(&zk, "q-locks", ""), "/q"), ["", "", ""]);
 }

@@ -35,7 +35,7 @@ pub struct ChildRange {
     pub path: ZnodePath,
     /// Only those whose name contains this text, ignoring case. Empty for all.
     pub query: String,
-    /// Their order. It is by name if more than [`ChildSort::MAX_CHILDREN`] match.
+    /// Their order. Except for `line`, it is by name if more than [`ChildSort::MAX_CHILDREN`] match.
     #[serde(default)]
     pub sort: ChildSort,
     /// The index of the first child.
