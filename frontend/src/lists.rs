@@ -8,6 +8,7 @@ mod lock_lines;
 mod path_history;
 mod queue_lines;
 mod stable_order;
+mod tree_directory;
 mod tree_rows;
 mod viewport;
 
@@ -19,5 +20,6 @@ pub use self::lock_lines::*;
 pub use self::path_history::*;
 pub use self::queue_lines::*;
 pub use self::stable_order::*;
+pub use self::tree_directory::*;
 pub use self::tree_rows::*;
 pub use self::viewport::*;

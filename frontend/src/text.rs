@@ -83,8 +83,6 @@ pub const NO_QUEUE_BODY: &str =
 // Tree.
 pub const NO_NODE_BODY: &str =
     "It was deleted or never created. This page updates when it is created.";
-pub const CHOOSE_BODY: &str =
-    "Select a znode in the tree. Move with the arrow keys, or type the beginning of a name.";
 pub const SORTED_BY_NAME: &str = "More than 10,000 children are sorted by name.";
 pub const NOT_READABLE: &str = "The console is not allowed to read this znode.";
 pub const NOT_READABLE_FIXES: [&str; 3] = [

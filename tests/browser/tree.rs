@@ -17,6 +17,7 @@ use crate::helpers::{
 
 const CHILDREN: usize = 100_000;
 const ROWS: &str = "[data-testid=tree-row]";
+const MARK: &str = "[data-testid=tree-mark]";
 const PANEL: &str = "[data-testid=node-panel]";
 /// Sends the frames of the page 150 ms apart, so that each reply is rendered before the next one arrives.
 const DELAY_REQUESTS: &str = r"
@@ -43,6 +44,11 @@ async fn tree_shows_large_directory_and_html_as_text() {
         .wait_for_text(&row_selector("tree", "/big"), "100,000")
         .await;
 
+    browser
+        .wait_for_attribute(&row_selector("tree", "/"), "aria-selected", "true")
+        .await;
+    browser.find(PANEL).await;
+
     let rows = row_paths(&browser, "tree").await;
     assert!(
         !rows.contains(&"/tree/one".to_owned()),
@@ -62,7 +68,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
     for folder in ["/tree", "/tree/one"] {
         browser.click_selector(&row_selector("tree", folder)).await;
     }
-    for (path, level) in [("/tree", "1"), ("/tree/one/two", "3")] {
+    for (path, level) in [("/", "1"), ("/tree", "2"), ("/tree/one/two", "4")] {
         browser
             .wait_for_attribute(&row_selector("tree", path), "aria-level", level)
             .await;
@@ -80,7 +86,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
     );
 
     // The light goes out after a few seconds, which a slow machine may miss.
-    let lit = format!("{}.fresh .updated", row_selector("tree", "/tree/one/two"));
+    let lit = format!("{}.fresh {MARK}", row_selector("tree", "/tree/one/two"));
     browser
         .wait_for("the changed row is lit", async || {
             let written = client.set_data("/tree/one/two", b"other data", None).await;
@@ -95,6 +101,8 @@ async fn check_changes(browser: &Browser, client: &Client) {
     // The page may still be reading the last change.
     browser.ignore_failed_requests("/node?path=/tree/one/two&");
     client.delete("/tree/one/two", None).await.unwrap();
+    wait_for_mark(browser, "/tree/one/two", "deleted").await;
+    leave_rows(browser).await;
     browser
         .wait_until_gone(&row_selector("tree", "/tree/one/two"))
         .await;
@@ -131,7 +139,7 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
     toggle(browser, "/workers").await;
 
     let queue = row_selector("tree", "/workers/jobs");
-    browser.wait_for_text(&queue, "1 queued").await;
+    browser.wait_for_text(&queue, "1 item").await;
     browser.find(&format!("{queue} [data-kind=queue]")).await;
     toggle(browser, "/workers/jobs").await;
     browser.click_selector(&row_selector("tree", item)).await;
@@ -146,6 +154,7 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     let name = "<img src=x onerror=window.harmed=1>";
     let data = "<script>window.harmed=1</script><img src=x onerror=\"window.harmed=1\">";
     zookeeper::put(client, &format!("/html/{name}"), data.as_bytes()).await;
+    leave_rows(browser).await;
     toggle(browser, "/html").await;
 
     let row = format!("{ROWS}[data-path^='/html/']");
@@ -226,7 +235,8 @@ async fn check_keys(browser: &Browser) {
     for (key, path) in [
         (Key::Down, "/big/n073422"),
         (Key::End, "/zookeeper"),
-        (Key::Home, "/big"),
+        (Key::Home, "/"),
+        (Key::Down, "/big"),
         (Key::Right, "/big/n000000"),
         (Key::Left, "/big"),
     ] {
@@ -240,7 +250,7 @@ async fn check_keys(browser: &Browser) {
 
     browser.click("tree-collapse").await;
     browser
-        .wait_until_gone(&format!("{ROWS}[aria-level='2']"))
+        .wait_until_gone(&format!("{ROWS}[aria-level='3']"))
         .await;
     browser.click_selector(&row_selector("tree", "/html")).await;
     browser.type_keys("tr").await;
@@ -268,6 +278,57 @@ async fn check_width(browser: &Browser) {
 
     browser.reload().await;
     expect_width(390).await;
+}
+
+#[tokio::test]
+async fn rows_do_not_move_under_the_pointer() {
+    // Not the shared fixture, because the test compares all rows.
+    let fixture = Fixture::start().await;
+    let browser = Browser::start().await;
+    let client = fixture.client().await;
+    for path in ["/above/b", "/above/c", "/pointed/b"] {
+        zookeeper::put(&client, path, b"").await;
+    }
+    fixture.console.wait_for_znode("/pointed/b").await;
+
+    // The second click leaves the pointer on its row.
+    open_screen(&browser, &fixture.console, "tree").await;
+    for folder in ["/above", "/pointed"] {
+        browser
+            .wait_for_attribute(&row_selector("tree", folder), "aria-expanded", "false")
+            .await;
+        toggle(&browser, folder).await;
+        let child = row_selector("tree", &format!("{folder}/b"));
+        browser.find(&child).await;
+    }
+
+    client.delete("/above/b", None).await.unwrap();
+    for path in ["/a-first", "/above/a", "/pointed/a"] {
+        zookeeper::put(&client, path, b"").await;
+    }
+
+    // Only the rows below the pointer change.
+    wait_for_mark(&browser, "/above/b", "deleted").await;
+    browser.find(&row_selector("tree", "/pointed/a")).await;
+    assert_eq!(
+        row_paths(&browser, "tree").await[..5],
+        ["/", "/above", "/above/b", "/above/c", "/pointed"]
+    );
+
+    leave_rows(&browser).await;
+    let rows = [
+        "/",
+        "/a-first",
+        "/above",
+        "/above/a",
+        "/above/c",
+        "/pointed",
+        "/pointed/a",
+        "/pointed/b",
+        "/zookeeper",
+    ];
+    wait_for_rows(&browser, "tree", &rows).await;
+    browser.close().await;
 }
 
 #[tokio::test]
@@ -413,8 +474,9 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         0
     );
 
-    browser.click("tree-menu-button").await;
-    browser.click("tree-root").await;
+    browser
+        .click_selector(&row_selector("tree", "/zookeeper"))
+        .await;
     browser.find(&row_selector("tree", "/values/mail")).await;
     assert!(!browser.location().await.contains("q="));
     browser.close().await;
@@ -503,6 +565,18 @@ async fn check_phone(browser: &Browser) {
     wait_for_shown(browser, "its own data").await;
     browser.click("tab-children").await;
     wait_for_rows(browser, "child", &["/again/a", "/again/b", "/again/c"]).await;
+}
+
+async fn wait_for_mark(browser: &Browser, path: &str, mark: &str) {
+    let selector = format!("{} {MARK}", row_selector("tree", path));
+    browser.wait_for_text(&selector, mark).await;
+}
+
+/// The rows down to the pointer neither come nor go.
+async fn leave_rows(browser: &Browser) {
+    browser
+        .move_mouse(".explorer-head h1", [0.1, 0.1], false)
+        .await;
 }
 
 async fn toggle(browser: &Browser, path: &str) {

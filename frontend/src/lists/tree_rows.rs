@@ -1,4 +1,4 @@
-//! The visible rows of the tree. The root has no row.
+//! The visible rows of the tree. The first is the root.
 //!
 //! A directory may have a million children, of which a few hundred are loaded. Rows are therefore stored as runs of
 //! neighbouring children without an open directory between them.
@@ -8,17 +8,11 @@ use std::ops::Range;
 
 use zooscope_protocol::znode::begins_with;
 
-/// The loaded part of an open directory.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct Directory {
-    pub total: usize,
-    /// Index of the first loaded child.
-    pub start: usize,
-    pub names: Vec<String>,
-}
+use super::{Absence, Directory, Pinned};
 
 #[derive(Clone, Debug, PartialEq, Eq, Hash)]
 pub struct Row {
+    /// Empty for the root, like its name.
     pub parent: String,
     /// `None` until it is loaded.
     pub name: Option<String>,
@@ -68,6 +62,15 @@ pub fn ancestors(path: &str) -> Vec<String> {
 }
 
 impl Row {
+    fn root() -> Self {
+        Self {
+            parent: String::new(),
+            name: Some(String::new()),
+            index: 0,
+            siblings: 1,
+        }
+    }
+
     pub fn path(&self) -> Option<String> {
         self.name.as_ref().map(|name| join_path(&self.parent, name))
     }
@@ -84,11 +87,59 @@ impl TreeRows {
         let mut tree = Self {
             runs: Vec::new(),
             directories: open,
-            length: 0,
+            length: 1,
         };
 
         tree.append_children("/");
         tree
+    }
+
+    /// The rows that follow these, for the newly `loaded` windows. The row `pointed` keeps its position, so all rows above it are
+    /// pinned. The rows below it are free to change.
+    #[must_use]
+    pub fn next(
+        &self,
+        loaded: impl IntoIterator<Item = (String, Directory)>,
+        pointed: Option<&str>,
+        now: i64,
+    ) -> Self {
+        let next = |(path, loaded): (String, Directory)| {
+            let Some(before) = self.directories.get(&path) else {
+                return (path, loaded);
+            };
+
+            let pinned = pointed.and_then(|pointed| self.pinned(&path, pointed));
+            let next = before.next(loaded, pinned.unwrap_or(Pinned::First(0)), now);
+            (path, next)
+        };
+
+        Self::new(loaded.into_iter().map(next).collect())
+    }
+
+    /// `None` unless the directory is above the row `pointed`.
+    fn pinned(&self, directory: &str, pointed: &str) -> Option<Pinned> {
+        if self.position(directory)? >= self.position(pointed)? {
+            return None;
+        }
+
+        let Some(below) = pointed.strip_prefix(&join_path(directory, "")) else {
+            return Some(Pinned::All);
+        };
+        let child = below.split('/').next()?;
+        let names = &self.directories.get(directory)?.names;
+        let index = names.iter().position(|name| name == child)?;
+        Some(Pinned::First(index + 1))
+    }
+
+    /// Set if a row is only kept, because its znode has just been deleted or the row is pinned.
+    pub fn absence(&self, path: &str) -> Option<Absence> {
+        let directory = self.directories.get(parent_path(path)?)?;
+        directory.absent.get(path.rsplit('/').next()?).copied()
+    }
+
+    pub fn has_absent_rows(&self) -> bool {
+        let mut directories = self.directories.values();
+        directories.any(|directory| !directory.absent.is_empty())
     }
 
     fn push(&mut self, run: Run) {
@@ -106,12 +157,7 @@ impl TreeRows {
         let total = directory.total.max(directory.start + directory.names.len());
         let mut open_children: Vec<(usize, String)> = Vec::new();
 
-        let prefix = if path == "/" {
-            "/".to_owned()
-        } else {
-            format!("{path}/")
-        };
-
+        let prefix = join_path(path, "");
         for (child, _) in self.directories.range(prefix.clone()..) {
             let Some(name) = child.strip_prefix(&prefix) else {
                 break;
@@ -168,9 +214,10 @@ impl TreeRows {
     }
 
     pub fn rows(&self, range: Range<usize>) -> Vec<Row> {
-        self.runs_in(range)
-            .flat_map(|(run, children)| children.map(|index| self.row(run, index)))
-            .collect()
+        let root = range.contains(&0).then(Row::root);
+        let runs = self.runs_in(range);
+        let children = runs.flat_map(|(run, children)| children.map(|index| self.row(run, index)));
+        root.into_iter().chain(children).collect()
     }
 
     pub fn get(&self, index: usize) -> Option<Row> {
@@ -237,6 +284,10 @@ impl TreeRows {
 
     /// `None` if the path is in a closed directory or not loaded.
     pub fn position(&self, path: &str) -> Option<usize> {
+        if path == "/" {
+            return Some(0);
+        }
+
         let parent = parent_path(path)?;
         let directory = self.directories.get(parent)?;
         let name = &path[parent.len() + usize::from(parent != "/")..];
@@ -292,13 +343,17 @@ pub fn next_window_start(
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::SubscriptionId;
+
     use super::*;
 
     fn directory(total: usize, start: usize, names: &[&str]) -> Directory {
         Directory {
+            source: Some(SubscriptionId(1)),
             total,
             start,
             names: names.iter().map(|name| (*name).to_owned()).collect(),
+            ..Directory::default()
         }
     }
 
@@ -323,14 +378,19 @@ mod tests {
     #[test]
     fn children_follow_their_directory() {
         let tree = tree();
-        assert_eq!(tree.len(), 3 + 2 + 1000);
-        let first = paths(&tree, 0..3);
+        assert_eq!(tree.len(), 1 + 3 + 2 + 1000);
+        let first = paths(&tree, 0..4);
         assert_eq!(
             first,
-            [Some("/app".into()), Some("/app/locks".into()), None]
+            [
+                Some("/".into()),
+                Some("/app".into()),
+                Some("/app/locks".into()),
+                None
+            ]
         );
 
-        let last: Vec<_> = paths(&tree, 1002..1005);
+        let last: Vec<_> = paths(&tree, 1003..1006);
         assert_eq!(
             last,
             [
@@ -340,26 +400,26 @@ mod tests {
             ]
         );
         assert_eq!(
-            tree.rows(502..503)[0].path(),
+            tree.rows(503..504)[0].path(),
             Some("/app/locks/x-500".to_owned())
         );
-        assert_eq!(tree.rows(502..503)[0].siblings, 1000);
+        assert_eq!(tree.rows(503..504)[0].siblings, 1000);
     }
 
     #[test]
     fn path_maps_to_its_row() {
         let tree = tree();
         for (path, at) in [
-            ("/app", 0),
-            ("/app/locks", 1),
-            ("/app/locks/x-501", 503),
-            ("/jobs", 1003),
+            ("/", 0),
+            ("/app", 1),
+            ("/app/locks", 2),
+            ("/app/locks/x-501", 504),
+            ("/jobs", 1004),
         ] {
             assert_eq!(tree.position(path), Some(at), "{path}");
             assert_eq!(tree.rows(at..at + 1)[0].path().as_deref(), Some(path));
         }
         assert_eq!(tree.position("/app/locks/x-1"), None);
-        assert_eq!(tree.position("/"), None);
         assert_eq!(tree.position("/nowhere/at/all"), None);
     }
 
@@ -367,13 +427,13 @@ mod tests {
     fn typing_finds_the_next_loaded_name() {
         let tree = tree();
         for (typed, from, found) in [
-            ("a", None, Some(0)),
-            ("l", Some(1), Some(1002)),
-            ("l", Some(1002), Some(1)),
-            ("ll", Some(1), Some(1002)),
-            ("LO", Some(1), Some(1)),
-            ("locks2", Some(1), Some(1002)),
-            ("x-501", Some(1004), Some(503)),
+            ("a", None, Some(1)),
+            ("l", Some(2), Some(1003)),
+            ("l", Some(1003), Some(2)),
+            ("ll", Some(2), Some(1003)),
+            ("LO", Some(2), Some(2)),
+            ("locks2", Some(2), Some(1003)),
+            ("x-501", Some(1005), Some(504)),
             ("x-1", Some(0), None),
             ("ocks", Some(0), None),
             ("", Some(0), None),
@@ -383,9 +443,33 @@ mod tests {
     }
 
     #[test]
+    fn only_rows_below_the_pointer_move() {
+        let windows = |children: &[&str]| {
+            let all = [
+                ("/", &["a", "b", "c"][..]),
+                ("/a", children),
+                ("/c", children),
+            ];
+            all.map(|(path, names)| (path.to_owned(), directory(names.len(), 0, names)))
+        };
+        let before = TreeRows::new(windows(&["x"]).into());
+
+        for (pointed, expected) in [
+            (None, "/ /a /a/w /a/x /b /c /c/w /c/x"),
+            (Some("/a"), "/ /a /a/w /a/x /b /c /c/w /c/x"),
+            (Some("/a/x"), "/ /a /a/x /a/w /b /c /c/w /c/x"),
+            (Some("/b"), "/ /a /a/x /b /c /c/w /c/x"),
+        ] {
+            let after = before.next(windows(&["w", "x"]), pointed, 0);
+            let keys: Vec<_> = after.rows(0..10).iter().map(Row::key).collect();
+            assert_eq!(keys.join(" "), expected, "{pointed:?}");
+        }
+    }
+
+    #[test]
     fn range_maps_to_children() {
         let shown = tree().visible_children(100..120);
-        assert_eq!(shown, BTreeMap::from([("/app/locks".to_owned(), 98..118)]));
+        assert_eq!(shown, BTreeMap::from([("/app/locks".to_owned(), 97..117)]));
         let all = tree().visible_children(0..2000);
         assert_eq!(all["/"], 0..3);
         assert_eq!(all["/app/locks"], 0..1000);

@@ -22,7 +22,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::znode::ChildSort;
 
 use self::create::create_dialog;
-use self::cursor::Cursor;
+use self::cursor::{Cursor, row_path};
 use self::directories::{Listing, OpenDirectories};
 use self::facts::ProblemPaths;
 use self::head::{head, listing_note, pane_menu};
@@ -33,8 +33,7 @@ use self::table::children_table;
 use self::width::PaneWidth;
 use crate::browser::{is_touch_screen, shows_panes_side_by_side};
 use crate::components::{
-    Icon, Lines, ListHandle, ListKind, Point, dynamic, empty_state, loading_state_of,
-    popup_menu_at, virtual_rows,
+    Lines, ListHandle, ListKind, Point, dynamic, loading_state_of, popup_menu_at, virtual_rows,
 };
 use crate::lists::{Row, TreeRows, parent_path};
 use crate::memo::memo;
@@ -43,12 +42,16 @@ use crate::pages::tree::transfer::{TransferDraft, transfer_dialog};
 use crate::panels::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router, UrlOption};
 use crate::state::ClusterState;
-use crate::text;
 
-const ORDERS: [UrlOption<ChildSort>; 6] = [
+const ORDERS: [UrlOption<ChildSort>; 7] = [
+    UrlOption {
+        value: ChildSort::Line,
+        in_url: "",
+        label: "Place in line, or name",
+    },
     UrlOption {
         value: ChildSort::Name,
-        in_url: "",
+        in_url: "name",
         label: "Name",
     },
     UrlOption {
@@ -135,18 +138,26 @@ pub(crate) fn Tree() -> impl IntoView {
         .route_untracked()
         .map(|route| route.cluster)
         .unwrap_or_default();
-    let directories = OpenDirectories::new(cluster);
+    let order = sort_order();
+    let directories = OpenDirectories::new(cluster, order.get_untracked());
 
-    let selected = memo(move |_| match router.route()?.page {
+    let linked = memo(move |_| match router.route()?.page {
         Page::Tree(path) => path,
         _ => None,
     });
+    // On a narrow screen, the root would replace the tree.
+    let is_wide = follow_width();
+    let selected = memo(move |_| {
+        linked
+            .get()
+            .or_else(|| is_wide.get().then(|| "/".to_owned()))
+    });
+
     let handle = ListHandle::new();
-    let rows = memo(move |_| directories.rows());
+    let rows = memo(move |before| directories.rows(before));
     let cursor = Cursor::new(directories, rows, handle);
     let dialogs = TreeDialogs::new(None);
 
-    let order = sort_order();
     let filtered = filtered_directory(directories, selected);
 
     let listing = memo(move |_| Listing {
@@ -174,7 +185,7 @@ pub(crate) fn Tree() -> impl IntoView {
         problems: ProblemPaths::follow(),
         dialogs,
         selection,
-        shows_buttons: follow_buttons(selection),
+        shows_buttons: memo(move |_| selection.count() > 0 || !is_wide.get() || is_touch_screen()),
     };
 
     provide_context(tree.selection);
@@ -185,7 +196,7 @@ pub(crate) fn Tree() -> impl IntoView {
         untrack(|| directories.set_listing(listing));
     });
 
-    Effect::new(move || cursor.reveal(selected.get()));
+    Effect::new(move || cursor.reveal(linked.get()));
     load_visible_rows(tree, handle);
     record_visits(tree);
 
@@ -204,7 +215,7 @@ pub(crate) fn Tree() -> impl IntoView {
             let menu_button = menu_button("0", move || dialogs.set(Some(menu.clone())));
             untrack(|| node_panel(path, menu_button, children_table))
         }
-        None => empty_state(Icon::TREE, "No znode selected", text::CHOOSE_BODY),
+        None => ().into_any(),
     };
 
     let dialog = move || {
@@ -215,7 +226,7 @@ pub(crate) fn Tree() -> impl IntoView {
     let width = PaneWidth::load();
 
     view! {
-        <div class="split tree-split" class:open=move || selected.get().is_some()>
+        <div class="split tree-split" class:open=move || linked.get().is_some()>
             <section class="page explorer" aria-label="Tree" style:width=move || width.css()>
                 {head(tree, filtered)}
                 {dynamic(move || listing_note(directories, &listing.read()))}
@@ -246,14 +257,15 @@ pub(crate) fn dialog_view(dialogs: TreeDialogs, dialog: TreeDialog) -> AnyView {
     }
 }
 
-fn follow_buttons(selection: ZnodeSelection) -> Memo<bool> {
+/// Whether the znode is shown beside the tree.
+fn follow_width() -> Memo<bool> {
     let resized = Trigger::new();
     let listener = window_event_listener(leptos::ev::resize, move |_| resized.notify());
     on_cleanup(move || listener.remove());
 
     memo(move |_| {
         resized.track();
-        selection.count() > 0 || is_touch_screen() || !shows_panes_side_by_side()
+        shows_panes_side_by_side()
     })
 }
 
@@ -356,12 +368,19 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
     let row = move |key: String, index: Signal<usize>| tree_row(tree, key, index);
     let cursor = tree.cursor;
 
+    let point_at_row = move |event: web_sys::PointerEvent| {
+        let path = row_path(&event).filter(|_| event.pointer_type() == "mouse");
+        tree.directories.point_at(path);
+    };
+
     view! {
         <div
             class="tree-rows"
             on:focusin=move |event| cursor.note_focus(&event)
             on:keydown=move |event| cursor.handle_key(&event)
             on:pointerdown=move |_| cursor.stop()
+            on:pointerover=point_at_row
+            on:pointerleave=move |_| tree.directories.point_at(None)
         >
             {virtual_rows(handle, kind, ().into_any(), count, slice, row)}
             {cursor.typed_note()}

@@ -1,15 +1,15 @@
 //! Texts of the tree of znodes.
 
 use zooscope_protocol::LockKind;
-use zooscope_protocol::znode::RecipeState;
+use zooscope_protocol::znode::{ChildMark, ChildRole, RecipeState};
 
-use crate::format::format_number;
+use crate::format::{format_number, identity_name, short_session};
 use crate::text::lock_kind;
 
-/// `free`, `held`, `19 waiting` or `174 queued`. An election, a barrier and a group are only named, because waiting is normal there.
+/// `free`, `held`, `19 waiting` or `174 items`. An election, a barrier and a group are only named, because waiting is normal there.
 pub fn recipe_state(state: RecipeState) -> String {
     match state {
-        RecipeState::Queue { depth } => format!("{} queued", format_number(depth.into())),
+        RecipeState::Queue { depth } => super::many(depth.into(), "item", "items"),
         RecipeState::Lock {
             kind: kind @ (LockKind::Election | LockKind::Barrier | LockKind::Group),
             ..
@@ -21,6 +21,49 @@ pub fn recipe_state(state: RecipeState) -> String {
         RecipeState::Lock { held_by: 0, .. } => "free".to_owned(),
         RecipeState::Lock { .. } => "held".to_owned(),
     }
+}
+
+/// `worker-b holds`, `worker-c waits`, `next` or `taken by worker-a`.
+pub fn child_mark(mark: &ChildMark) -> String {
+    let client = identity_name(mark.client.as_deref()).map(|name| shortened(&name));
+    let client = client.or_else(|| mark.session.map(short_session));
+
+    match (mark.role, client) {
+        (ChildRole::Holder, Some(client)) => format!("{client} holds"),
+        (ChildRole::Holder, None) => "holder".to_owned(),
+        (ChildRole::Waiter, Some(client)) => format!("{client} waits"),
+        (ChildRole::Waiter, None) => "waiter".to_owned(),
+        (ChildRole::Leader, Some(client)) => format!("{client} leads"),
+        (ChildRole::Leader, None) => "leader".to_owned(),
+        (ChildRole::Standby, Some(client)) => format!("{client} on standby"),
+        (ChildRole::Standby, None) => "standby".to_owned(),
+        (ChildRole::TakenItem, Some(client)) => format!("taken by {client}"),
+        (ChildRole::TakenItem, None) => "taken".to_owned(),
+        (ChildRole::NextItem, _) => "next".to_owned(),
+    }
+}
+
+/// The whole name of the client, and its session.
+pub fn mark_tooltip(mark: &ChildMark) -> Option<String> {
+    match (identity_name(mark.client.as_deref()), mark.session) {
+        (Some(name), Some(session)) => Some(format!("{name}, session {session}")),
+        (None, Some(session)) => Some(format!("Session {session}")),
+        (name, None) => name,
+    }
+}
+
+/// Leaves room for the name of the znode. The names of pods and hosts differ at their end, so the middle is left out.
+fn shortened(name: &str) -> String {
+    const KEPT_CHARS: usize = 8;
+
+    let count = name.chars().count();
+    if count <= 2 * KEPT_CHARS + 1 {
+        return name.to_owned();
+    }
+
+    let start = name.chars().take(KEPT_CHARS);
+    let end = name.chars().skip(count - KEPT_CHARS);
+    start.chain(['…']).chain(end).collect()
 }
 
 /// With one unit and without seconds, so that the list of recent paths stays calm.
@@ -78,6 +121,26 @@ mod tests {
         assert_eq!(state(LockKind::Mutex, 1, None), "held");
         assert_eq!(state(LockKind::Mutex, 1, Some(19)), "19 waiting");
         assert_eq!(state(LockKind::Election, 1, Some(2)), "election");
+    }
+
+    #[test]
+    fn mark_names_its_client() {
+        for (role, client, expected) in [
+            (ChildRole::Holder, Some("worker-b"), "worker-b holds"),
+            (ChildRole::TakenItem, None, "taken"),
+            (
+                ChildRole::Waiter,
+                Some("billing-7d9c5b7f4-x2k9q"),
+                "billing-…f4-x2k9q waits",
+            ),
+        ] {
+            let mark = ChildMark {
+                role,
+                client: client.map(str::to_owned),
+                session: None,
+            };
+            assert_eq!(child_mark(&mark), expected);
+        }
     }
 
     #[test]

@@ -82,6 +82,11 @@ impl Cursor {
     pub(super) fn reveal(self, path: Option<String>) {
         let path = path.filter(|path| path != "/");
         if let Some(path) = &path {
+            // A pointer that rests on the tree would keep the row of a new znode from appearing.
+            if self.rows.read_untracked().position(path).is_none() {
+                self.directories.point_at(None);
+            }
+
             untrack(|| self.directories.reveal(path));
             self.path.set(Some(path.clone()));
         }
@@ -133,7 +138,7 @@ impl Cursor {
         let position = self.rows.read_untracked().position(path);
         if let Some(index) = position {
             self.move_to_row(index);
-        } else if path != "/" {
+        } else {
             self.park();
             self.reveal(Some(path.to_owned()));
         }
@@ -362,7 +367,7 @@ impl Cursor {
     }
 }
 
-fn row_path(event: &web_sys::Event) -> Option<String> {
+pub(super) fn row_path(event: &web_sys::Event) -> Option<String> {
     closest_target(event, "[role=treeitem]")?.get_attribute("data-path")
 }
 

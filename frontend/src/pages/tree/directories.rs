@@ -1,6 +1,6 @@
 //! The loaded parts of the open directories.
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::HashMap;
 use std::ops::Range;
 
 use leptos::prelude::*;
@@ -10,13 +10,13 @@ use zooscope_protocol::{Child, ChildRange, SubscriptionId, Timestamp, View, Znod
 
 use crate::components::is_too_long;
 use crate::lists::{Directory, TreeRows, ancestors, next_window_start, parent_path};
-use crate::state::Stream;
 use crate::state::views::ViewContent;
+use crate::state::{Stream, browser_time_ms};
 
 const WINDOW_SIZE: u32 = 500;
 
 /// The order of all directories, and the filter of one.
-#[derive(Clone, Debug, Default, PartialEq, Eq)]
+#[derive(Clone, Debug, PartialEq, Eq)]
 pub(super) struct Listing {
     pub(super) sort: ChildSort,
     pub(super) filtered: Option<String>,
@@ -29,6 +29,8 @@ pub(super) struct OpenDirectories {
     cluster: StoredValue<String>,
     listing: RwSignal<Listing>,
     windows: RwSignal<HashMap<String, Window>>,
+    /// The path of the row under the mouse pointer.
+    pointed: RwSignal<Option<String>>,
 }
 
 /// The loaded part of a directory. It stays visible until the next part has arrived.
@@ -49,12 +51,18 @@ impl Listing {
 }
 
 impl OpenDirectories {
-    pub(super) fn new(cluster: String) -> Self {
+    pub(super) fn new(cluster: String, sort: ChildSort) -> Self {
+        let listing = Listing {
+            sort,
+            filtered: None,
+            query: String::new(),
+        };
         let directories = Self {
             stream: expect_context::<Stream>(),
             cluster: StoredValue::new(cluster),
-            listing: RwSignal::default(),
+            listing: RwSignal::new(listing),
             windows: RwSignal::default(),
+            pointed: RwSignal::default(),
         };
 
         Effect::new(move || directories.swap_loaded_windows());
@@ -264,21 +272,42 @@ impl OpenDirectories {
         self.stream.refusal(root)
     }
 
-    pub(super) fn rows(self) -> TreeRows {
-        let paths: Vec<String> = self
-            .windows
-            .with(|windows| windows.keys().cloned().collect());
+    /// Keeps the row of a znode in its position. `None` lets all rows move.
+    pub(super) fn point_at(self, path: Option<String>) {
+        if self
+            .pointed
+            .try_get_untracked()
+            .is_some_and(|known| known != path)
+        {
+            self.pointed.set(path);
+        }
+    }
 
-        let directory = |path: String| {
+    pub(super) fn rows(self, before: Option<&TreeRows>) -> TreeRows {
+        let windows = self.windows.get().into_iter();
+        let loaded = windows.map(|(path, window)| {
             let loaded = self.with(&path, |list| Directory {
+                source: (list.readable && list.left_out.is_none()).then_some(window.shown),
+                sort: list.sort,
                 total: list.total as usize,
                 start: list.start as usize,
                 names: list.rows.iter().map(|child| child.name.clone()).collect(),
+                ..Directory::default()
             });
             (path, loaded.unwrap_or_default())
-        };
+        });
 
-        TreeRows::new(paths.into_iter().map(directory).collect::<BTreeMap<_, _>>())
+        let pointed = self.pointed.get();
+        let first = TreeRows::default();
+        let rows = before
+            .unwrap_or(&first)
+            .next(loaded, pointed.as_deref(), browser_time_ms());
+
+        // Deleted rows leave with a tick of the clock.
+        if rows.has_absent_rows() {
+            self.stream.clock.present();
+        }
+        rows
     }
 
     fn swap_loaded_windows(self) {

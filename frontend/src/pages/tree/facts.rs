@@ -1,8 +1,9 @@
 //! The icon of a row, and the one fact at its end.
 
 use leptos::prelude::*;
+use zooscope_protocol::duration::format_duration_seconds;
 use zooscope_protocol::problem::{ProblemList, ProblemRow};
-use zooscope_protocol::znode::{ChildSort, RecipeState};
+use zooscope_protocol::znode::{ChildMark, ChildRole, ChildSort, RecipeState};
 use zooscope_protocol::{Child, LockKind, ZnodePath};
 
 use crate::components::{Icon, icon, level_class, level_mark, problem_level};
@@ -116,9 +117,8 @@ impl ProblemPaths {
 /// What is known about a row besides its znode.
 #[derive(Clone, Copy)]
 pub(super) struct RowContext {
-    pub(super) has_draft: bool,
-    /// Whether it was created or written a moment ago.
-    pub(super) is_fresh: bool,
+    /// The time since it was created or written, while that is recent.
+    pub(super) age_ms: Option<u64>,
     pub(super) is_open: bool,
     pub(super) problems: Option<ProblemCount>,
     pub(super) sort: ChildSort,
@@ -133,10 +133,21 @@ pub(super) struct Fact {
 }
 
 impl Fact {
+    pub(super) fn unsaved() -> Self {
+        Self::new("Unsaved").with_class("unsaved")
+    }
+
+    pub(super) fn deleted() -> Self {
+        Self::new("deleted")
+    }
+
     /// The most important one.
     pub(super) fn of(child: &Child, context: RowContext) -> Option<Self> {
-        if context.has_draft {
-            return Some(Self::new("Unsaved").with_class("unsaved"));
+        if let Some(mark) = &child.mark {
+            // A lock of one znode has no other row to show its problem.
+            let problems = context.problems.filter(|_| child.recipe.is_some());
+            let level = problems.map_or(Level::Ok, |found| found.worst);
+            return Some(Self::of_mark(mark).with_level(level));
         }
         if !child.readable {
             let fact = Self::new("no read access").with_class("warn");
@@ -173,9 +184,15 @@ impl Fact {
             return Some(Self::new(format!("{bound}{count}")).with_level(problems.worst));
         }
 
-        if context.is_fresh && child.version > 0 {
-            return Some(Self::new("Updated just now").with_class("updated"));
+        match context.age_ms {
+            Some(_) if child.version == 0 => return Some(Self::new("new")),
+            Some(age) => {
+                let age = format_duration_seconds(age);
+                return Some(Self::new(format!("changed {age} ago")));
+            }
+            None => {}
         }
+
         if let Some(name) = &child.application {
             return Some(Self::new(name.as_str()));
         }
@@ -184,6 +201,16 @@ impl Fact {
         }
 
         Self::of_size(child, context.sort)
+    }
+
+    fn of_mark(mark: &ChildMark) -> Self {
+        let is_active = matches!(mark.role, ChildRole::Holder | ChildRole::Leader);
+
+        Self {
+            class: if is_active { "holds" } else { "" },
+            tooltip: text::mark_tooltip(mark),
+            ..Self::new(text::child_mark(mark))
+        }
     }
 
     /// The figure by which the rows are sorted, or else the number of children or the size of the data.
@@ -234,7 +261,7 @@ impl Fact {
     }
 
     pub(super) fn view(self) -> AnyView {
-        view! { <span class=format!("fact {}", self.class) title=self.tooltip>{level_mark(self.level)} {self.text}</span> }
+        view! { <span class=format!("fact {}", self.class) title=self.tooltip data-testid="tree-mark">{level_mark(self.level)} {self.text}</span> }
             .into_any()
     }
 }

@@ -80,7 +80,9 @@ pub(super) fn listing_note(directories: OpenDirectories, listing: &Listing) -> O
     let note = if !listing.query.is_empty() {
         let matches = text::many(u64::from(total), "match", "matches");
         format!("{matches} in {}", visible_name(directory))
-    } else if total > ChildSort::MAX_CHILDREN && listing.sort != ChildSort::Name {
+    } else if total > ChildSort::MAX_CHILDREN
+        && !matches!(listing.sort, ChildSort::Name | ChildSort::Line)
+    {
         text::SORTED_BY_NAME.to_owned()
     } else {
         return None;
@@ -137,11 +139,9 @@ pub(super) fn pane_menu(dialogs: TreeDialogs) -> AnyView {
         }
     };
 
-    let root = Page::Tree(Some("/".to_owned()));
     let choices = view! {
         {menu_choice("tree-search-page", "Search names and data", enabled, open(Page::Search))}
         {menu_choice("tree-compare-page", "Compare subtrees", enabled, open(Page::Compare))}
-        {menu_choice("tree-root", "Open the root znode", enabled, open(root))}
         <div class="live-only">{menu_choice("import-button", "Import…", enabled, import)}</div>
         <div class="sort-choices" role="group" aria-label="Sort by" data-testid="tree-sort">
             <p class="quiet">"Sort by"</p>

@@ -13,13 +13,15 @@ use super::{TreeDialog, TreeState};
 use crate::browser::{has_modifier, shows_panes_side_by_side};
 use crate::components::{Icon, Point, dynamic, icon, is_too_long, latest, name_text, when};
 use crate::format::{readable_name, visible_name};
-use crate::lists::{ancestors, parent_path};
+use crate::lists::{Absence, ancestors, parent_path};
 use crate::memo::memo;
 use crate::router::{Page, Router};
 use crate::state::{Drafts, Stream, shows_files};
 
-/// The ages at which a row is lit. The page's clock moves only once a second, so an age may be negative.
-const FRESH_AGES_MS: Range<i64> = -2_000..4_000;
+/// The ages at which a row names its last change. The page's clock moves only once a second, so an age may be negative.
+const RECENT_AGES_MS: Range<i64> = -2_000..30_000;
+/// A row is lit for so long after a change.
+const FRESH_MS: u64 = 5_000;
 /// In pixels, as in the style sheet.
 const INDENT: usize = 16;
 const SEQUENCE_DIGITS: usize = 10;
@@ -31,6 +33,7 @@ struct TreeRow {
     path: StoredValue<String>,
     is_open: Memo<bool>,
     has_children: Memo<bool>,
+    absence: Memo<Option<Absence>>,
 }
 
 impl TreeRow {
@@ -56,12 +59,25 @@ impl TreeRow {
             path,
             is_open,
             has_children,
+            absence: memo(move |_| tree.rows.read().absence(&path.read_value())),
         }
     }
 
-    fn toggle(self) {
-        let path = self.path.get_value();
+    fn is_root(self) -> bool {
+        *self.path.read_value() == "/"
+    }
 
+    fn is_deleted(self) -> bool {
+        matches!(self.absence.get(), Some(Absence::Deleted { .. }))
+    }
+
+    /// The root stays open.
+    fn toggle(self) {
+        if self.is_root() {
+            return;
+        }
+
+        let path = self.path.get_value();
         if self.is_open.get_untracked() {
             self.tree.directories.close(&path);
         } else {
@@ -130,6 +146,7 @@ impl TreeRow {
         match event.key().as_str() {
             // Alt with an arrow goes back and forward in the browser.
             _ if has_modifier(event) => return,
+            "Delete" if self.is_root() && untrack(|| selection.count()) == 0 => return,
             "Delete" | "Escape" => {
                 selection.handle_key(event, &path, &rows);
                 return;
@@ -181,8 +198,11 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         .into_any();
     }
 
-    let level = ancestors(&key).len();
-    let name = readable_name(key.rsplit('/').next().unwrap_or_default());
+    let depth = ancestors(&key).len();
+    let name = match depth {
+        0 => key.clone(),
+        _ => readable_name(key.rsplit('/').next().unwrap_or_default()),
+    };
 
     let position = memo(move |_| {
         let position = tree.rows.read().get(index.get()).map(|row| Position {
@@ -200,7 +220,8 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
         ..
     } = row;
     let is_chosen = memo(move |_| tree.selected.read().as_ref() == Some(&*path.read_value()));
-    let is_fresh = follow_freshness(child);
+    let age_ms = follow_age(row, child);
+    let is_fresh = memo(move |_| age_ms.get().is_some_and(|age| age < FRESH_MS));
 
     let is_match = move || {
         let filtered = tree.filtered.read();
@@ -223,13 +244,14 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
     let has_buttons = move || was_hovered.get() || tree.shows_buttons.get();
 
     // Leptos has no method for this attribute.
-    let aria_level = custom_attribute("aria-level", level.to_string());
+    let aria_level = custom_attribute("aria-level", (depth + 1).to_string());
 
     view! {
         <div
             class="row"
             class:chosen=is_chosen
             class:fresh=is_fresh
+            class:gone=move || row.is_deleted()
             role="treeitem"
             {..aria_level}
             tabindex=tabindex
@@ -246,29 +268,42 @@ pub(super) fn tree_row(tree: TreeState, key: String, index: Signal<usize>) -> An
             on:contextmenu=open_context_menu
             on:pointerenter=move |_| was_hovered.set(true)
         >
-            <span class="indent" style:width=format!("{}px", level.saturating_sub(1) * INDENT)></span>
+            <span class="indent" style:width=format!("{}px", depth * INDENT)></span>
             <span class="twist" class:open=is_open aria-hidden="true" on:click=press_arrow>
                 {when(move || has_children.get(), || icon(Icon::CHEVRON))}
             </span>
-            {content(row, name, child, is_fresh)}
+            {content(row, name, child, age_ms)}
             {when(has_buttons, move || buttons(row))}
         </div>
     }
     .into_any()
 }
 
-/// Whether the znode was created or written a moment ago.
-fn follow_freshness(child: Memo<Option<Child>>) -> Memo<bool> {
+/// The time since the znode was created or written, while that is recent.
+fn follow_age(row: TreeRow, child: Memo<Option<Child>>) -> Memo<Option<u64>> {
     let clock = expect_context::<Stream>().clock;
     let is_live = !untrack(shows_files);
 
     memo(move |_| {
-        let modified = child.read().as_ref().map(|child| child.modified);
-        let is_fresh =
-            || modified.is_some_and(|at| FRESH_AGES_MS.contains(&clock.now().saturating_sub(at.0)));
+        if !is_live || row.absence.get().is_some() {
+            return None;
+        }
 
-        // Only fresh rows follow the clock.
-        is_live && untrack(is_fresh) && is_fresh()
+        let (modified, version) = child
+            .read()
+            .as_ref()
+            .map(|child| (child.modified, child.version))?;
+        let recent_age = || {
+            let age = clock.now().saturating_sub(modified.0);
+            let age = RECENT_AGES_MS
+                .contains(&age)
+                .then(|| age.max(0).unsigned_abs())?;
+            (version > 0 || age < FRESH_MS).then_some(age)
+        };
+
+        // Only recent rows follow the clock.
+        untrack(recent_age)?;
+        recent_age()
     })
 }
 
@@ -276,18 +311,29 @@ fn content(
     row: TreeRow,
     name: String,
     child: Memo<Option<Child>>,
-    is_fresh: Memo<bool>,
+    age_ms: Memo<Option<u64>>,
 ) -> AnyView {
     let TreeRow { tree, path, .. } = row;
     let drafts = expect_context::<Drafts>();
     let znode = ZnodePath::parse(&path.read_value()).ok();
 
-    let symbol = memo(move |_| child.read().as_ref().map(Symbol::of));
+    let symbol = memo(move |_| match &*child.read() {
+        Some(child) => Symbol::of(child),
+        None if row.is_root() => Symbol::Folder,
+        None => Symbol::File,
+    });
     let fact = memo(move |_| {
+        if drafts.has(&path.read_value()) {
+            return Some(Fact::unsaved());
+        }
+        // The last state of an absent znode, such as "holds", may no longer be true.
+        if row.absence.get().is_some() {
+            return row.is_deleted().then(Fact::deleted);
+        }
+
         let problems = |znode| tree.problems.read().within(znode);
         let context = RowContext {
-            has_draft: drafts.has(&path.read_value()),
-            is_fresh: is_fresh.get(),
+            age_ms: age_ms.get(),
             is_open: row.is_open.get(),
             problems: znode.as_ref().and_then(problems),
             sort: tree.sort.get(),
@@ -303,7 +349,7 @@ fn content(
     };
 
     view! {
-        {dynamic(move || symbol.read().as_ref().map(Symbol::view))}
+        {dynamic(move || symbol.read().view())}
         <span class="name mono" title=visible_name(&path.read_value())>{name}</span>
         {dynamic(move || fact.get().map(Fact::view))}
     }
@@ -320,7 +366,7 @@ fn buttons(row: TreeRow) -> AnyView {
 
     view! {
         <span class="row-buttons">
-            {tree.selection.check_box(path.get_value(), tree.rows)}
+            {(!row.is_root()).then(|| tree.selection.check_box(path.get_value(), tree.rows))}
             {menu_button("-1", move || row.open_menu(None))}
             <button type="button" class="icon-button details" tabindex="-1" aria-label="Details" data-testid="tree-details" on:click=show_details>
                 {icon(Icon::INFO)}
