@@ -1,6 +1,7 @@
 //! The details of audit entries. Like refusals, they are clauses in lower case without a full stop.
 
 use super::Wording;
+use crate::FindingCode;
 use crate::audit::{AuditDetail, AuditedCluster};
 use crate::fact::{FactPath, Verbatim};
 
@@ -96,11 +97,11 @@ impl Wording for AuditDetail {
             } => {
                 format!(
                     "mute incident {incident} ({}) until {until:#}",
-                    finding.text()
+                    problem_name(finding)
                 )
             }
             Self::Unmuted { incident, finding } => {
-                format!("unmute incident {incident} ({})", finding.text())
+                format!("unmute incident {incident} ({})", problem_name(finding))
             }
             Self::Dismissed { lock } => format!(
                 "dismiss the problem about the previous holders of {}",
@@ -149,6 +150,12 @@ const OUTCOME_PENDING: &str = "the outcome is not known yet; see the next entry 
 const OUTCOME_UNKNOWABLE: &str =
     "the connection was lost, and nothing shows whether the action was executed; check the znodes";
 const INTERRUPTED: &str = "the server stopped during this change; check whether it was made";
+
+/// An old entry may have the code of a type that no longer exists.
+fn problem_name(code: &Verbatim) -> &str {
+    let known = code.text().parse::<FindingCode>();
+    known.map_or(code.text(), |code| code.names().singular)
+}
 
 fn decision(verb: &str, digest: &Verbatim, requested_by: &Verbatim, reason: &Verbatim) -> String {
     let decision = format!(

@@ -95,7 +95,7 @@ fn settings() -> Vec<AuditDetail> {
         },
         Muted {
             incident: 7,
-            finding: text("deadlock"),
+            finding: text("poison_loop"),
             until: Timestamp(1_800_000_000_000),
         },
         Unmuted {
