@@ -286,11 +286,12 @@ fn no_undo(change: &IrreversibleChange) -> String {
     const DOWNLOAD: &str = "An administrator can still download what the audit log saves.";
 
     let cause = match change {
-        IrreversibleChange::Fix => return "This cannot be undone.".into(),
+        IrreversibleChange::Fix | IrreversibleChange::GiveBack => {
+            return "This cannot be undone.".into();
+        }
         IrreversibleChange::Release => {
             return "This cannot be undone. The old holder would have to queue again.".into();
         }
-        IrreversibleChange::GiveBack => "a claim belongs to the session that created it".into(),
         IrreversibleChange::DeleteInsideLock => {
             "the console does not restore znodes inside a lock".into()
         }
@@ -335,8 +336,7 @@ fn no_undo(change: &IrreversibleChange) -> String {
     };
 
     match change {
-        IrreversibleChange::GiveBack
-        | IrreversibleChange::DeleteInsideLock
+        IrreversibleChange::DeleteInsideLock
         | IrreversibleChange::OnlyEphemerals
         | IrreversibleChange::Unreadable => format!("This cannot be undone: {cause}."),
         IrreversibleChange::AboveHardQuota { .. }
