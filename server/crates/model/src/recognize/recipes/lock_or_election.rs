@@ -81,7 +81,8 @@ impl DetectedLock {
     }
 }
 
-/// Whether a whole name says election, in any case and with any separators. `leader-board` does not.
+/// Whether a whole name says election, in any case and with any separators. `leader-board` does not. Kazoo's example elects at
+/// `/electionpath`.
 pub(super) fn says_election(name: &str) -> bool {
     const NAMES: [&str; 11] = [
         "elect",
@@ -96,10 +97,29 @@ pub(super) fn says_election(name: &str) -> bool {
         "leaderselector",
         "leadership",
     ];
+    const ENDINGS: [&str; 3] = ["", "path", "root"];
 
     let letters = || {
         let bytes = name.bytes().filter(|byte| !b"-_. ".contains(byte));
         bytes.map(|byte| byte.to_ascii_lowercase())
     };
-    NAMES.iter().any(|known| letters().eq(known.bytes()))
+    NAMES.iter().any(|known| {
+        let mut endings = ENDINGS.iter();
+        endings.any(|ending| letters().eq(known.bytes().chain(ending.bytes())))
+    })
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn name_of_an_election_may_end_in_path_or_root() {
+        for name in ["election", "electionpath", "LEADER_PATH", "election-root"] {
+            assert!(says_election(name), "{name}");
+        }
+        for name in ["path", "leader-board", "selectionpath"] {
+            assert!(!says_election(name), "{name}");
+        }
+    }
 }
