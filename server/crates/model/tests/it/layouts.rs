@@ -10,7 +10,8 @@ use crate::test_tree::{TestTree, guid};
 
 const CURATOR_MUTEX: &str =
     "curator.InterProcessMutex or curator.LeaderSelector or zookeeper-client.Lock";
-const CLIENT_LOCK: &str = "zookeeper-client.Lock or php-zookeeper-recipes.Lock";
+const CLIENT_LOCK: &str =
+    "zookeeper-docs.Lock or zookeeper-client.Lock or php-zookeeper-recipes.Lock";
 
 #[test]
 fn ended_kazoo_lease_has_no_holder() {

@@ -37,10 +37,14 @@ pub(super) const GO_LOCK: Recipe = Recipe {
 };
 
 /// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The application chooses the prefix: its documentation
-/// uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. A
-/// waiter watches its predecessor.
+/// uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names.
+/// Those are the most common, so they come first. A waiter watches its predecessor.
 pub(super) const RUST_LOCK: Recipe = Recipe {
-    names: &["zookeeper-client.Lock", "php-zookeeper-recipes.Lock"],
+    names: &[
+        "zookeeper-docs.Lock",
+        "zookeeper-client.Lock",
+        "php-zookeeper-recipes.Lock",
+    ],
     evidence: Evidence::Run,
     structure: Structure::mutex(MemberKind::ClientLock),
     confidence: Confidence::Likely,
