@@ -142,6 +142,7 @@ async fn holder_without_a_name_is_called_by_its_address() {
 
     let (_, locks) = run_command(&["locks", "--url", &console.url("")]).await;
     assert!(locks.contains(&address), "{locks}");
+    assert!(locks.contains(&row.finding.code().title()), "{locks}");
 
     wait_for_report(console, "lock:/locks/pay", &format!("- Waiting: {waiter}")).await;
 }

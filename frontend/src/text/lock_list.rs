@@ -1,7 +1,7 @@
 //! The texts of the list of locks and of families.
 
 use zooscope_protocol::view::Overview;
-use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode, Severity};
+use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode};
 
 use super::{lock_kind, many, waiters};
 use crate::format::format_number;
@@ -29,25 +29,6 @@ pub fn locks_headline(overview: &Overview) -> (String, String) {
             " need attention".to_owned(),
         ),
     }
-}
-
-/// The name of a lock's worst problem. `None` without one.
-pub fn problem_label(lock: &Lock) -> Option<String> {
-    if lock.deadlocked {
-        return Some("Deadlock".to_owned());
-    }
-    if !lock.has_problem() {
-        return None;
-    }
-
-    // The first of the worst findings. A lock without any is affected by the problem of another.
-    let worst = lock
-        .findings
-        .iter()
-        .filter(|finding| finding.severity >= Severity::Warn)
-        .rev()
-        .max_by_key(|finding| finding.severity);
-    Some(worst.map_or_else(|| "Affected".to_owned(), |finding| finding.code().title()))
 }
 
 /// What sets a lock apart from a plain mutex, such as `3 readers` or `2 of 2`.

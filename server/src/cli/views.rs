@@ -21,7 +21,8 @@ use zooscope_protocol::request::{
 };
 use zooscope_protocol::view::{Application, ApplicationList, Process};
 use zooscope_protocol::{
-    Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, Timestamp, View, ZnodePath,
+    Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, Severity, Timestamp, View,
+    ZnodePath,
 };
 
 use super::client::{Client, Json};
@@ -390,6 +391,12 @@ fn locks(mut items: Vec<LockBody>) -> String {
             false => cell(lock.kind),
         };
 
+        // An empty cell lets a narrow table leave the column out, and name each problem below its row.
+        let problem = lock.problem_label().map(|label| {
+            let severities = lock.findings.iter().map(|finding| finding.severity);
+            Tone::from(severities.fold(Severity::Warn, Severity::max)).paint(label)
+        });
+
         [
             cell(&lock.path),
             kind,
@@ -398,12 +405,13 @@ fn locks(mut items: Vec<LockBody>) -> String {
             cell(usual_hold(&lock)),
             cell(waiters),
             longest_wait,
+            problem.unwrap_or_default(),
         ]
     };
 
     table(
         [
-            "LOCK", "KIND", "HOLDER", "HELD", "USUALLY", "WAITERS", "MAX WAIT",
+            "LOCK", "KIND", "HOLDER", "HELD", "USUALLY", "WAITERS", "MAX WAIT", "PROBLEM",
         ],
         items.into_iter().map(row),
     ) + &footnote

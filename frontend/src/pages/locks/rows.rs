@@ -224,7 +224,7 @@ fn lock_name(lock: Row<Lock>) -> AnyView {
     let problem = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
-        Some((text::problem_label(lock)?, lock.deadlocked))
+        Some((lock.problem_label()?, lock.deadlocked))
     });
     let note = move || match problem.get() {
         Some((label, is_deadlock)) => {

@@ -8,7 +8,28 @@ use crate::finding::FindingRole;
 use crate::location::AddressSource;
 use crate::problem::{Blocker, HoldEnd, ProblemClient};
 use crate::summary::{Phrase, Summary};
-use crate::{Finding, FindingFact, FindingScope, ZnodePath};
+use crate::{Finding, FindingFact, FindingScope, Lock, ZnodePath};
+
+impl Lock {
+    /// The name of its worst problem. `None` without one.
+    pub fn problem_label(&self) -> Option<String> {
+        if self.deadlocked {
+            return Some("Deadlock".to_owned());
+        }
+        if !self.has_problem() {
+            return None;
+        }
+
+        // The first of the worst findings. A lock without any is affected by the problem of another.
+        let worst = self
+            .findings
+            .iter()
+            .filter(|finding| finding.severity >= Severity::Warn)
+            .rev()
+            .max_by_key(|finding| finding.severity);
+        Some(worst.map_or_else(|| "Affected".to_owned(), |finding| finding.code().title()))
+    }
+}
 
 impl Finding {
     /// What happened, with the holder that was to blame. Redact both first.
