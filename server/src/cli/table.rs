@@ -5,8 +5,6 @@ use std::collections::BTreeMap;
 use super::terminal::{Stream, Tone, hang, pad, width, wrap};
 
 const GAP: &str = "  ";
-/// Stands in for a cell that has moved below its row.
-const MOVED: &str = "↓";
 /// A cell up to this width is a number, a time or an ID. It moves only if nothing else helps.
 const SHORT_CELL_WIDTH: usize = 23;
 
@@ -58,7 +56,7 @@ fn row_lines<const N: usize>(
         } else {
             let label = format!("{GAP}{}{GAP}", Tone::Muted.paint(headings[index]));
             below += &(hang(&label, cell, columns) + "\n");
-            *cell = MOVED;
+            *cell = "";
         }
     }
 
@@ -190,7 +188,7 @@ mod tests {
 
         assert_eq!(
             lines(&[["/mail", "ann", "1"], long], 60)[1..],
-            ["/mail  ann     1", "/pay   ↓       2", &moved]
+            ["/mail  ann     1", "/pay           2", &moved]
         );
         assert_eq!(lines(&[long], 60), ["LOCK  WAITERS", "/pay  2", &moved]);
     }
