@@ -459,8 +459,7 @@ fn queues(mut page: Page<QueueBody>) -> String {
     page.items
         .sort_by_key(|body| body.queue.sort_key(QueueSort::Worst));
 
-    // One item in a minute must not look like a queue that has stopped.
-    let rate = |rate: Option<f64>| cell(rate.map(|rate| format!("{rate:.2}")));
+    let rate = |per_second: Option<f64>| cell(per_second.map(per_minute));
     let row = |QueueBody {
                    queue, oldest_ms, ..
                }| {
@@ -490,17 +489,14 @@ fn queues(mut page: Page<QueueBody>) -> String {
 
     table(
         [
-            "QUEUE",
-            "STATE",
-            "KIND",
-            "ITEMS",
-            "TAKEN",
-            "OLDEST",
-            "IN/S (1 MIN)",
-            "OUT/S (1 MIN)",
+            "QUEUE", "STATE", "KIND", "ITEMS", "TAKEN", "OLDEST", "IN/MIN", "OUT/MIN",
         ],
         page.items.into_iter().map(row),
     )
+}
+
+fn per_minute(per_second: f64) -> String {
+    format!("{:.1}", per_second * 60.0)
 }
 
 fn applications(list: ApplicationList) -> String {
@@ -827,5 +823,11 @@ mod tests {
         assert_eq!(day(&[0, 86_399_999]).as_deref(), Some("1970-01-01"));
         assert_eq!(day(&[0, 86_400_000]), None);
         assert_eq!(day(&[]), None);
+    }
+
+    #[test]
+    fn queue_rates_are_per_minute() {
+        assert_eq!(per_minute(2.5), "150.0");
+        assert_eq!(per_minute(1.0 / 60.0), "1.0");
     }
 }
