@@ -564,6 +564,7 @@ impl ProblemRow {
     }
 
     /// Its age, or how long it lasted. If it began with a hold, it has the bound of that hold. `None` while its end is not confirmed.
+    /// A resolved problem that lasted about as long as the hold in its summary has the length of that hold.
     pub fn duration(&self) -> Option<Elapsed> {
         let since = self.began?;
         let until = match self.state {
@@ -571,10 +572,15 @@ impl ProblemRow {
             _ => Some(self.ended_after.or(self.until)?),
         };
 
-        let hold_bound = self.summary.phrases().find_map(|phrase| match phrase {
-            Phrase::TimeHeld(held) if held.since == since => Some(held.bound),
-            _ => None,
-        });
+        let holds = || {
+            self.summary.phrases().filter_map(|phrase| match phrase {
+                Phrase::TimeHeld(held) => Some(*held),
+                _ => None,
+            })
+        };
+        let hold_bound = holds()
+            .find(|held| held.since == since)
+            .map(|held| held.bound);
 
         let is_end_seen = self.ended_after.is_none()
             && !matches!(
@@ -587,11 +593,13 @@ impl ProblemRow {
             Bound::AtMost | Bound::About => Bound::About,
         };
 
-        Some(Elapsed {
+        let own = Elapsed {
             since,
             until,
             bound,
-        })
+        };
+        let same_hold = holds().find(|held| is_end_seen && is_same_period(*held, own));
+        Some(same_hold.unwrap_or(own))
     }
 
     /// Whether those of its clients that do not wait are the holders of its lock.
@@ -723,5 +731,33 @@ impl Redact for Vec<Cause> {
                 .fix
                 .take_if(|fix| fix.target.as_ref().is_some_and(is_hidden));
         }
+    }
+}
+
+/// A problem ends a few seconds after its hold, because the console must first see that it is gone.
+fn is_same_period(hold: Elapsed, problem: Elapsed) -> bool {
+    const TOLERANCE_MS: u64 = 5_000;
+
+    let is_near = |first: Timestamp, second: Timestamp| first.0.abs_diff(second.0) <= TOLERANCE_MS;
+    let ends = hold.until.zip(problem.until);
+    is_near(hold.since, problem.since) && ends.is_some_and(|(hold, problem)| is_near(hold, problem))
+}
+
+#[cfg(test)]
+mod tests {
+    use super::*;
+
+    #[test]
+    fn problem_has_the_length_of_its_hold_only_if_both_end() {
+        let period = |until: Option<i64>| Elapsed {
+            since: Timestamp(0),
+            until: until.map(Timestamp),
+            bound: Bound::Exact,
+        };
+        let hold = period(Some(360_000));
+
+        assert!(is_same_period(hold, period(Some(363_000))));
+        assert!(!is_same_period(hold, period(Some(420_000))));
+        assert!(!is_same_period(hold, period(None)));
     }
 }
