@@ -76,7 +76,10 @@ pub(crate) fn Locks() -> impl IntoView {
         limit,
     });
 
-    let overview = use_view(|| views::Overview);
+    let overview = use_view(move || views::FilteredOverview {
+        query: data.query.get(),
+    });
+    let is_filtered = memo(move |_| !data.query.read().is_empty());
     let has_locks = overview
         .select(|overview: &Overview| overview.locks > 0 || !overview.top_families.is_empty());
     let totals = overview.select(|overview: &Overview| Totals {
@@ -102,6 +105,17 @@ pub(crate) fn Locks() -> impl IntoView {
         None => "Locks".into_any(),
     };
 
+    let figures = move || {
+        let trends = if is_filtered.get() {
+            Trends::None
+        } else {
+            Trends::AllLocks
+        };
+        has_locks
+            .get()
+            .then(|| untrack(|| total_tiles(totals, trends)))
+    };
+
     view! {
         <section class="page locks-page" aria-label="Locks" data-testid="locks-page">
             <header class="page-head">
@@ -110,14 +124,27 @@ pub(crate) fn Locks() -> impl IntoView {
                 <FilterField hint="Filter by path, client or session" label="Filter locks by path, client or session"/>
                 {when(move || !router.is_rewound(), span_control)}
             </header>
-            {when(move || has_locks.get(), move || total_tiles(totals, None))}
+            {dynamic(figures)}
             {grouped_list(data)}
         </section>
     }
 }
 
-/// `family` is the pattern whose trends are drawn, or `None` for all locks.
-fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
+/// The locks whose recorded waiters and rate the tiles show.
+enum Trends {
+    /// Nothing is recorded for the locks of a filter.
+    None,
+    AllLocks,
+    Family(String),
+}
+
+fn total_tiles(totals: Memo<Totals>, trends: Trends) -> AnyView {
+    let (has_trends, family) = match trends {
+        Trends::None => (false, None),
+        Trends::AllLocks => (true, None),
+        Trends::Family(pattern) => (true, Some(pattern)),
+    };
+
     // A thinned moment has only some of the locks.
     let cluster = expect_context::<ClusterState>();
     let known = move || match cluster.thinned() {
@@ -127,7 +154,7 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
     let text = move |text: fn(Totals) -> String| Signal::derive(move || text(known()));
     let calm = Signal::stored(Level::Ok);
 
-    tiles(vec![
+    let mut all = vec![
         Tile {
             label: "Clients waiting",
             figure: text(|totals| known_number(totals.waiter_count)),
@@ -136,7 +163,7 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
                 count => format!("on {}", text::many(count.into(), "lock", "locks")),
             }),
             level: calm,
-            trend: Some(waiter_trend(family.clone())),
+            trend: has_trends.then(|| waiter_trend(family.clone())),
         },
         Tile {
             label: "Locks held",
@@ -148,8 +175,9 @@ fn total_tiles(totals: Memo<Totals>, family: Option<String>) -> AnyView {
             level: calm,
             trend: None,
         },
-        rate_tile(Signal::derive(move || totals.get().rate), family),
-    ])
+    ];
+    all.extend(has_trends.then(|| rate_tile(Signal::derive(move || totals.get().rate), family)));
+    tiles(all)
 }
 
 fn grouped_list(data: ListData<LockList>) -> AnyView {

@@ -54,7 +54,10 @@ pub(crate) fn Queues() -> impl IntoView {
         limit,
     });
 
-    let overview = use_view(|| views::Overview).select(Overview::clone);
+    let overview = use_view(move || views::FilteredOverview {
+        query: data.query.get(),
+    });
+    let overview = overview.select(Overview::clone);
     let has_queues = move || overview.read().queues > 0;
     let has_evidence = expect_context::<ClusterState>().has_evidence;
     let answer = memo(move |_| {

@@ -92,3 +92,19 @@ typed_view!(Node { path: ZnodePath } => Option<Box<zooscope_protocol::Node>>);
 typed_view!(Watchers { path: ZnodePath } => Option<znode::Watchers>);
 typed_view!(Journal { path: Option<ZnodePath>, limit: u32 } => view::Journal);
 typed_view!(Operations { id: Option<String> } => Vec<Operation>);
+
+pub(crate) struct FilteredOverview {
+    pub(crate) query: String,
+}
+
+impl TypedView for FilteredOverview {
+    type Content = view::Overview;
+
+    /// Without a query it is the view of the sidebar, which the server has made already.
+    fn into_view(self) -> Option<View> {
+        Some(match self.query.is_empty() {
+            true => View::Overview,
+            false => View::FilteredOverview { query: self.query },
+        })
+    }
+}

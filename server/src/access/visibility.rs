@@ -373,6 +373,7 @@ mod tests {
         let mut views = vec![
             View::Status,
             View::Overview,
+            View::FilteredOverview { query: "/".into() },
             View::Locks {
                 query: String::new(),
                 sort: LockSort::default(),

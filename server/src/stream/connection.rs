@@ -545,6 +545,7 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
             View::Lock { path } => demand.request_lock(path),
             View::Watchers { path } => demand.request_watchers(path),
             View::Overview
+            | View::FilteredOverview { .. }
             | View::Locks { .. }
             | View::Family { .. }
             | View::Sessions { .. }

@@ -450,6 +450,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Problems(ProblemFilter { limit, query, .. })
         | View::Applications { limit, query }
         | View::Sessions { limit, query } => (*limit, query.as_str()),
+        View::FilteredOverview { query } => (1, query.as_str()),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
         View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
         View::Status

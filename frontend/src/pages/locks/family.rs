@@ -6,7 +6,7 @@ use zooscope_protocol::view::LockList;
 use zooscope_protocol::{LockFamily, ZnodePath};
 
 use super::rows::{family_waiters, lock_row, lock_table, pattern_text};
-use super::{HELD_SORT, PATH_SORT, Totals, load_near_end, total_tiles, truncation};
+use super::{HELD_SORT, PATH_SORT, Totals, Trends, load_near_end, total_tiles, truncation};
 use crate::components::{
     DetailState, FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic,
     error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
@@ -109,7 +109,7 @@ fn family_body(pattern: &ZnodePath, family: Row<LockFamily>, data: ListData<Lock
     let is_find_requested = !router.query("find").is_empty();
 
     view! {
-        {total_tiles(totals, Some(pattern.to_string()))}
+        {total_tiles(totals, Trends::Family(pattern.to_string()))}
         <section class="panel family-contention" aria-label="Contention">
             <header class="panel-head">
                 <h2>"Contention"</h2>

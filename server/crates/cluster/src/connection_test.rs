@@ -270,7 +270,7 @@ fn describe_tree(revision: &Revision) -> ConnectionCheck {
         return ConnectionCheck::TreePartlyRead { znodes };
     }
 
-    let overview = OverviewQuery.answer(revision, &Unrestricted);
+    let overview = OverviewQuery::default().answer(revision, &Unrestricted);
     let applications = ApplicationsQuery {
         text: "",
         limit: MAX_APPLICATIONS,

@@ -56,6 +56,10 @@ pub enum View {
     Status,
     /// The most urgent problems, locks and queues.
     Overview,
+    /// The same for the locks and queues that a filter of [`View::Locks`] or [`View::Queues`] leaves. It has all findings and deadlocks.
+    FilteredOverview {
+        query: String,
+    },
     /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
     /// of members belong to [`View::Application`].
     Locks {
@@ -164,6 +168,7 @@ impl View {
             }
             Self::Status
             | Self::Overview
+            | Self::FilteredOverview { .. }
             | Self::Locks { .. }
             | Self::Queues { .. }
             | Self::Sessions { .. }
@@ -192,6 +197,7 @@ impl View {
             | Self::Journal { limit, .. } => *limit = max_rows,
             Self::Status
             | Self::Overview
+            | Self::FilteredOverview { .. }
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits

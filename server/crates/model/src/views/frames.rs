@@ -49,9 +49,8 @@ impl<'a> ContentSource<'a> {
                     ..info
                 }))
             }),
-            View::Overview => Self::query(OverviewQuery, |overview| {
-                Content::Overview(Box::new(overview))
-            }),
+            View::Overview => Self::overview(""),
+            View::FilteredOverview { query } => Self::overview(query),
             View::Locks { query, sort, limit } => {
                 // A search finds every member of a family.
                 let scope = if query.is_empty() {
@@ -127,6 +126,12 @@ impl<'a> ContentSource<'a> {
             Self::Revision(query) => Some(query),
             _ => None,
         }
+    }
+
+    fn overview(text: &'a str) -> Self {
+        Self::query(OverviewQuery { text }, |overview| {
+            Content::Overview(Box::new(overview))
+        })
     }
 
     fn lock_list(text: &'a str, sort: LockSort, limit: u32, scope: LockScope<'a>) -> Self {

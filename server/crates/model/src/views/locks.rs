@@ -309,7 +309,13 @@ pub(super) fn has_problem(revision: &Revision, path: &ZnodePath) -> bool {
     revision.causes().level(path).is_problem()
 }
 
-fn matches(revision: &Revision, path: &ZnodePath, lock: &DetectedLock, query: &str) -> bool {
+/// `query` must be in lower case.
+pub(super) fn matches(
+    revision: &Revision,
+    path: &ZnodePath,
+    lock: &DetectedLock,
+    query: &str,
+) -> bool {
     /// The maximum number of holders and of waiters that are searched.
     const MAX_SCANNED: usize = 200;
 

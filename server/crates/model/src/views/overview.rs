@@ -12,7 +12,7 @@ use zooscope_protocol::{
 };
 
 use super::families::folded_families;
-use super::locks::{has_problem, is_folded, summary};
+use super::locks::{has_problem, is_folded, matches, summary};
 use super::queues::{all_queues, item_count};
 use super::{Query, deadlocks, lock, queue};
 use crate::revision::Revision;
@@ -32,34 +32,68 @@ impl Query for StatusQuery {
     }
 }
 
-impl Query for OverviewQuery {
+impl Query for OverviewQuery<'_> {
     type Answer = Overview;
 
     fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer {
-        overview(revision, reader)
+        let filter = Filter {
+            revision,
+            text: self.text.to_lowercase(),
+        };
+        overview(revision, &filter, reader)
     }
 }
 
-fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
+/// Keeps what the lists of locks and queues show for a text.
+struct Filter<'a> {
+    revision: &'a Revision,
+    /// In lower case.
+    text: String,
+}
+
+impl Filter<'_> {
+    fn has_path(&self, path: &ZnodePath) -> bool {
+        self.text.is_empty() || path.as_str().to_lowercase().contains(&self.text)
+    }
+
+    fn has_lock(&self, path: &ZnodePath) -> bool {
+        if self.text.is_empty() {
+            return true;
+        }
+
+        let revision = self.revision;
+        let is_match = |lock| matches(revision, path, lock, &self.text);
+        revision.lock(path).is_some_and(is_match)
+            || revision
+                .family_of(path)
+                .is_some_and(|pattern| self.has_path(&pattern))
+    }
+}
+
+fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Overview {
+    let is_filtered = !filter.text.is_empty();
+
     let in_use = || revision.catalog.locks.iter();
-    let contended: Vec<(&ZnodePath, u32)> = in_use()
+    let mut contended: Vec<(&ZnodePath, u32)> = in_use()
         .map(|(path, lock)| (path, revision.blocked_count(path, lock)))
         .filter(|(_, blocked)| *blocked > 0)
         .collect();
-    let waiter_count =
+    let all_waiters =
         sum_of_waiters(&contended).saturating_sub(revision.waits().repeated_waiters());
+    contended.retain(|(path, _)| filter.has_lock(path));
+    let waiter_count = sum_of_waiters(&contended).min(all_waiters);
 
     let is_lock = |path: &ZnodePath| revision.lock(path).is_some() && !revision.is_group(path);
     let troubled = revision.causes().paths();
     let with_problem: BTreeSet<&ZnodePath> = troubled
-        .filter(|path| is_lock(path) && has_problem(revision, path))
+        .filter(|path| is_lock(path) && has_problem(revision, path) && filter.has_lock(path))
         .collect();
     let mut blocking = contended.clone();
     blocking.retain(|(path, _)| with_problem.contains(path));
 
     let (elections, others): (Vec<_>, Vec<_>) = revision
         .locks()
-        .filter(|(_, lock)| lock.kind != LockKind::Group)
+        .filter(|(path, lock)| lock.kind != LockKind::Group && filter.has_lock(path))
         .partition(|(path, lock)| revision.is_election(path, lock));
     let held = others
         .iter()
@@ -86,25 +120,30 @@ fn overview(revision: &Revision, reader: &dyn Reader) -> Overview {
         limit: MAX_FINDINGS,
     };
     let listed = query.answer(revision, reader);
-    let queues = worst_first(revision);
+    let queues = worst_first(revision, filter);
+    let items = match is_filtered {
+        true => queues.iter().map(|queue| u64::from(queue.depth)).sum(),
+        false => item_count(revision),
+    };
+    let queue_paths = all_queues(revision).filter(|path| filter.has_path(path));
 
     Overview {
         locks: saturating_u32(elections.len() + others.len()),
         elections: saturating_u32(elections.len()),
         held: saturating_u32(held.count()),
-        rate: rate.filter(|rate| is_countable || *rate > 0.0),
+        rate: rate.filter(|rate| !is_filtered && (is_countable || *rate > 0.0)),
         has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
         contended: saturating_u32(contended.len()),
         waiter_count,
         with_problem: saturating_u32(with_problem.len()),
         blocking: saturating_u32(blocking.len()),
         blocked: sum_of_waiters(&blocking).min(waiter_count),
-        queues: saturating_u32(all_queues(revision).count()),
-        items: item_count(revision),
+        queues: saturating_u32(queue_paths.count()),
+        items,
         findings: listed.rows,
         finding_counts: listed.counts,
-        top_locks: top_locks(revision, contended),
-        top_families: top_families(revision),
+        top_locks: top_locks(revision, filter, contended),
+        top_families: top_families(revision, filter),
         top_queues: queues.iter().take(MAX_ROWS).cloned().collect(),
         queue_totals: queue_totals(queues, reader),
         deadlocks: deadlocks(revision)
@@ -120,7 +159,11 @@ fn sum_of_waiters(locks: &[(&ZnodePath, u32)]) -> u32 {
 }
 
 /// Locks with problems, then those that block the most, then others that are held.
-fn top_locks(revision: &Revision, mut contended: Vec<(&ZnodePath, u32)>) -> Vec<Lock> {
+fn top_locks(
+    revision: &Revision,
+    filter: &Filter<'_>,
+    mut contended: Vec<(&ZnodePath, u32)>,
+) -> Vec<Lock> {
     let waits = revision.waits();
     let causes = revision.causes();
 
@@ -144,7 +187,7 @@ fn top_locks(revision: &Revision, mut contended: Vec<(&ZnodePath, u32)>) -> Vec<
     let candidates = candidates.chain(held.map(|(path, _)| path));
     let mut known = BTreeSet::new();
     let top = candidates
-        .filter(|path| has_own_row(path) && known.insert(*path))
+        .filter(|path| has_own_row(path) && filter.has_lock(path) && known.insert(*path))
         .take(MAX_ROWS);
     let mut top: Vec<Lock> = top.filter_map(|path| lock(revision, path, 1)).collect();
 
@@ -157,7 +200,7 @@ fn top_locks(revision: &Revision, mut contended: Vec<(&ZnodePath, u32)>) -> Vec<
 }
 
 /// Families with problems, then those with a lasting wait. The others are chosen by their rate, which changes more slowly than their waiters.
-fn top_families(revision: &Revision) -> Vec<LockFamily> {
+fn top_families(revision: &Revision, filter: &Filter<'_>) -> Vec<LockFamily> {
     let rate = |family: &LockFamily| family.rate.unwrap_or_default();
     let urgency = |family: &LockFamily| {
         let waited_s = family
@@ -167,6 +210,7 @@ fn top_families(revision: &Revision) -> Vec<LockFamily> {
     };
 
     let mut families = folded_families(revision);
+    families.retain(|family| filter.has_path(&family.pattern));
     families.sort_by(|first, second| {
         let by_rate = rate(second).total_cmp(&rate(first));
         let by_urgency = urgency(first).cmp(&urgency(second));
@@ -179,9 +223,10 @@ fn top_families(revision: &Revision) -> Vec<LockFamily> {
     families
 }
 
-fn worst_first(revision: &Revision) -> Vec<Queue> {
+fn worst_first(revision: &Revision, filter: &Filter<'_>) -> Vec<Queue> {
     let causes = revision.causes();
     let mut queues: Vec<Queue> = all_queues(revision)
+        .filter(|path| filter.has_path(path))
         .filter_map(|path| queue(revision, path))
         .collect();
 

@@ -126,6 +126,34 @@ fn member_with_a_problem_is_also_listed_by_itself() {
 }
 
 #[test]
+fn filtered_overview_counts_only_matching_locks() {
+    let mut zk = TestTree::default();
+    zk.go("/locks/mail", &[91, 92]);
+    zk.advance(700);
+    zk.go("/locks/pay", &[1]);
+    let revision = zk.revision();
+
+    let totals = |query: &str| {
+        let view = View::FilteredOverview {
+            query: query.to_owned(),
+        };
+        let Content::Overview(overview) = view_content(&revision, &view) else {
+            panic!("not an overview");
+        };
+        (
+            overview.locks,
+            overview.with_problem,
+            overview.blocked,
+            overview.waiter_count,
+        )
+    };
+
+    assert_eq!(totals(""), (2, 1, 1, 1));
+    assert_eq!(totals("/PAY"), (1, 0, 0, 0));
+    assert_eq!(totals("mail"), (1, 1, 1, 1));
+}
+
+#[test]
 fn overview_prefers_a_family_with_a_lasting_wait() {
     let mut zk = orders(9);
     for name in ["a", "b", "c", "d", "e"] {

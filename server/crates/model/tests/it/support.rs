@@ -257,7 +257,7 @@ pub(crate) fn view_content(revision: &Revision, view: &View) -> Content {
 }
 
 pub(crate) fn overview(revision: &Revision) -> Overview {
-    OverviewQuery.answer(revision, &Unrestricted)
+    OverviewQuery::default().answer(revision, &Unrestricted)
 }
 
 pub(crate) fn finding_list(

@@ -12,8 +12,11 @@ use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue, QueueState, Timestamp
 pub struct StatusQuery;
 
 /// The most urgent problems, locks and queues.
-#[derive(Debug, Clone, Copy)]
-pub struct OverviewQuery;
+#[derive(Debug, Clone, Copy, Default)]
+pub struct OverviewQuery<'a> {
+    /// Limits the locks and queues like the filter of their lists. Empty for all.
+    pub text: &'a str,
+}
 
 /// The most urgent problems, locks and queues.
 #[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
@@ -24,7 +27,8 @@ pub struct Overview {
     pub elections: u32,
     /// The number of locks that are held, without elections.
     pub held: u32,
-    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` if the policy may hide locks from the reader.
+    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and if the policy may hide locks from
+    /// the reader.
     pub rate: Option<f64>,
     /// Whether a lock, an election or a queue belongs to no application.
     pub has_own_locks: bool,
