@@ -89,20 +89,20 @@ pub(crate) fn heat_legend() -> AnyView {
     .into_any()
 }
 
-/// Covers the time since the lock's worst open problem began: one shape below the bars, and one that tints them. Reactive.
-fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<[Shape; 2]> {
+/// Covers the time since the lock's worst open problem began. It lies below the bars, whose colours must match the legend. Reactive.
+fn problem_band(problems: OpenProblems, lock: &str, range: TimeRange) -> Option<Shape> {
     let problem = problems.find(|problem| {
         let mut findings = problem.symptoms.iter().chain([&problem.finding]);
         findings.any(|finding| finding.locks().iter().any(|path| path.as_str() == lock))
     })?;
 
-    let classes = match problem_level(&problem) {
-        Level::Critical => ["band-critical", "band-critical band-tint"],
-        Level::Warn => ["band-warn", "band-warn band-tint"],
+    let class = match problem_level(&problem) {
+        Level::Critical => "band-critical",
+        Level::Warn => "band-warn",
         Level::Info | Level::Ok => return None,
     };
     let left = range.position(problem.began.or(problem.since)?);
-    Some(classes.map(|class| (class, frame((left, CHART_WIDTH)))))
+    Some((class, frame((left, CHART_WIDTH))))
 }
 
 /// The waiters over time. All strips of a page share their scale and their cursor.
@@ -133,9 +133,8 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
     let shapes = move || {
         let trend = trend.read();
         let mut shapes = heat_shapes(&trend.steps, trend.range, rewind.most_waiters.get());
-        if let Some([below, tint]) = band.get() {
-            shapes.insert(0, below);
-            shapes.push(tint);
+        if let Some(band) = band.get() {
+            shapes.insert(0, band);
         }
         shapes
     };
