@@ -165,6 +165,12 @@ fn state_facts(picture: QueuePicture) -> AnyView {
 
     let detail = memo(move |_| match &*picture.problem.read() {
         Some(problem) if problem.finding.code() == FindingCode::NoConsumer => None,
+        // The summary rounds the returns down, and "Left recently" counts them.
+        Some(problem)
+            if problem.finding.code() == FindingCode::PoisonLoop && !picture.has_claims.get() =>
+        {
+            Some("An item with the same data comes back".to_owned())
+        }
         Some(problem) => Some(
             problem
                 .summary
