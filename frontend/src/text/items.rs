@@ -7,8 +7,8 @@ use zooscope_protocol::{ActionKind, Queue, QueueKind, QueueState, Timestamp};
 use crate::format::{format_duration, identity_name, short_session};
 use crate::text::many;
 
-pub const LEFT_IS_NOT_PROCESSED: &str =
-    "ZooKeeper does not show whether an item was processed. Its data is not kept.";
+pub const LEFT_IS_NOT_PROCESSED: &str = "ZooKeeper does not show whether an item was processed.";
+pub const ONLY_NAMES_SEARCHED: &str = "Items that left cannot be found by their data.";
 
 /// The headline of a queue without a stuck consumer.
 pub fn queue_sentence(queue: &Queue) -> String {

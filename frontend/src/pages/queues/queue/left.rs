@@ -126,15 +126,21 @@ pub(super) fn left_list(picture: QueuePicture, open_item: Memo<Option<String>>) 
 
     let state = memo(move |_| match left.last_value(|left| left.items.len()) {
         None if picture.has_item_history.get() => ListState::Loading,
+        Some(0) if !filter_text(router).is_empty() => ListState::NoMatch,
         None | Some(0) => ListState::Empty,
         Some(_) => ListState::Rows,
     });
     let list = move || match state.get() {
         ListState::Loading => skeleton(6),
-        ListState::Empty | ListState::NoMatch => empty_state(
+        ListState::Empty => empty_state(
             Icon::HISTORY,
             "No recorded item found",
             searched_period(left),
+        ),
+        ListState::NoMatch => empty_state(
+            Icon::SEARCH,
+            "No recorded item has this name",
+            format!("{} {}", text::ONLY_NAMES_SEARCHED, searched_period(left)),
         ),
         ListState::Rows => untrack(|| {
             let table = Table {
