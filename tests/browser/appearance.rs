@@ -84,7 +84,7 @@ async fn every_screen_fits_and_is_accessible() {
         (
             &format!("queue?path=/jobs/mail&item={item}"),
             "item",
-            "Viewing an item",
+            "What happened to it",
         ),
         ("tree", "tree", "config"),
         ("ensemble", "ensemble", "standalone server"),

@@ -85,7 +85,7 @@ pub(super) fn item_panel(context: QueueContext, name: String, story: Option<AnyV
     let has_data = move || last_seen.read().as_ref().is_some_and(Item::has_stat);
     let data_section = move || {
         view! {
-            <header class="item-section"><h3>"Data"</h3> <span class="quiet">"Viewing an item does not remove it"</span></header>
+            <header class="item-section"><h3>"Data"</h3></header>
             {data_view(Signal::derive(data), Some(load))}
         }
     };
