@@ -246,7 +246,13 @@ impl ActionReview {
             return format!("Undid the creation of {innermost}");
         }
 
+        // The console follows such an item to its newest znode, whose name this page may never have seen.
+        let follows_data = plan
+            .and_then(OperationPlan::transaction)
+            .is_some_and(Transaction::follows_item_data);
+
         let subject = match (&self.action, &result.created) {
+            _ if follows_data => format!("the poison item of {}", self.scope),
             (Action::Revoke(_), _) if result.gone == Some(true) => {
                 return format!("The holder released {}", self.scope);
             }
