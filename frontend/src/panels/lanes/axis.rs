@@ -59,8 +59,12 @@ impl Axis {
             Some(view! { <span class="blocked-zone" style:left=left></span> })
         };
 
-        view! { <div class="lanes-backdrop">{time_shapes(move || recording.gap_sides(), grid, Vec::new)} {dynamic(zone)}</div> }
-            .into_any()
+        view! {
+            <div class="lanes-backdrop" class:loading=recording.is_loading>
+                {time_shapes(move || recording.gap_sides(), grid, Vec::new)} {dynamic(zone)}
+            </div>
+        }
+        .into_any()
     }
 
     /// A label gives way to more important ones: the cursor, the end, and the start of the blocker's hold.

@@ -54,6 +54,8 @@ pub(crate) struct Recording {
     pub(crate) thinned: Memo<Vec<ThinnedPeriod>>,
     /// The time of the newest mark of an action.
     pub(super) acted_at: RwSignal<Option<Timestamp>>,
+    /// Whether the first answer about the past is still missing.
+    pub(super) is_loading: Memo<bool>,
     pub(crate) clock: Clock,
 }
 
@@ -85,6 +87,15 @@ impl Recording {
         let is_wanted = memo(move |_| has_past.get() && recorded_since.get().is_some());
         let timeline = load_timeline(path.clone(), range, is_wanted);
 
+        let is_loading = memo(move |_| match has_recording.get() {
+            None => period.last_error().is_none(),
+            Some(_) => {
+                is_wanted.get()
+                    && timeline.last_value(|_| ()).is_none()
+                    && timeline.last_error().is_none()
+            }
+        });
+
         let thinned = memo(move |_| {
             let range = range.get();
             let periods = timeline.last_value(|timeline| timeline.thinned.clone());
@@ -103,6 +114,7 @@ impl Recording {
             timeline,
             thinned,
             acted_at,
+            is_loading,
             clock,
         }
     }
