@@ -255,6 +255,25 @@ async fn subtree_moves_to_another_cluster() {
     browser.close().await;
 }
 
+#[tokio::test]
+async fn page_follows_a_renamed_znode() {
+    let fixture = FIXTURE.get().await;
+    let browser = Browser::start().await;
+    zookeeper::put(&fixture.client().await, "/renaming/old", b"value").await;
+    fixture.console.wait_for_znode("/renaming/old").await;
+
+    open_screen(&browser, &fixture.console, "tree?path=/renaming/old").await;
+    browser.click_selector(MENU_BUTTON).await;
+    browser.click("znode-move").await;
+    browser.fill("transfer-to", "/renaming/new").await;
+    browser.click("transfer-review").await;
+    run_job(&browser).await;
+
+    let path = "return new URLSearchParams(location.search).get('path')";
+    browser.wait_for_script(path, "/renaming/new".into()).await;
+    browser.close().await;
+}
+
 async fn choose(browser: &Browser, id: &str, value: &str) {
     browser
         .click_selector(&format!("[data-testid={id}] option[value={value}]"))

@@ -4,11 +4,11 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::{OperationPlan, Transfer};
 use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::job::{JobAction, JobProgress, JobState};
 use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::{RefusalCode, ZnodePath};
 
 use crate::format::Level;
 use crate::router::{Page, Route, Router};
@@ -95,7 +95,7 @@ pub(crate) fn show_job_toasts(
                 return true;
             };
 
-            job.announce(&current, reviews, toasts)
+            job.announce(&current, reviews, router, toasts)
         });
 
         Some(cluster)
@@ -130,7 +130,7 @@ fn close_dialog(reviews: Reviews, id: String) {
 }
 
 /// Only the plan says whether the job can be undone. Without it, the toast still leads to the results.
-async fn show_success(job: Operation, done: u32, reviews: Reviews, toasts: Toasts) {
+async fn show_success(job: Operation, done: u32, reviews: Reviews, router: Router, toasts: Toasts) {
     let stored = api::stored_plan(&job.cluster, &job.id).await.ok();
     let can_undo = done > 0
         && stored
@@ -142,6 +142,13 @@ async fn show_success(job: Operation, done: u32, reviews: Reviews, toasts: Toast
         label: "Undo",
         run: Arc::new(move || reviews.undo(undo.clone())),
     };
+    let moved = stored
+        .as_ref()
+        .and_then(|stored| moved_route(&router.route_untracked()?, &job.cluster, &stored.plan));
+    if let Some(route) = moved {
+        router.replace(route);
+    }
+
     let links = stored.map(|stored| transfer_links(&job.cluster, &stored.plan));
 
     toasts.push(Toast {
@@ -153,6 +160,32 @@ async fn show_success(job: Operation, done: u32, reviews: Reviews, toasts: Toast
             text::job_result(job.kind, done, job.scope.as_str()),
         )
     });
+}
+
+/// The new place of the open znode. `None` unless the plan has moved it within `cluster`.
+fn moved_route(open: &Route, cluster: &str, plan: &OperationPlan) -> Option<Route> {
+    let work = plan
+        .job()
+        .filter(|work| work.action == JobAction::Move {})?;
+    let Transfer { from, to, .. } = &work.transfer.as_ref()?.request;
+    let (
+        TreeSource::Subtree {
+            cluster: source,
+            path: from,
+        },
+        Page::Tree(Some(path)),
+    ) = (from, &open.page)
+    else {
+        return None;
+    };
+
+    let is_here =
+        open.cluster == cluster && source.as_deref().is_none_or(|source| source == cluster);
+    let moved = ZnodePath::parse(path)
+        .ok()?
+        .rebased(from, to)
+        .filter(|_| is_here)?;
+    Some(open.link(Page::Tree(Some(moved.to_string()))))
 }
 
 /// Leads to the target of an import, a copy or a move. Empty for other jobs.
@@ -214,7 +247,13 @@ impl FollowedJob {
     }
 
     /// Returns whether the job must still be followed.
-    fn announce(&mut self, job: &Operation, reviews: Reviews, toasts: Toasts) -> bool {
+    fn announce(
+        &mut self,
+        job: &Operation,
+        reviews: Reviews,
+        router: Router,
+        toasts: Toasts,
+    ) -> bool {
         // The answer to the execution can arrive before the stream has the start.
         let Some(progress) = &job.progress else {
             return true;
@@ -222,7 +261,13 @@ impl FollowedJob {
 
         if has_succeeded(progress) {
             self.dismiss(toasts);
-            spawn_local(show_success(job.clone(), progress.done, reviews, toasts));
+            spawn_local(show_success(
+                job.clone(),
+                progress.done,
+                reviews,
+                router,
+                toasts,
+            ));
             return false;
         }
 
