@@ -22,7 +22,7 @@ pub(crate) fn error_message(sentence: &str) -> impl IntoView + use<> {
 pub(crate) fn finding_list(findings: &[Finding]) -> impl IntoView + use<> {
     let rows: Vec<_> = findings
         .iter()
-        .map(|finding| finding_item(finding, ()))
+        .map(|finding| finding_item(finding, evidence_links(&finding.members)))
         .collect();
     (!rows.is_empty()).then(|| view! { <ul class="findings">{rows}</ul> })
 }
@@ -33,7 +33,7 @@ pub(crate) fn finding_item(finding: &Finding, details: impl IntoView + 'static) 
     view! {
         <li class=format!("finding {}", level_class(level)) data-testid="finding" data-code=finding.code().to_string()>
             {level_mark(level)}
-            <div class="grow">{prose(&finding.statement.to_string())} {watches_link(finding)} {finding_note(finding)} {evidence_links(&finding.members)} {details}</div>
+            <div class="grow">{prose(&finding.statement.to_string())} {watches_link(finding)} {finding_note(finding)} {details}</div>
         </li>
     }
     .into_any()

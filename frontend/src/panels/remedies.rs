@@ -8,8 +8,8 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Confidence, Finding, Member, ZnodePath};
 
 use crate::components::{
-    config_line, copy_stop_button, countdown, dynamic, finding_item, footnote, keyed_rows, latest,
-    path_suffix, prose, remedy_button, stop_command, when,
+    config_line, copy_stop_button, countdown, dynamic, evidence_links, finding_item, footnote,
+    keyed_rows, latest, path_suffix, prose, remedy_button, stop_command, when,
 };
 use crate::format::{member_name, short_session};
 use crate::memo::memo;
@@ -233,7 +233,8 @@ pub(crate) fn findings_with_fixes(
         let fix_row = |remedy: Remedy| fix_row(line, &lock, remedy);
         let finding_with_fixes = |finding: &Finding| {
             let fixes = remaining.extract_if(.., |remedy| fixes_finding(remedy, finding));
-            finding_item(finding, fixes.map(fix_row).collect_view())
+            let fixes = fixes.map(fix_row).collect_view();
+            finding_item(finding, (evidence_links(&finding.members), fixes))
         };
 
         let rows: Vec<_> = findings.read().iter().map(finding_with_fixes).collect();

@@ -255,9 +255,9 @@ impl Panels {
     }
 }
 
-/// Whether it is a problem that the headline does not name.
-fn is_warning(finding: &Finding) -> bool {
-    let is_in_headline = matches!(
+/// Whether the headline already says what the finding says.
+fn is_in_headline(finding: &Finding) -> bool {
+    let is_state = matches!(
         finding.code(),
         FindingCode::TakenLong
             | FindingCode::PoisonLoop
@@ -267,7 +267,11 @@ fn is_warning(finding: &Finding) -> bool {
             | FindingCode::QueueTooDeep
             | FindingCode::ItemWaitsLong
     );
-    finding.severity >= Severity::Warn && !is_in_headline
+    is_state && is_warning(finding)
+}
+
+fn is_warning(finding: &Finding) -> bool {
+    finding.severity >= Severity::Warn
 }
 
 fn findings(sampled: SampledQueue, is_wanted: fn(&Finding) -> bool) -> AnyView {
@@ -277,7 +281,7 @@ fn findings(sampled: SampledQueue, is_wanted: fn(&Finding) -> bool) -> AnyView {
             note: None,
             ..finding.clone()
         };
-        all.filter(|finding| is_wanted(finding))
+        all.filter(|finding| is_wanted(finding) && !is_in_headline(finding))
             .map(without_note)
             .collect::<Vec<_>>()
     });
