@@ -55,8 +55,8 @@ async fn lock_is_released_by_keyboard() {
     // Keyboard shortcuts are disabled behind a dialog.
     tab_to(&browser, "[data-testid=plan-reason]").await;
     browser.type_keys("gq by keyboard?").await;
-    tab_to(&browser, "[data-testid=plan-option-stop]").await;
-    browser.press_key(Key::Down).await;
+    tab_to(&browser, "[data-testid=plan-option-force]").await;
+    browser.type_keys(" ").await;
     tab_to(&browser, "[data-testid=plan-confirm]").await;
     browser.type_keys("lock").await;
     tab_to(&browser, "[data-testid=plan-execute]").await;

@@ -55,7 +55,7 @@ async fn released_lock_passes_to_next_waiter() {
     assert_dialog_fits_screen(&browser).await;
 
     browser
-        .wait_for_exact_text(MISSING, "Choose an option.")
+        .wait_for_exact_text(MISSING, "Tick the box to accept the risk.")
         .await;
     browser
         .wait_for_exact_text("[data-testid=plan-cluster]", harness::console::CLUSTER)
@@ -69,14 +69,11 @@ async fn released_lock_passes_to_next_waiter() {
     assert!(summary.matches("/zooscope").count() <= 1, "{summary}");
     assert_eq!(browser.count("[data-testid=plan-ticket]").await, 0);
 
-    // kazoo cannot be asked, so two options are left.
+    // kazoo cannot be asked, and the console cannot stop it, so only force can be chosen.
     let choices = browser
-        .attributes("dialog input[type=radio]", "data-testid")
+        .attributes(".release-option input", "data-testid")
         .await;
-    assert_eq!(choices, ["plan-option-stop", "plan-option-force"]);
-    browser.click("plan-option-stop").await;
-    browser.find_id("plan-continue").await;
-    assert_eq!(browser.count(EXECUTE).await, 0);
+    assert_eq!(choices, ["plan-option-force"]);
 
     browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;
@@ -170,7 +167,7 @@ async fn assert_dialog_fits_screen(browser: &Browser) {
         json!(0),
         "the dialog needs no scrolling"
     );
-    wait_for_focus(browser, "[data-testid=plan-option-stop]").await;
+    wait_for_focus(browser, "[data-testid=plan-option-force]").await;
     assert_eq!(browser.count("dialog input:checked").await, 0);
 }
 

@@ -13,7 +13,6 @@ use crate::components::{
     Icon, button, dynamic, focus_field_on_mount, form_footer, icon, is_reason_missing, when,
 };
 use crate::memo::memo;
-use crate::router::{Page, Route};
 use crate::state::{ActionReview, ClusterState, Review, Stage};
 use crate::text;
 
@@ -137,15 +136,12 @@ impl Dialog {
 }
 
 pub(super) fn confirm_form(dialog: Dialog) -> AnyView {
-    let alternative = memo(move |_| {
-        let chosen = dialog.choice.chosen.get();
-        chosen.filter(|kind| *kind != RemedyKind::Release)
-    });
+    let is_revoke = memo(move |_| dialog.choice.chosen.get() == Some(RemedyKind::Revoke));
 
     dynamic(move || {
-        let alternative = alternative.get();
-        untrack(|| match (alternative, dialog.review.get_value()) {
-            (Some(kind), Review::Action(review)) => alternative_footer(dialog, kind, review),
+        let is_revoke = is_revoke.get();
+        untrack(|| match dialog.review.get_value() {
+            Review::Action(review) if is_revoke => revoke_footer(dialog, review),
             _ => execution_form(dialog),
         })
     })
@@ -156,22 +152,9 @@ fn cancel(dialog: Dialog) -> AnyView {
     button("plan-cancel", "Cancel", move || dialog.close())
 }
 
-/// Leads to the next step of a safer way to free the lock.
-fn alternative_footer(dialog: Dialog, kind: RemedyKind, review: ActionReview) -> AnyView {
+/// Leads to the review of the request to release.
+fn revoke_footer(dialog: Dialog, review: ActionReview) -> AnyView {
     let holder = review.action.target().cloned();
-
-    if kind == RemedyKind::Stop {
-        let link = holder.and_then(|holder| holder.session).map(|session| {
-            let href = Route::new(&review.cluster, Page::Session(session.to_string())).href();
-            view! { <a class="button solid" href=href data-testid="plan-continue" on:click=move |_| dialog.close()>"Open session"</a> }
-        });
-        return form_footer(
-            "Stop it on its host. The console cannot do that.",
-            cancel(dialog),
-            link,
-        );
-    }
-
     let request = holder.map(|holder| {
         let action = Action::Revoke(holder);
         Review::Action(ActionReview { action, ..review })

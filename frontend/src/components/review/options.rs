@@ -43,6 +43,11 @@ impl Options {
         }
     }
 
+    /// The console cannot stop a client, so that option is only advice.
+    fn can_choose(self, kind: RemedyKind) -> bool {
+        kind != RemedyKind::Stop && self.is_available(kind)
+    }
+
     fn listed(self) -> Vec<RemedyKind> {
         let kinds = text::remedy_order(self.is_available(RemedyKind::Revoke)).into_iter();
         let is_known = |kind: &RemedyKind| self.is_available(*kind) || self.remedy(*kind).is_some();
@@ -82,11 +87,13 @@ pub(super) fn release_options(
 
     let choice = dialog.choice;
     Effect::new(move || {
-        choice.has_alternative.set(options.safest().is_some());
+        choice
+            .has_alternative
+            .set(options.can_choose(RemedyKind::Revoke));
         if choice
             .chosen
             .get()
-            .is_some_and(|kind| !options.is_available(kind))
+            .is_some_and(|kind| !options.can_choose(kind))
         {
             choice.chosen.set(None);
         }
@@ -120,7 +127,7 @@ fn option_row(options: Options, kind: RemedyKind) -> AnyView {
     view! {
         <div class="release-option" class:unavailable=move || !is_available.get() data-kind=kind.to_string()>
             <label>
-                {when(move || is_available.get(), move || option_input(options, kind))}
+                {when(move || options.can_choose(kind), move || option_input(options, kind))}
                 <span class="option-title">
                     {text::remedy_title(kind)} " " {when(move || options.safest() == Some(kind), safest)}
                 </span>
@@ -143,7 +150,7 @@ fn option_input(options: Options, kind: RemedyKind) -> AnyView {
 
     view! {
         <input
-            type=move || if options.safest().is_some() { "radio" } else { "checkbox" }
+            type=move || if choice.has_alternative.get() { "radio" } else { "checkbox" }
             name="release-option"
             data-testid=format!("plan-option-{name}")
             prop:checked=move || choice.chosen.get() == Some(kind)
