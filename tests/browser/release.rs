@@ -66,7 +66,7 @@ async fn released_lock_passes_to_next_waiter() {
     let dialog = browser.text(PLAN_DIALOG).await;
     let (summary, _) = dialog.split_once("Details").unwrap();
     assert!(summary.split_whitespace().count() <= 60, "{summary}");
-    assert!(summary.matches("/zooscope").count() <= 1, "{summary}");
+    assert!(!summary.contains("/zooscope"), "{summary}");
     assert_eq!(browser.count("[data-testid=plan-ticket]").await, 0);
 
     // kazoo cannot be asked, and the console cannot stop it, so only force can be chosen.

@@ -8,7 +8,7 @@ use zooscope_protocol::{Action, Outcome};
 
 use super::handover::handover;
 use super::options::release_options;
-use super::plan_view::{details, marker_note, summary};
+use super::plan_view::{details, summary};
 use super::target::{replan_on_change, successor};
 use super::{Content, Dialog, closing_footer};
 use crate::browser::{find_element, set_focus};
@@ -89,7 +89,6 @@ fn plan_view(
                 handover(dialog, review, target, plan),
                 dynamic(notes),
                 options,
-                dynamic(move || marker_note(plan.read().as_ref()?)),
             )
                 .into_any()
         }

@@ -111,7 +111,6 @@ fn successors(target: ViewHandle<LockDetail>, plan: Memo<Option<Plan>>) -> AnyVi
 
         let lines = effects
             .filter(|effect| !is_folded(effect.code()))
-            .filter(|effect| effect.code() != EffectCode::CreatesMarkerDirectory)
             .map(|effect| {
                 let name = (effect.code() == EffectCode::NextHolder).then(|| names.next());
                 match name.flatten() {

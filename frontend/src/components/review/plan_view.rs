@@ -65,20 +65,13 @@ pub(super) fn is_folded(code: EffectCode) -> bool {
         || matches!(
             code,
             EffectCode::AtomicDeletion
+                | EffectCode::CreatesMarkerDirectory
                 | EffectCode::DataAndAclKept
                 | EffectCode::InBatches
                 | EffectCode::NewStat
                 | EffectCode::OriginStored
                 | EffectCode::RestoredAsPersistent
         )
-}
-
-/// For a dialog without a [`summary`].
-pub(super) fn marker_note(plan: &Plan) -> Option<AnyView> {
-    let mut effects = plan.effects.iter();
-    let effect = effects.find(|effect| effect.code() == EffectCode::CreatesMarkerDirectory)?;
-
-    Some(view! { <ul class="plan-summary">{sentence(effect)}</ul> }.into_any())
 }
 
 fn target_card(kind: &'static str, seen: &ExpectedZnode) -> AnyView {
