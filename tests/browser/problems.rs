@@ -551,7 +551,9 @@ async fn poison_item_is_fixed_from_its_row() {
 
     let fix = "[data-testid=dead-letter-button]";
     open_screen(&browser, &fixture.console, "queue?path=/jobs/mail").await;
-    browser.find(&format!("[data-testid=item-row] {fix}")).await;
+    browser.find(&format!(".lock-action {fix}")).await;
+    browser.find_id("item-row").await;
+    assert_eq!(browser.count(fix).await, 1);
     assert_eq!(browser.count("[data-testid=requeue-button]").await, 0);
 
     let open_row = format!("{ROW}[data-code=poison_loop][data-state=open]");

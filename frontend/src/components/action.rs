@@ -80,7 +80,7 @@ const FIX_BY_RELEASE: ActionButton = ActionButton {
     shortcut: None,
     ..RELEASE_LOCK
 };
-pub(crate) const DEAD_LETTER: ActionButton = ActionButton {
+const DEAD_LETTER: ActionButton = ActionButton {
     label: "Move to dead-letter queue…",
     working: "Moving…",
     testid: "dead-letter-button",

@@ -1,15 +1,14 @@
 //! The table of the items in a queue, or of its dead letters.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::view::QueueDetail;
-use zooscope_protocol::{Action, Finding, Item, Timestamp};
+use zooscope_protocol::{Finding, Item, Timestamp};
 
 use crate::browser::{closest_target, has_modifier};
 use crate::components::{
-    DEAD_LETTER, Icon, Lines, ListHandle, ListState, absence_state, age, countdown, duration,
-    dynamic, empty_state, item_button, latest, level_mark, level_of, live_data_text, loading_state,
+    Icon, Lines, ListHandle, ListState, absence_state, age, countdown, duration, dynamic,
+    empty_state, item_button, latest, level_mark, level_of, live_data_text, loading_state,
     local_and_utc, name_text, no_matches, path_suffix, requeue_button, text_of,
 };
 use crate::format::{Level, escape_invisible, format_preview, format_size, or_unknown};
@@ -371,27 +370,20 @@ pub(super) fn primary_action(context: QueueContext, item: Memo<Option<Item>>) ->
         None => actionable.read().is_some(),
     });
 
+    // A requeue does not help a poison item. The head of the page has its fix.
     dynamic(move || {
-        let queue = context.path.get_value();
         if is_poison.get() {
-            let dead_letter = |target| Some(Action::DeadLetter(DeadLetter { target, to: None }));
-            item_button(
-                DEAD_LETTER,
-                queue,
-                context.disabled_reason,
-                actionable,
-                dead_letter,
-            )
-        } else {
-            let state = state.get();
-            let requeue = move |target| context.requeue(state, target);
-            item_button(
-                requeue_button(state),
-                queue,
-                context.disabled_reason,
-                actionable,
-                requeue,
-            )
+            return None;
         }
+
+        let state = state.get();
+        let requeue = move |target| context.requeue(state, target);
+        Some(item_button(
+            requeue_button(state),
+            context.path.get_value(),
+            context.disabled_reason,
+            actionable,
+            requeue,
+        ))
     })
 }

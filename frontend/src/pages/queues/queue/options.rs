@@ -1,7 +1,7 @@
 //! The options for the problem of the queue, safest first.
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{DeadLetter, GiveBack, ReturnPosition};
+use zooscope_protocol::action::{GiveBack, ReturnPosition};
 use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, Permission, QueueState, Target};
 
@@ -18,16 +18,10 @@ const REQUEUE: ItemControl = ItemControl {
     testid: "option-give-back",
     permission: Permission::GiveBack,
 };
-const MOVE: ItemControl = ItemControl {
-    label: "Move…",
-    testid: "option-dead-letter",
-    permission: Permission::DeadLetter,
-};
 
 #[derive(Clone, Copy, PartialEq)]
 enum Situation {
     TakenItem,
-    WaitingItem,
     Stopped,
     FallingBehind,
 }
@@ -82,15 +76,14 @@ impl Options {
             .filter(|queue| queue.protection.is_none() && !queue.findings.is_empty())?;
 
         Some(match (self.item.get(), queue.state) {
-            // A poison item is taken again and again. The action waits until it is free.
+            // The only option for an item that no consumer keeps is the button in the head of the page.
             (Some(name), Some(QueueState::PoisonItem)) if context.is_returning(Some(&name)) => {
-                Situation::WaitingItem
+                return None;
             }
             (Some(name), _) if context.sampled.claim(&name).is_some() => Situation::TakenItem,
-            (Some(_), _) => Situation::WaitingItem,
             (None, Some(QueueState::Stopped)) => Situation::Stopped,
             (None, Some(QueueState::FallingBehind)) => Situation::FallingBehind,
-            (None, _) => return None,
+            _ => return None,
         })
     }
 
@@ -102,7 +95,6 @@ impl Options {
                 force: false,
             })
         };
-        let dead_letter = |target| Action::DeadLetter(DeadLetter { target, to: None });
 
         let rows = match situation {
             Situation::TakenItem => vec![
@@ -113,11 +105,6 @@ impl Options {
                     self.button(REQUEUE, give_back),
                 ),
             ],
-            Situation::WaitingItem => vec![option_row(
-                "Move it to the dead letters",
-                "You can requeue it later.",
-                self.button(MOVE, dead_letter),
-            )],
             Situation::Stopped => vec![
                 option_row(
                     "Check the consumers’ logs",
