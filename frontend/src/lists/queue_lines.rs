@@ -1,10 +1,10 @@
 //! The lines of the list of queues: its groups and their rows.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::view::QueueList;
-use zooscope_protocol::{Queue, QueueKind, QueueState, ZnodePath};
+use zooscope_protocol::{DeadLetterOrigin, Queue, QueueKind, QueueState, ZnodePath};
 
 /// In the order of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, PartialOrd, Ord, Hash)]
@@ -36,11 +36,37 @@ impl QueueGroup {
 
     /// `None` if some of its rows may not be loaded.
     pub fn size(self, list: &QueueList) -> Option<usize> {
-        let groups = || list.rows.iter().map(Self::of);
         let is_complete =
-            list.rows.len() >= list.total as usize || groups().next_back() > Some(self);
-        is_complete.then(|| groups().filter(|group| *group == self).count())
+            list.rows.len() >= list.total as usize || list.rows.last().map(Self::of) > Some(self);
+        let members = queues_with_own_row(&list.rows).filter(|queue| Self::of(queue) == self);
+        is_complete.then(|| members.count())
     }
+}
+
+/// The path of the queue whose page has these dead letters in a tab.
+fn origin_path(queue: &Queue) -> Option<&str> {
+    let origin = queue
+        .path
+        .as_str()
+        .strip_suffix(DeadLetterOrigin::DIRECTORY_SUFFIX);
+    origin.filter(|_| queue.kind == QueueKind::DeadLetter)
+}
+
+/// Leaves out dead letters without a problem if their queue is listed, because its row links to them.
+pub fn queues_with_own_row(queues: &[Queue]) -> impl Iterator<Item = &Queue> {
+    let listed: HashSet<&str> = queues.iter().map(|queue| queue.path.as_str()).collect();
+
+    queues.iter().filter(move |queue| {
+        queue.has_problem() || !origin_path(queue).is_some_and(|origin| listed.contains(origin))
+    })
+}
+
+/// The number of dead letters of the queue at `path`. 0 if they are not among `queues`.
+pub fn dead_letter_count(queues: &[Queue], path: &ZnodePath) -> u32 {
+    let letters = queues
+        .iter()
+        .find(|queue| origin_path(queue) == Some(path.as_str()));
+    letters.map_or(0, |letters| letters.depth)
 }
 
 /// Only the default order has groups. A queue of the `pinned` lines stays in its group, so that it does not move away under the pointer.
@@ -57,9 +83,7 @@ pub fn queue_lines(list: &QueueList, pinned: &[QueueLine]) -> Vec<QueueLine> {
             .copied()
             .unwrap_or_else(|| QueueGroup::of(queue))
     };
-    let mut rows: Vec<_> = list
-        .rows
-        .iter()
+    let mut rows: Vec<_> = queues_with_own_row(&list.rows)
         .map(|queue| (group_of(queue), line(queue)))
         .collect();
     rows.sort_by_key(|(group, _)| *group);
@@ -127,5 +151,23 @@ mod tests {
         list.total = 3;
         assert_eq!(QueueGroup::InUse.size(&list), Some(1));
         assert_eq!(QueueGroup::Empty.size(&list), None);
+    }
+
+    #[test]
+    fn dead_letters_have_a_row_only_without_their_queue() {
+        let mut list = list([QueueState::KeepingUp; 2]);
+        let letters = ["/a-dead-letter", "/gone-dead-letter"].map(|path| Queue {
+            path: ZnodePath::parse(path).unwrap(),
+            kind: QueueKind::DeadLetter,
+            depth: 3,
+            ..Queue::default()
+        });
+        list.rows.extend(letters);
+
+        let rows = queues_with_own_row(&list.rows).map(|queue| queue.path.as_str());
+        assert_eq!(Vec::from_iter(rows), ["/a", "/b", "/gone-dead-letter"]);
+        assert_eq!(QueueGroup::DeadLetters.size(&list), Some(1));
+        assert_eq!(dead_letter_count(&list.rows, &list.rows[0].path), 3);
+        assert_eq!(dead_letter_count(&list.rows, &list.rows[1].path), 0);
     }
 }

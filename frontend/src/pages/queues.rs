@@ -13,7 +13,7 @@ use crate::components::{
     no_matches, nothing_detected, span_control, tiles, when, worst_level,
 };
 use crate::format::{Level, format_number, or_unknown, visible_name};
-use crate::lists::{QueueLine, queue_lines};
+use crate::lists::{QueueLine, dead_letter_count, queue_lines};
 use crate::memo::memo;
 use crate::panels::list::{ListData, RowCount, load_more_rows, truncated_note, use_list};
 use crate::panels::queue_rows::{find_queue, heading_row, queue_row, queue_table};
@@ -172,7 +172,10 @@ fn grouped_list(ListData { view, limit, query }: ListData<QueueList>) -> AnyView
             let wanted = path.clone();
             let queue =
                 latest(move || view.read(|list: &QueueList| find_queue(&list.rows, &wanted))?);
-            queue_row("queue-row", &path, queue, index)
+            let origin = path.clone();
+            let dead_letters =
+                view.select(move |list: &QueueList| dead_letter_count(&list.rows, &origin));
+            queue_row("queue-row", &path, queue, dead_letters, index)
         }
     };
 

@@ -36,6 +36,7 @@ struct QueueRow {
     /// The worst open one.
     problem: Row<ProblemRow>,
     level: Memo<Level>,
+    dead_letters: Memo<u32>,
 }
 
 const COLUMNS: &[Column<QueueRow>] = &[
@@ -130,6 +131,7 @@ pub(crate) fn queue_row(
     testid: &'static str,
     path: &ZnodePath,
     queue: Row<Queue>,
+    dead_letters: Memo<u32>,
     index: Signal<usize>,
 ) -> AnyView {
     let router = expect_context::<Router>();
@@ -152,6 +154,7 @@ pub(crate) fn queue_row(
         queue,
         problem,
         level,
+        dead_letters,
     };
     let open = move || router.open_page(Page::Queue(row.path.get_value()));
     let class = move || format!("row is-{}", level_class(level.get()));
@@ -169,13 +172,25 @@ fn queue_name(
         path,
         level,
         problem,
+        dead_letters,
         ..
     }: QueueRow,
 ) -> AnyView {
+    let router = expect_context::<Router>();
+    let dead_letter_link = move || {
+        let count = Some(dead_letters.get()).filter(|count| *count > 0)?;
+        let route = router
+            .link(Page::Queue(path.get_value()))
+            .with("tab", "dead-letters");
+        let label = text::many(count.into(), "dead letter", "dead letters");
+        Some(view! { <a class="link dead-letters" href=route.href()>{label}</a> })
+    };
+
     view! {
         <span class="queue-mark">{dynamic(move || level_mark(level.get()))}</span>
         <span class="lock-name mono">{path_text(&path.get_value())}</span>
         {mute_pill(problem)}
+        {dynamic(dead_letter_link)}
     }
     .into_any()
 }

@@ -5,6 +5,7 @@ use zooscope_protocol::ZnodePath;
 use zooscope_protocol::view::Overview;
 
 use crate::components::{ListHandle, absence_note, dynamic, latest, when};
+use crate::lists::{dead_letter_count, queues_with_own_row};
 use crate::memo::memo;
 use crate::panels::queue_rows::{find_queue, queue_row, queue_table};
 use crate::router::{Page, Router};
@@ -17,7 +18,7 @@ pub(crate) fn worst_queues(overview: Memo<Overview>) -> AnyView {
     let all_queues = memo(move |_| text::all_of(overview.read().queues, "queues"));
     let paths = memo(move |_| {
         let overview = overview.read();
-        let queues = overview.top_queues.iter().take(MAX_OVERVIEW_ROWS);
+        let queues = queues_with_own_row(&overview.top_queues).take(MAX_OVERVIEW_ROWS);
         queues.map(|queue| queue.path.clone()).collect::<Vec<_>>()
     });
     let is_empty = memo(move |_| paths.with(Vec::is_empty));
@@ -28,7 +29,9 @@ pub(crate) fn worst_queues(overview: Memo<Overview>) -> AnyView {
     let row = move |path: ZnodePath, index: Signal<usize>| {
         let wanted = path.clone();
         let queue = latest(move || find_queue(&overview.read().top_queues, &wanted));
-        queue_row("overview-queue", &path, queue, index)
+        let origin = path.clone();
+        let dead_letters = memo(move |_| dead_letter_count(&overview.read().top_queues, &origin));
+        queue_row("overview-queue", &path, queue, dead_letters, index)
     };
 
     view! {
