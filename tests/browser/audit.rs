@@ -169,9 +169,10 @@ async fn filter_entries(browser: &Browser, console: &Console, first: &str, secon
 
 async fn assert_export_is_filtered(browser: &Browser, console: &Console) {
     let href = browser
-        .attribute("[data-testid=export-json]", "href")
+        .attribute("[data-testid=export-csv]", "href")
         .await
         .unwrap();
+    let href = href.replace("format=csv", "format=json");
     let reply = console.get(href.strip_prefix("/api/v1").unwrap()).await;
     assert_eq!(reply.status, 200, "{}", reply.text);
 

@@ -256,7 +256,7 @@ pub(crate) fn Audit() -> impl IntoView {
                     label="Filter the audit log by user, path, client, reason, ticket or ID"
                 />
                 {filter_controls(router, has_several_clusters)}
-                {export_links(filters)}
+                {export_link(filters)}
             </header>
             {dynamic(list)}
             {dynamic(outdated)}
@@ -374,28 +374,18 @@ fn kind_options(filter: &str) -> impl IntoView + use<> {
     options
 }
 
-fn export_links(filters: Memo<AuditRequest>) -> impl IntoView {
-    let link = move |format: AuditFormat, testid: &'static str, label: &'static str| {
-        let href = move || {
-            api::audit_export_link(&AuditRequest {
-                format: Some(format),
-                ..filters.get()
-            })
-        };
-        view! { <a class="button small" href=href download="" data-testid=testid>{label}</a> }
+fn export_link(filters: Memo<AuditRequest>) -> impl IntoView {
+    let href = move || {
+        api::audit_export_link(&AuditRequest {
+            format: Some(AuditFormat::Csv),
+            ..filters.get()
+        })
     };
 
     view! {
-        <div
-            class="exports"
-            role="group"
-            aria-label="Export"
-            title="Download all entries that match the filters"
-        >
-            {link(AuditFormat::Csv, "export-csv", "Export CSV")}
-            {link(AuditFormat::Json, "export-json", "Export JSON")}
-            {link(AuditFormat::Ndjson, "export-ndjson", "Export NDJSON")}
-        </div>
+        <a class="button" href=href download="" title="Download all entries that match the filters" data-testid="export-csv">
+            "Export CSV"
+        </a>
     }
 }
 
