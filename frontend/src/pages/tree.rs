@@ -230,8 +230,8 @@ pub(crate) fn Tree() -> impl IntoView {
             <section class="page explorer" aria-label="Tree" style:width=move || width.css()>
                 {head(tree, filtered)}
                 {dynamic(move || listing_note(directories, &listing.read()))}
-                {saved_paths(tree)}
                 {dynamic(list)}
+                {saved_paths(tree)}
                 {tree.selection.bar()}
                 {width.splitter()}
             </section>

@@ -1,4 +1,4 @@
-//! The bookmarks and recent paths above the tree.
+//! The bookmarks and recent paths. They are below the tree, so that a new entry does not move its rows.
 
 use leptos::prelude::*;
 use zooscope_protocol::{Timestamp, ZnodePath};
@@ -12,7 +12,6 @@ use crate::router::{Page, Router};
 use crate::state::{SavedPaths, Stream, browser_time_ms};
 use crate::text;
 
-/// The style sheet always leaves room for this many, so that a click in the tree does not move the tree.
 const RECENT_ROWS: usize = 2;
 
 /// Adds the selected znode to the recent paths, once it is known to exist.
@@ -65,28 +64,35 @@ pub(super) fn saved_paths(tree: TreeState) -> AnyView {
     };
     let visit = move |(path, at): (ZnodePath, Timestamp), _| path_row(tree, &path, Some(at));
 
-    let hint = |text: &'static str| view! { <li class="saved-hint">{text}</li> };
-
-    view! {
-        <nav class="saved-paths" aria-label="Bookmarks and recent paths">
+    let bookmark_list = move || {
+        view! {
             <h2>"Bookmarks"</h2>
-            <ul class="bookmarks" data-testid="bookmarks">
-                {keyed_rows(move || bookmarks.get(), bookmark)}
-                {when(move || bookmarks.read().is_empty(), move || hint("Star a znode to keep it here."))}
-            </ul>
+            <ul class="bookmarks" data-testid="bookmarks">{keyed_rows(move || bookmarks.get(), bookmark)}</ul>
+        }
+    };
+    let recent_list = move || {
+        view! {
             <h2>"Recent"</h2>
             <ul
-                class="recent-paths"
                 data-testid="recent-paths"
                 on:pointerenter=move |event: web_sys::PointerEvent| is_pointed_at.set(event.pointer_type() == "mouse")
                 on:pointerleave=move |_| _ = is_pointed_at.try_set(false)
             >
                 {keyed_rows(recent_keys, visit)}
-                {when(move || recent.read().is_empty(), move || hint("Znodes that you open appear here."))}
             </ul>
-        </nav>
-    }
-    .into_any()
+        }
+    };
+
+    let has_bookmarks = move || !bookmarks.read().is_empty();
+    let has_recent = move || !recent.read().is_empty();
+    let lists = move || {
+        view! {
+            <nav class="saved-paths" aria-label="Bookmarks and recent paths">
+                {when(has_bookmarks, bookmark_list)} {when(has_recent, recent_list)}
+            </nav>
+        }
+    };
+    when(move || has_bookmarks() || has_recent(), lists).into_any()
 }
 
 /// A bookmark, or with `visited_at` a recent path.
