@@ -1,8 +1,8 @@
 //! Sessions, waits, findings and recipes.
 
+use zooscope_protocol::FindingCode;
 use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::view::WaitEdge;
-use zooscope_protocol::{FindingCode, SourceKind};
 
 use crate::format::format_number;
 use crate::text::{lock_kind, many, queue_kind};
@@ -54,14 +54,6 @@ pub const MEMBERS_PRIORITY_HELP: &str =
 pub const UNIQUE_HELP: &str = "For example, names with a UUID.";
 pub const CONFIGURED_HINT: &str =
     "Edit the configuration file and restart the console to change it.";
-
-pub fn source_name(by: SourceKind) -> &'static str {
-    match by {
-        SourceKind::AdminServer => "Source: AdminServer",
-        SourceKind::FourLetterWords => "Source: four-letter commands",
-        SourceKind::Nothing => "Client addresses are unavailable",
-    }
-}
 
 pub fn blocked_count(count: u32) -> String {
     format!("{} blocked", format_number(u64::from(count)))

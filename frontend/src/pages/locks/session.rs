@@ -420,7 +420,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
         view! {
             <span class="source">
                 <span class="mono">{source.server.clone()}</span> " "
-                <span class="quiet">{text::source_name(source.by)}</span>
+                {has_no_data.then(|| view! { <span class="quiet">"Client addresses are unavailable"</span> })}
                 {(!source.problems.is_empty() || has_no_data).then(|| unknown_mark("details are missing"))}
             </span>
         }
