@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 
-use crate::components::{Unit, level_class, time_shapes};
-use crate::format::{Level, format_average};
+use crate::components::{Unit, level_class, time_shapes, when};
+use crate::format::{Level, UNKNOWN, format_average};
 use crate::memo::memo;
 use crate::text;
 use crate::timeline::{Steps, TimeRange, scale_top};
@@ -98,7 +98,8 @@ pub(crate) fn trend_chart(trend: Signal<Trend>) -> AnyView {
     .into_any()
 }
 
-/// A key figure. Its level colours the figure and the chart.
+/// A key figure. Its level colours the figure and the chart. It is left out while its figure is unknown.
+#[derive(Clone, Copy)]
 pub(crate) struct Tile {
     pub(crate) label: &'static str,
     pub(crate) figure: Signal<String>,
@@ -109,7 +110,7 @@ pub(crate) struct Tile {
 }
 
 pub(crate) fn tiles(tiles: Vec<Tile>) -> AnyView {
-    let tile = |tile: Tile| {
+    let content = |tile: Tile| {
         let level = tile.level;
 
         view! {
@@ -119,6 +120,12 @@ pub(crate) fn tiles(tiles: Vec<Tile>) -> AnyView {
                 {tile.trend.map(|trend| view! { <dd class="tile-trend">{trend_chart(trend)}</dd> })}
             </div>
         }
+    };
+    let tile = move |tile: Tile| {
+        when(
+            move || *tile.figure.read() != UNKNOWN,
+            move || content(tile),
+        )
     };
 
     view! { <dl class="panel tiles" data-testid="tiles">{tiles.into_iter().map(tile).collect_view()}</dl> }.into_any()

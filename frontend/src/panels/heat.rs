@@ -14,7 +14,7 @@ use crate::components::{
 use crate::format::{Level, UNKNOWN, format_average, format_rate, or_unknown};
 use crate::memo::memo;
 use crate::router::Router;
-use crate::state::{OpenProblems, Rewind, Toasts, shows_files};
+use crate::state::{OpenProblems, Rewind, Toasts};
 use crate::timeline::{
     CHART_WIDTH, HEAT_LEVELS, Shape, Steps, TimeRange, acquisition_rates, average_waiters,
     busiest_moment, frame, heat_shapes, mark_shapes,
@@ -200,25 +200,11 @@ pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Ti
             .or_else(of_trend)
     });
 
-    let trend = memo(move |_| {
-        let mut trend = recorded.get();
-        let is_live = rewind.moment().is_none() && !shows_files();
-        if is_live && rate.get().is_none() {
-            trend.steps.0.clear();
-        }
-        trend
-    });
-
-    let note = move || match rate.get() {
-        Some(_) => "per second".to_owned(),
-        None => "no current rate".to_owned(),
-    };
-
     Tile {
         label: "Acquisitions",
         figure: Signal::derive(move || format_rate(rate.get())),
-        note: Signal::derive(note),
+        note: Signal::stored("per second".to_owned()),
         level: Signal::stored(Level::Ok),
-        trend: Some(trend.into()),
+        trend: Some(recorded),
     }
 }

@@ -11,7 +11,7 @@ use crate::components::{
     CopyButton, DetailState, Icon, LinkSubject, absence_note, absence_state, blind_spots,
     config_line, configured_links, countdown, duration, dynamic, elapsed, error_state,
     evict_button, figure, icon, keyed_rows, latest, level_mark, loading_state, path_text, prose,
-    release_membership, section, show_more, text_of, unknown_mark, wrapping_code,
+    release_membership, section, show_more, text_of, unknown_mark, when, wrapping_code,
 };
 use crate::format::{
     Level, format_duration_seconds, format_number, identity_name, location_facts, or_unknown,
@@ -205,15 +205,24 @@ fn session_figures(session: Memo<Option<Session>>) -> impl IntoView {
             .map(|session| session.since)
     };
 
+    let has_timeout = move || {
+        let is_known =
+            |client: &ClientInfo| client.timeout_ms.is_some() || client.expires.is_some();
+        session
+            .read()
+            .as_ref()
+            .is_some_and(|session| is_known(&session.client_info))
+    };
+
     let blocked_total = |session: &Session| format_number(u64::from(session.blocked_total));
     let ephemerals = |session: &Session| format_number(u64::from(session.ephemerals));
 
     view! {
         <dl class="figures panel">
-            {figure("Timeout", Some(text::TIMEOUT_HINT), session_timeout(session))}
+            {when(has_timeout, move || figure("Timeout", Some(text::TIMEOUT_HINT), session_timeout(session)))}
             {figure("Total blocked", Some(text::TOTAL_BLOCKED_HINT), text_of(session, blocked_total))}
             {figure("Ephemerals", None, text_of(session, ephemerals))}
-            {figure("Oldest znode", None, elapsed(oldest))}
+            {when(move || oldest().is_some(), move || figure("Oldest znode", None, elapsed(oldest)))}
         </dl>
     }
 }

@@ -106,24 +106,6 @@ fn latency_tile() -> Tile {
         slowest.filter(|_| age_ms <= MAX_LATENCY_AGE_MS)
     });
 
-    // Only `mntr` counts the watches, and it does so also on an idle server.
-    let lacks_mntr = move || {
-        let ensemble = ensemble.read();
-        ensemble.whitelist.is_some()
-            && ensemble
-                .servers
-                .iter()
-                .all(|server| server.watches.is_none())
-    };
-    let note = memo(move |_| {
-        let note = match latency_us.get() {
-            Some(_) => "ms",
-            None if lacks_mntr() => "needs mntr",
-            None => "not reported",
-        };
-        note.to_owned()
-    });
-
     let history = use_history(memo(move |_| rewind.axis()), |range| {
         Some(LoadHistoryRequest {
             from: Some(range.from),
@@ -149,7 +131,7 @@ fn latency_tile() -> Tile {
                     .map(|micros| format_average(micros as f64 / 1e3)),
             )
         }),
-        note: note.into(),
+        note: Signal::stored("ms".to_owned()),
         level: Signal::stored(Level::Ok),
         trend: Some(trend.into()),
     }

@@ -6,7 +6,7 @@ use zooscope_protocol::view::LockDetail;
 use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of, when};
-use crate::format::{format_duration, format_number, or_unknown};
+use crate::format::{UNKNOWN, format_duration, format_number, or_unknown};
 use crate::memo::memo;
 use crate::panels::cells::{longest_wait, time_held};
 use crate::panels::problem::parts::{ProblemMemo, blocked_count, problem_age, problem_part};
@@ -31,7 +31,7 @@ pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> Any
     });
     let count = text_of(problem, |problem| problem.count.to_string());
 
-    let reaction = move || {
+    let reaction = memo(move |_| {
         let first_action = detail.last_value(|detail| {
             let mut steps = detail.steps.iter();
             Some(steps.find(|step| step.kind == StepKind::Action)?.at)
@@ -40,17 +40,25 @@ pub(super) fn figures(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> Any
             problem.read().as_ref().and_then(|problem| problem.since),
             first_action.flatten(),
         )
-    };
+    });
 
     view! {
         <dl class="figures panel" data-testid="problem-figures">
             {queue_state}
             {harm}
-            {figure("Time to detect", Some("Time from the start of the problem to its detection"), detection)}
-            {figure("Time to act", Some("Time from detection to the first action in this console that took effect"), dynamic(reaction))}
+            {known_figure("Time to detect", "Time from the start of the problem to its detection", detection)}
+            {known_figure("Time to act", "Time from detection to the first action in this console that took effect", reaction.into())}
             {figure("Incidents", None, count)}
         </dl>
     }
+    .into_any()
+}
+
+fn known_figure(name: &'static str, hint: &'static str, value: Signal<String>) -> AnyView {
+    when(
+        move || *value.read() != UNKNOWN,
+        move || figure(name, Some(hint), value),
+    )
     .into_any()
 }
 
