@@ -184,9 +184,23 @@ async fn open_places_with_finder(browser: &Browser) {
         .wait_for_exact_text(".rail [aria-current]", "History")
         .await;
 
-    // Without sign-in, there are no invitations.
     open_finder(browser).await;
-    browser.type_keys("invite").await;
+    for (word, place) in [
+        ("alert", "Settings"),
+        ("force", "Locks"),
+        ("depth", "Queues"),
+        ("watch", "Tree"),
+        ("requeue", "Queues"),
+    ] {
+        browser.fill("finder", word).await;
+        browser.wait_for_text("#found", &format!("{place}: ")).await;
+    }
+
+    // Without sign-in, there are no invitations.
+    browser.fill("finder", "invite").await;
+    browser
+        .wait_for_text("#found li:first-child", "Invite")
+        .await;
     browser.press_key(Key::Enter).await;
     let needs = "[data-testid=invite-needs]";
     browser.wait_for_text(needs, "--listen").await;

@@ -29,6 +29,22 @@ const MAX_PROBLEMS: usize = 6;
 /// Shorter words would list commands in almost every search.
 const MIN_WORD_LENGTH: usize = 2;
 
+/// A subject that users search for, and that is not in the name of its page.
+struct Topic {
+    words: &'static str,
+    label: &'static str,
+    page: Page,
+}
+
+#[rustfmt::skip]
+static TOPICS: [Topic; 5] = [
+    Topic { words: "watches events", label: "Tree: see watch events", page: Page::Tree(None) },
+    Topic { words: "requeue", label: "Queues: requeue an item", page: Page::Queues },
+    Topic { words: "depth", label: "Queues: see their depth", page: Page::Queues },
+    Topic { words: "force-release", label: "Locks: release a lock by force", page: Page::Locks },
+    Topic { words: "alerts", label: "Settings: see where alerts go", page: Page::Settings },
+];
+
 #[derive(Clone, PartialEq)]
 pub(super) enum Command {
     Open(Page),
@@ -179,6 +195,7 @@ impl Commands {
         offers.extend(self.tree_offers(query));
         offers.extend(self.release_offers(query));
         offers.extend(self.problem_offers(query));
+        offers.extend(topic_offers(audience, query));
         offers
     }
 
@@ -344,6 +361,21 @@ fn problem_offer(problem: &ProblemRow, query: &str) -> Option<Offer> {
     );
     matches(&problem.title, query)
         .then(|| Offer::new(label, Command::Open(Page::Problem(problem.key.to_string()))))
+}
+
+fn topic_offers(audience: Audience, query: &str) -> Vec<Offer> {
+    let is_available = |page: &Page| {
+        audience
+            .pages(page.place())
+            .iter()
+            .any(|tab| tab.page == *page)
+    };
+
+    TOPICS
+        .iter()
+        .filter(|topic| matches(topic.words, query) && is_available(&topic.page))
+        .map(|topic| Offer::new(topic.label, Command::Open(topic.page.clone())))
+        .collect()
 }
 
 fn rewind_offer(query: &str) -> Option<Offer> {
