@@ -558,6 +558,9 @@ async fn poison_item_is_fixed_from_its_row() {
 
     let open_row = format!("{ROW}[data-code=poison_loop][data-state=open]");
     open_screen(&browser, &fixture.console, "problems").await;
+    browser
+        .wait_for_text("[data-testid=problems-headline]", " problem")
+        .await;
     browser.click_selector(&format!("{open_row} {fix}")).await;
     assert!(plan_text(&browser).await.contains("mail-dead-letter"));
     browser

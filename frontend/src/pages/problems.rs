@@ -9,8 +9,10 @@ use zooscope_protocol::view::ProblemFilter;
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,
-    keyed_rows, latest, loading_state_of, mute_pill, option_control, skeleton, text_of, when,
+    keyed_rows, latest, level_class, loading_state_of, mute_pill, option_control, problem_level,
+    skeleton, text_of, when,
 };
+use crate::format::Level;
 use crate::memo::memo;
 use crate::pages::problems::problem::problem_page;
 use crate::panels::files::start::start_verdicts;
@@ -58,13 +60,17 @@ fn list_page() -> AnyView {
     let filter = memo(move |_| url_filter(router, limit.get()));
     let list = use_view(move || views::Problems(filter.get()));
 
-    let open_count = move || {
-        let count = list.read_current(|list: &ProblemList| list.open)?;
-        if !has_evidence.get() {
-            return None;
+    let answer = memo(move |_| {
+        let is_filtered = !filter.read().query.is_empty() || filter.read().code.is_some();
+        let answer = list.read_current(|list: &ProblemList| open_count(list, is_filtered))?;
+        answer.filter(|_| has_evidence.get())
+    });
+    let headline = move || match answer.get() {
+        Some((count, level)) => {
+            let (subject, rest) = text::problems_headline(count);
+            view! { <span class=level_class(level)>{subject}</span> {rest} }.into_any()
         }
-
-        Some(format!("{count} open"))
+        None => "Problems".into_any(),
     };
 
     let code_filter = move || {
@@ -83,15 +89,38 @@ fn list_page() -> AnyView {
     view! {
         <section class="page scrolls" aria-label="Problems" data-testid="problems-page">
             <header class="page-head">
-                <h1>"Problems" <span class="count num">{dynamic(open_count)}</span></h1>
+                <h1 class="headline" data-testid="problems-headline">{dynamic(headline)}</h1>
                 <span class="spacer"></span>
-                <FilterField hint="type, path or client" label="Filter problems by type, path or client"/>
+                <FilterField hint="Filter by type, path or client" label="Filter problems by type, path or client"/>
                 {option_control("State", "state", &STATES)}
             </header>
             <div class="body problem-panels">{dynamic(code_filter)} {problem_list(list, filter, limit)}</div>
         </section>
     }
     .into_any()
+}
+
+/// With the level of the worst. `None` if no row is open.
+fn open_count(list: &ProblemList, is_filtered: bool) -> Option<(text::OpenCount, Level)> {
+    let open = list
+        .items
+        .iter()
+        .filter(|row| row.state == ProblemState::Open);
+    let levels: Vec<Level> = open.map(problem_level).collect();
+    let critical = levels.iter().filter(|level| **level == Level::Critical);
+
+    // The open ones come first.
+    let is_cut = levels.len() == list.items.len() && levels.len() < list.total as usize;
+    let count = text::OpenCount {
+        all: if is_filtered {
+            levels.len()
+        } else {
+            list.open as usize
+        },
+        critical: (!is_cut).then(|| critical.count()),
+        is_lower_bound: is_cut && is_filtered,
+    };
+    Some((count, levels.into_iter().max()?))
 }
 
 /// Reactive.
