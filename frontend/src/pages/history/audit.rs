@@ -246,13 +246,24 @@ pub(crate) fn Audit() -> impl IntoView {
         )
     };
 
+    let headline = move || {
+        let entries = text::many(count.get() as u64, "entry", "entries");
+        let bound = if log.read().next.is_some() {
+            "More than "
+        } else {
+            ""
+        };
+        (content.get() == Content::Rows).then(|| format!("{bound}{entries}"))
+    };
+
     let page = view! {
         <section class="page" aria-label="Audit log" data-testid="audit-page">
-            <header class="page-head audit-head">
+            <header class="page-head">
                 <h1 class="page-title">"Audit log"</h1>
+                <p class="headline">{dynamic(headline)}</p>
                 <span class="spacer"></span>
                 <FilterField
-                    hint="user, path, client, reason"
+                    hint="Filter by user, path or reason"
                     label="Filter the audit log by user, path, client, reason, ticket or ID"
                 />
                 {filter_controls(router, has_several_clusters)}

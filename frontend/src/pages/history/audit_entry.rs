@@ -52,7 +52,7 @@ pub(crate) fn audit_entry_page(id: String) -> AnyView {
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="entry-page" data-id=id.clone()>
             {detail_head(title, (), id_with_copy)}
-            <div class="body entry-body">{dynamic(body)}</div>
+            <div class="body entry-body panels">{dynamic(body)}</div>
         </section>
     }
     .into_any()

@@ -97,7 +97,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
     view! {
         <section class="page scrolls" aria-label=id.clone() data-testid="session-page" data-session=id.clone()>
             {detail_head(title, dynamic(waits_link), dynamic(facts))}
-            <div class="body session-body">
+            <div class="body session-body panels">
                 {dynamic(body)}
                 {last_section}
             </div>

@@ -143,7 +143,7 @@ pub(crate) fn Sessions() -> impl IntoView {
         lines: Lines::ByWidth,
         title: "Sessions",
         row_testid: "session-row",
-        filter_hint: "ID, address, name or path",
+        filter_hint: "Filter by name, ID or path",
         filter_label: "Filter sessions by ID, address, name or lock path",
         columns: COLUMNS,
         keys: |list: &SessionList| {
@@ -180,7 +180,7 @@ pub(crate) fn Sessions() -> impl IntoView {
 
     let head = ListHead {
         tools: Some(
-            view! { <p class="page-answer">{dynamic(total)}</p> <span class="spacer"></span> }
+            view! { <p class="headline">{dynamic(total)}</p> <span class="spacer"></span> }
                 .into_any(),
         ),
         notes: Some(notes.into_any()),
