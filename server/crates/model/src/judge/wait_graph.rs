@@ -139,13 +139,18 @@ impl Waits {
     }
 
     /// The number of waiters whose client also waits for another lock, and is counted there.
-    pub(crate) fn repeated_waiters(&self) -> u32 {
-        let sessions = self.input.sessions.iter();
-        saturating_u32(
-            sessions
-                .map(|session| session.waits.len() - session.waiting_threads())
-                .sum::<usize>(),
-        )
+    pub(crate) fn repeated_waiters(&self, is_counted: impl Fn(&ZnodePath) -> bool) -> u32 {
+        let locks = self.input.locks.iter();
+        let counted: Vec<bool> = locks.map(|lock| is_counted(&lock.path)).collect();
+
+        let repeats = self.input.sessions.iter().map(|session| {
+            let by_lock = session
+                .waits
+                .chunk_by(|(lock, _), (other, _)| lock == other);
+            let threads = by_lock.filter(|waits| counted[waits[0].0]).map(<[_]>::len);
+            threads.clone().sum::<usize>() - threads.max().unwrap_or(0)
+        });
+        saturating_u32(repeats.sum())
     }
 
     fn direct_waiters(&self, session: SessionId) -> u32 {

@@ -74,14 +74,14 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let is_filtered = !filter.text.is_empty();
 
     let in_use = || revision.catalog.locks.iter();
-    let mut contended: Vec<(&ZnodePath, u32)> = in_use()
+    let contended: Vec<(&ZnodePath, u32)> = in_use()
         .map(|(path, lock)| (path, revision.blocked_count(path, lock)))
-        .filter(|(_, blocked)| *blocked > 0)
+        .filter(|(path, blocked)| *blocked > 0 && filter.has_lock(path))
         .collect();
-    let all_waiters =
-        sum_of_waiters(&contended).saturating_sub(revision.waits().repeated_waiters());
-    contended.retain(|(path, _)| filter.has_lock(path));
-    let waiter_count = sum_of_waiters(&contended).min(all_waiters);
+    let repeated = revision
+        .waits()
+        .repeated_waiters(|path| filter.has_lock(path));
+    let waiter_count = sum_of_waiters(&contended).saturating_sub(repeated);
 
     let is_lock = |path: &ZnodePath| revision.lock(path).is_some() && !revision.is_group(path);
     let troubled = revision.causes().paths();
