@@ -304,9 +304,13 @@ impl<'a> Listing<'a> {
             }
             ChildSort::Line => {
                 let rank = Some(key).filter(|key| !key.is_empty());
-                Box::new(self.names().skip_while(move |name| {
+                let names: Vec<&str> = self.names().collect();
+
+                // A rank costs far more than a name.
+                let listed = names.partition_point(|name| {
                     line_key(self.rank(name).as_deref(), name) <= line_key(rank, last)
-                }))
+                });
+                Box::new(names.into_iter().skip(listed))
             }
             _ => {
                 let key = key.parse().unwrap_or_else(|_| self.key(last));
