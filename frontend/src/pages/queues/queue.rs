@@ -81,7 +81,7 @@ pub(crate) fn queue_page(path: String) -> AnyView {
                 || absence_state(Icon::QUEUE, "No queue at this path", text::NO_QUEUE_BODY);
             untrack(|| unless_left_out(context.path.get_value(), absence))
         }
-        DetailState::Found => untrack(|| head::headline(picture)),
+        DetailState::Found => untrack(|| head::headline(picture, own_problem)),
     };
     let has_panels = move || picture.has_past.get() && detail.get() != DetailState::Loading;
 
@@ -255,8 +255,8 @@ impl Panels {
     }
 }
 
-/// Whether the headline already says what the finding says.
-fn is_in_headline(finding: &Finding) -> bool {
+/// Whether the headline can say what the finding says. It has room for one.
+fn suits_headline(finding: &Finding) -> bool {
     let is_state = matches!(
         finding.code(),
         FindingCode::TakenLong
@@ -277,6 +277,14 @@ fn is_warning(finding: &Finding) -> bool {
 fn findings(sampled: SampledQueue, is_wanted: fn(&Finding) -> bool) -> AnyView {
     let findings = sampled.select(move |detail| {
         let all = detail.queue.iter().flat_map(|queue| &queue.findings);
+        let states = all.clone().filter(|finding| suits_headline(finding));
+        let mut codes = states.map(Finding::code);
+        let only_state = codes
+            .next()
+            .filter(|first| codes.all(|code| code == *first));
+        let is_in_headline =
+            |finding: &Finding| suits_headline(finding) && Some(finding.code()) == only_state;
+
         let without_note = |finding: &Finding| Finding {
             note: None,
             ..finding.clone()

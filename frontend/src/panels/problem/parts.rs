@@ -279,11 +279,17 @@ fn dismiss_button(lock: ZnodePath) -> AnyView {
 }
 
 /// The fix for the problem of a queue, for the page of that queue.
-pub(crate) fn queue_fix(queue: ZnodePath) -> AnyView {
+pub(crate) fn queue_fix(queue: ZnodePath, own_problem: ProblemMemo) -> AnyView {
     let problems = expect_context::<OpenProblems>();
     let is_fix =
         move |problem: &ProblemRow| problem.fix.as_ref().is_some_and(|fix| fix.path == queue);
-    fix_actions(memo(move |_| problems.find(&is_fix)))
+    let problem = move || {
+        own_problem
+            .get()
+            .filter(&is_fix)
+            .or_else(|| problems.find(&is_fix))
+    };
+    fix_actions(memo(move |_| problem()))
 }
 
 pub(super) fn report_button(problem: ProblemMemo) -> AnyView {

@@ -74,7 +74,7 @@ pub(super) fn breadcrumb(picture: QueuePicture, own_problem: ProblemMemo) -> Any
     .into_any()
 }
 
-pub(super) fn headline(picture: QueuePicture) -> AnyView {
+pub(super) fn headline(picture: QueuePicture, own_problem: ProblemMemo) -> AnyView {
     let cluster = expect_context::<ClusterState>();
     let QueuePicture {
         sampled,
@@ -112,7 +112,7 @@ pub(super) fn headline(picture: QueuePicture) -> AnyView {
                     {consumer_facts(stuck_claim)}
                 </p>
             </div>
-            <div class="lock-action" class:urgent=is_urgent>{queue_fix(sampled.path.get_value())}</div>
+            <div class="lock-action" class:urgent=is_urgent>{queue_fix(sampled.path.get_value(), own_problem)}</div>
         </div>
     }
     .into_any()
