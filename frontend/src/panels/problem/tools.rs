@@ -7,7 +7,7 @@ use crate::panels::problem::mute::mute_control;
 use crate::panels::problem::parts::{
     ProblemMemo, is_newest, normal_button, permalink_page, report_button,
 };
-use crate::router::{Router, ZOOM};
+use crate::router::{Route, Router, ZOOM};
 use crate::state::Toasts;
 
 /// Empty without a problem.
@@ -29,7 +29,13 @@ pub(crate) fn problem_tools(problem: ProblemMemo) -> AnyView {
 /// `None` until the problem is an incident. Reactive.
 pub(crate) fn permalink(router: Router, problem: ProblemMemo) -> Option<String> {
     let page = permalink_page(problem.read().as_ref()?)?;
-    Some(router.link(page).with(ZOOM, &router.query(ZOOM)).href())
+
+    // The period of a lock's or queue's page has nothing to do with the incident.
+    let route = match router.route()?.page.problem_key() {
+        Some(_) => router.link(page).with(ZOOM, &router.query(ZOOM)),
+        None => Route::new(&router.cluster(), page),
+    };
+    Some(route.href())
 }
 
 fn link_button(problem: ProblemMemo) -> AnyView {
