@@ -299,7 +299,6 @@ fn shows_oversize(router: Router, cluster: ClusterState) -> bool {
             Page::Ensemble
                 | Page::Problems
                 | Page::History
-                | Page::Events
                 | Page::Settings
                 | Page::Approvals
                 | Page::Audit(_)
@@ -341,7 +340,6 @@ fn page_view(page: &Page) -> AnyView {
         Page::Compare => pages::tree::compare::Compare().into_any(),
         Page::Search => pages::tree::search::Search().into_any(),
         Page::History => untrack(pages::history::history_page),
-        Page::Events => crate::panels::events::Events().into_any(),
         Page::Approvals => pages::approvals::Approvals().into_any(),
         Page::Audit(_) => pages::history::audit::Audit().into_any(),
     }

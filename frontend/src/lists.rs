@@ -1,7 +1,6 @@
 //! Filtering, ordering and scrolling of lists, independent of the browser.
 
 mod contention_rows;
-mod event_filter;
 mod highlight;
 mod history_entries;
 mod lock_lines;
@@ -13,7 +12,6 @@ mod tree_rows;
 mod viewport;
 
 pub use self::contention_rows::*;
-pub use self::event_filter::*;
 pub use self::highlight::*;
 pub use self::history_entries::*;
 pub use self::lock_lines::*;

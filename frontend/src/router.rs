@@ -18,6 +18,8 @@ pub(crate) use self::navigation::*;
 pub const SIGN_IN_PATH: &str = "/login";
 /// The query parameter with the moment in the past that the page shows.
 pub const MOMENT: &str = "at";
+/// The parameter with the filter of the watch events.
+pub const EVENT_FILTER: &str = "events";
 /// The query parameter with the length of the time axis.
 pub const SPAN: &str = "span";
 /// The query parameter with the part of the time axis that the charts of a page are zoomed to.
@@ -59,7 +61,6 @@ pub enum Page {
     Compare,
     Search,
     History,
-    Events,
     Approvals,
     Audit(Option<String>),
 }
@@ -160,7 +161,7 @@ pub struct ListPage {
 
 /// In the order of the sidebar and of the tabs.
 #[rustfmt::skip]
-pub static PAGES: [ListPage; 16] = [
+pub static PAGES: [ListPage; 15] = [
     ListPage { page: Page::Overview, name: "Overview", key: "o" },
     ListPage { page: Page::Problems, name: "Problems", key: "i" },
     ListPage { page: Page::Locks, name: "Locks", key: "l" },
@@ -173,7 +174,6 @@ pub static PAGES: [ListPage; 16] = [
     ListPage { page: Page::Applications, name: "Applications", key: "m" },
     ListPage { page: Page::Ensemble, name: "Ensemble", key: "z" },
     ListPage { page: Page::History, name: "What happened", key: "h" },
-    ListPage { page: Page::Events, name: "Znode events", key: "e" },
     ListPage { page: Page::Audit(None), name: "Audit log", key: "a" },
     ListPage { page: Page::Approvals, name: "Approvals", key: "p" },
     ListPage { page: Page::Settings, name: "Settings", key: "," },
@@ -190,7 +190,7 @@ impl Page {
             Self::Tree(_) | Self::Search | Self::Compare => Place::Tree,
             Self::Applications | Self::Application(_) => Place::Applications,
             Self::Ensemble => Place::Ensemble,
-            Self::History | Self::Events | Self::Audit(_) => Place::History,
+            Self::History | Self::Audit(_) => Place::History,
             Self::Approvals => Place::Approvals,
             Self::Settings => Place::Settings,
         }
@@ -238,7 +238,6 @@ impl Page {
             Self::Compare => "compare",
             Self::Search => "search",
             Self::History => "history",
-            Self::Events => "events",
             Self::Approvals => "approvals",
             Self::Audit(_) => "audit",
         }
@@ -310,7 +309,6 @@ impl Page {
             | Self::Tree(_)
             | Self::Compare
             | Self::Search
-            | Self::Events
             | Self::Approvals
             | Self::Audit(_) => false,
         }
@@ -339,14 +337,10 @@ impl Route {
         Self::new(cluster, Page::Settings).with(PANEL, panel)
     }
 
-    /// The lock or znode of an event, with the change of its data opened.
+    /// The znode of an event, with the change of its data opened.
     pub fn of_event(cluster: &str, event: &Event) -> Option<Self> {
         let path = event.path.as_ref()?.to_string();
-        let page = match event.kind {
-            EventKind::Lock => Page::Lock(path),
-            _ => Page::Tree(Some(path)),
-        };
-        let route = Self::new(cluster, page);
+        let route = Self::new(cluster, Page::Tree(Some(path)));
 
         match (event.kind, event.previous_zxid) {
             (EventKind::DataChanged, Some(zxid)) => Some(route.with("change", &zxid.to_string())),
@@ -467,7 +461,15 @@ impl Route {
     pub fn list(self) -> Self {
         let page = self.page.clone().list_page();
         let object_keys = [
-            "item", "has", "session", "change", "tab", "as", ZOOM, LOCK_SPAN,
+            "item",
+            "has",
+            "session",
+            "change",
+            "tab",
+            "as",
+            EVENT_FILTER,
+            ZOOM,
+            LOCK_SPAN,
         ];
         object_keys
             .into_iter()
@@ -607,7 +609,6 @@ mod tests {
             Page::Compare,
             Page::Search,
             Page::History,
-            Page::Events,
             Page::Approvals,
         ];
 
@@ -659,14 +660,11 @@ mod tests {
 
         let mut audience = LIVE_CONSOLE;
         assert_eq!(
-            tab_names(audience, Page::Events),
-            ["What happened", "Znode events", "Audit log"]
+            tab_names(audience, Page::History),
+            ["What happened", "Audit log"]
         );
         audience.capabilities.audit_log = false;
-        assert_eq!(
-            tab_names(audience, Page::Events),
-            ["What happened", "Znode events"]
-        );
+        assert!(tab_names(audience, Page::History).is_empty());
     }
 
     #[test]
@@ -711,13 +709,8 @@ mod tests {
             let path = ZnodePath::parse("/config").ok();
             let previous_zxid = Some(Zxid(7));
             let event = Event {
-                seq: 1,
-                at: Timestamp(0),
-                kind,
-                path,
-                zxid: None,
                 previous_zxid,
-                note: None,
+                ..Event::new(1, Timestamp(0), kind, path)
             };
             Route::of_event("eu", &event).unwrap()
         };

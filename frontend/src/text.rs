@@ -19,7 +19,7 @@ mod waits;
 
 use zooscope_protocol::action::{CreateMode, Step};
 use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
+use zooscope_protocol::{ClusterInfo, Confidence, LockKind, LockMode, QueueKind, notice};
 
 use crate::format::{format_duration, format_number};
 
@@ -295,11 +295,25 @@ pub fn search_all_data(truncated: u64) -> String {
     }
 }
 
-pub fn unknown_terms(terms: &[String]) -> String {
-    format!(
-        "Not understood: {}. Use path:/… and type: with created, deleted, changed, status or action.",
-        terms.join(" ")
-    )
+pub const NO_EVENTS_BODY: &str =
+    "The console has no recent event here. New ones appear as they happen.";
+pub const OLDER_EVENTS_DROPPED: &str = "Older events are no longer kept.";
+
+/// The largest blind spot of the watch events.
+pub fn missing_events(info: &ClusterInfo) -> Option<&'static str> {
+    if !info.capabilities.events {
+        Some("These are the last changes in the files.")
+    } else if info.fallback.is_some() {
+        Some(notice::EVENTS_WITHOUT_WATCH)
+    } else if info.has_left_out_subtrees {
+        Some("Changes in subtrees that are left out are not listed.")
+    } else if info.has_private_znodes {
+        Some(
+            "ZooKeeper sends no events about znodes that the console may not read, so some changes may be late or missing.",
+        )
+    } else {
+        None
+    }
 }
 
 /// The count, followed by the singular or the plural.

@@ -29,7 +29,9 @@ use crate::quota::SharedQuota;
 use crate::recipes::Recipes;
 use crate::uploads::Uploads;
 
-pub use visible::{MirrorStatus, VisibleCluster, left_out_refusal, missing_znode, read_refusal};
+pub use visible::{
+    EventCursor, MirrorStatus, VisibleCluster, left_out_refusal, missing_znode, read_refusal,
+};
 
 /// The state that all requests share.
 pub type App = Arc<AppState>;

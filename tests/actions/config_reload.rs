@@ -12,6 +12,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::api::UserBody;
 use zooscope_protocol::codec::Codec;
 use zooscope_protocol::job::JobState;
+use zooscope_protocol::view::EventFilter;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {
@@ -168,10 +169,11 @@ async fn new_deny_rule_applies_to_open_streams() {
     let mut stream = vic.stream(Codec::Json).await;
     let path = |text: &str| ZnodePath::parse(text).unwrap();
     let journal = stream
-        .subscribe(View::Journal {
+        .subscribe(View::Journal(EventFilter {
             path: None,
+            query: String::new(),
             limit: 1_000,
-        })
+        }))
         .await;
 
     let rows = View::Children(ChildRange::first(path("/secretive"), 100));

@@ -93,7 +93,7 @@ async fn every_screen_fits_and_is_accessible() {
             "node",
             "per_minute",
         ),
-        ("events", "events", "created"),
+        ("tree?path=/", "events", "created"),
         ("waits", "waits", "All waits"),
         (
             &format!("waits?session={session}"),

@@ -65,7 +65,7 @@ async fn private_znodes_are_locked_without_invented_values() {
 
     check_appearance(&browser, "private-znode").await;
 
-    open_screen(&browser, console, "tree?path=/app").await;
+    open_screen(&browser, console, "tree?path=/app&tab=children").await;
     let row = browser
         .wait_for_text(&row_selector("child", "/app/secret"), "no read access")
         .await;
@@ -142,6 +142,11 @@ async fn fallback_is_shown_with_the_age_of_its_scan() {
         .await;
 
     check_appearance(&browser, "fallback-dialog").await;
+
+    open_screen(&browser, console, "tree?path=/").await;
+    browser
+        .wait_for_text("[data-testid=events-missing]", "Without a recursive watch")
+        .await;
     browser.close().await;
 
     assert!(

@@ -12,7 +12,8 @@ use zooscope_protocol::view::Deadlock;
 use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
 
 /// Text that is cut off, with or without an ellipsis. Two kinds of text have no limit and open with a click: the data of a znode,
-/// which needs room for 24 characters, and generated names such as those with a UUID, which keep their end.
+/// which needs room for 24 characters, and generated names such as those with a UUID, which keep their end. So do the
+/// path and the meaning of an event.
 const FIND_CLIPPED: &str = "
     const isClipped = element => element.checkVisibility({opacityProperty: true}) && element.clientWidth > 1
         && element.scrollWidth > element.clientWidth + 1
@@ -24,6 +25,7 @@ const FIND_CLIPPED: &str = "
     };
     return [...document.querySelectorAll('.app *')]
         .filter(element => element instanceof HTMLElement && !element.matches('input, select, textarea'))
+        .filter(element => !element.closest('[data-testid=event-row] :is(.c-path, .c-note)'))
         .filter(element => element.textContent.trim() && isClipped(element) && !isData(element) && !isGenerated(element))
         .map(element => `${element.parentElement.className} > ${element.className}: `
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
@@ -53,10 +55,16 @@ const SCREENS: [(&str, &str); 25] = [
     ("sessions", "[data-testid=session-row]"),
     ("applications", "[data-testid=application-row] .known"),
     ("application?key=Kafka/kafka", ".application-members a"),
-    ("tree?path=/app/locks", "[data-testid=child-row]"),
-    ("tree?path=/app/locks/billing", "[data-testid=child-row]"),
+    (
+        "tree?path=/app/locks&tab=children",
+        "[data-testid=child-row]",
+    ),
+    (
+        "tree?path=/app/locks/billing&tab=children",
+        "[data-testid=child-row]",
+    ),
     ("search?q=billing", ".t-search .path"),
-    ("events", "[data-testid=event-row]"),
+    ("tree?path=/app", "[data-testid=event-row]"),
     ("ensemble", "[data-testid=server]"),
     ("settings", ".catalogue"),
     ("audit", ".exports"),
@@ -185,9 +193,9 @@ async fn hints_commands_and_completion_guide_the_user() {
         .find("[data-testid=tree-row][data-path='/app/config']")
         .await;
 
-    run_command(&browser, "znode events", "Znode events\nHistory").await;
-    browser.find("[data-testid=event-row]").await;
-    browser.fill("filter", "type:created path:/jobs/we").await;
+    browser.open(&console.url("/c/demo/search")).await;
+    wait_until_live(&browser).await;
+    browser.fill("filter", "entry path:/jobs/we").await;
     browser
         .wait_for_exact_text("#filter-paths", "webhooks")
         .await;
@@ -197,7 +205,7 @@ async fn hints_commands_and_completion_guide_the_user() {
     browser
         .wait_for_script(
             "return new URLSearchParams(location.search).get('q')",
-            "type:created path:/jobs/webhooks".into(),
+            "entry path:/jobs/webhooks".into(),
         )
         .await;
 

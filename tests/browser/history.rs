@@ -127,10 +127,6 @@ async fn past_is_viewed_by_keyboard() {
     assert_eq!(browser.count("[data-testid=time-bar]").await, 0);
 
     type_a_time(&browser, moment).await;
-    open_screen(&browser, &fixture.console, "events?q=type:lock").await;
-    browser
-        .wait_for_text("[data-testid=event-row]", "bob acquired the lock")
-        .await;
     browser.close().await;
 }
 

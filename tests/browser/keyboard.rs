@@ -138,7 +138,6 @@ async fn open_screens_by_key(browser: &Browser) {
         ('t', "tree", "Tree"),
         ('z', "ensemble", "Ensemble"),
         ('h', "history", "What happened"),
-        ('e', "events", "Znode events"),
         ('l', "locks", "Locks"),
         ('o', "overview", "Overview"),
     ] {

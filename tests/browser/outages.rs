@@ -25,7 +25,7 @@ const CLAIMS: [(&str, &str); 13] = [
     ("problems?q=/x", "No results"),
     ("tree?path=/x", "Znode not found"),
     ("search?q=nowhere", "No results"),
-    ("events?q=path:/x", "No results"),
+    ("tree?path=/&events=nowhere", "No results"),
 ];
 
 /// Navigates without loading the frontend again, which is impossible while the console is down.

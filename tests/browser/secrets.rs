@@ -158,7 +158,7 @@ async fn browser_keeps_no_secrets() {
         .wait_until_gone("[data-testid=sign-ins-dialog]")
         .await;
 
-    for screen in ["audit", "history", "events", "approvals", "overview"] {
+    for screen in ["audit", "history", "tree", "approvals", "overview"] {
         browser
             .open(&fixture.console.url(&format!("/c/test/{screen}")))
             .await;

@@ -432,7 +432,7 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
     }
 
     fixture.console.wait_for_znode("/values/mail/x").await;
-    open_screen(&browser, &fixture.console, "tree?path=/values").await;
+    open_screen(&browser, &fixture.console, "tree?path=/values&tab=children").await;
     wait_for_rows(
         &browser,
         "child",

@@ -98,7 +98,7 @@ async fn odd_names_are_listed_deleted_and_restored() {
     }
     fixture.console.wait_for_znode("/odd/end ").await;
 
-    open_screen(&browser, &fixture.console, "tree?path=/odd").await;
+    open_screen(&browser, &fixture.console, "tree?path=/odd&tab=children").await;
     browser
         .wait_for_text(&row_selector("child", "/odd/  "), "␣␣")
         .await;
@@ -145,6 +145,7 @@ async fn null_data_is_shown_as_null() {
     let browser = Browser::start().await;
     zookeeper::put(&fixture.client().await, PATH, b"").await;
     open_screen(&browser, &fixture.console, &format!("tree?path={PATH}")).await;
+    browser.click("tab-data").await;
     browser.wait_for_editor_text("editor-text", "").await;
     assert!(!browser.text("main").await.contains("is null"));
 

@@ -162,7 +162,8 @@ async fn hostile_text_is_harmless_in_the_tree() {
     let names = create_untrusted_znodes(&client).await;
 
     browser.record_csp_violations().await;
-    open_as(&browser, &fixture.console, "bob", "tree?path=/hostile/tree").await;
+    let screen = "tree?path=/hostile/tree&tab=children";
+    open_as(&browser, &fixture.console, "bob", screen).await;
     expand(&browser, "/hostile").await;
     expand(&browser, "/hostile/tree").await;
     browser
@@ -175,7 +176,7 @@ async fn hostile_text_is_harmless_in_the_tree() {
         let path = format!("/hostile/data/n{index:03}");
         navigate(
             &browser,
-            &format!("/c/test/tree?path={}", encode_query(&path)),
+            &format!("/c/test/tree?path={}&tab=data", encode_query(&path)),
         )
         .await;
 
@@ -220,13 +221,18 @@ async fn hostile_text_is_harmless_on_all_other_screens() {
         assert_harmless(&browser, &format!("the lock {name:?}")).await;
     }
 
-    let screens = "locks overview events sessions waits problems queues settings approvals audit";
+    let screens = "locks overview sessions waits problems queues settings approvals audit";
     for screen in screens.split(' ') {
         open_screen(&browser, &fixture.console, screen).await;
         browser.wait_until_gone("main .bone").await;
         let min_rows = if screen == "locks" { names.len() } else { 0 };
         scroll_through(&browser, screen, min_rows).await;
     }
+
+    // The events have the strings as paths, as data and as names of clients.
+    open_screen(&browser, &fixture.console, "tree?path=/hostile").await;
+    browser.find_id("event-row").await;
+    scroll_through(&browser, "the events", 0).await;
 
     check_dialogs(&browser, &fixture, &names).await;
     browser.close().await;

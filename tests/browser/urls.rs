@@ -63,13 +63,10 @@ async fn url_restores_its_screen() {
         ),
         // The table of children loads last.
         (
-            &format!("tree?path={path}"),
+            &format!("tree?path={path}&tab=children"),
             r#"/addresses/ü&=?# true","/addresses/ü&=?#/"#,
         ),
-        (
-            "events?q=path%3A/addresses/queue/%2A%2A%20type%3Acreated",
-            "created",
-        ),
+        ("tree?path=/addresses/queue&events=created", "queue/entry-"),
         (&format!("waits?session={session}"), "session-page"),
         (&format!("sessions?q={session}"), session.as_str()),
         (&format!("session?id={session}&q={session}"), "session-page"),

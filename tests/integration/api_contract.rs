@@ -189,10 +189,10 @@ async fn assert_history_bodies(console: &Console) {
     let get = async |path: &str| console.get_json::<Value>(path).await;
 
     let events = get("/clusters/test/events").await;
-    assert_has(&events, "events dropped newest");
+    assert_has(&events, "events dropped newest started_at");
     assert_has(
         &events["events"][0],
-        "seq at kind path zxid previous_zxid note",
+        "seq at kind path zxid previous_zxid note meaning",
     );
 
     let timeline: Value = console

@@ -64,14 +64,20 @@ async fn wait_for_status(
     .await
 }
 
-async fn journal_gaps(console: &Console) -> Vec<String> {
-    let page: JournalPage = console.get_json("/clusters/test/events?limit=10000").await;
-    let gaps = page
-        .events
-        .into_iter()
-        .filter(|event| event.kind == EventKind::Gap);
-    gaps.filter_map(|event| Some(event.note?.to_string()))
-        .collect()
+async fn wait_for_gap(console: &Console, text: &str) {
+    eventually(text, TIMEOUT, async || {
+        let page: JournalPage = console.get_json("/clusters/test/events?limit=10000").await;
+        let notes: Vec<String> = page
+            .events
+            .into_iter()
+            .filter(|event| event.kind == EventKind::Gap)
+            .filter_map(|event| Some(event.note?.to_string()))
+            .collect();
+
+        let is_listed = notes.iter().any(|note| note.contains(text));
+        is_listed.then_some(()).ok_or(notes)
+    })
+    .await;
 }
 
 #[tokio::test]
@@ -84,11 +90,7 @@ async fn killed_server_is_mirrored_again() {
         kill_under_load(&mut fixture).await;
     }
 
-    let gaps = journal_gaps(&fixture.console).await;
-    assert!(
-        gaps.iter().any(|note| note.contains("disconnected for")),
-        "{gaps:?}"
-    );
+    wait_for_gap(&fixture.console, "disconnected for").await;
 }
 
 async fn kill_under_load(fixture: &mut Fixture) {
@@ -201,11 +203,9 @@ async fn new_session_streams_only_differences() {
 
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
-    let gaps = journal_gaps(&console).await;
-    assert!(
-        gaps.iter().any(|note| note.contains("4 znodes differ")),
-        "two created, one deleted, one parent changed: {gaps:?}"
-    );
+
+    // Two were created, one was deleted, and one parent has changed.
+    wait_for_gap(&console, "4 znodes differ").await;
 }
 
 #[tokio::test]

@@ -5,7 +5,7 @@ use harness::queue_fixture::requeue_action;
 use harness::stream::StreamClient;
 use harness::zookeeper::{self, SESSION_TIMEOUT};
 use harness::{Fixture, SharedFixture, TIMEOUT};
-use serde_json::json;
+use serde_json::{Value, json};
 use zooscope_cluster::zookeeper::{
     CommitError, ConnectOptions, ConnectString, Error, SessionHandle, TrafficCounter, Write,
 };
@@ -217,13 +217,11 @@ async fn long_path_is_listed_and_deleted_with_its_parent() {
     })
     .await;
     assert_eq!(found.items.len(), 2);
-    assert!(
-        console
-            .get("/clusters/test/events")
-            .await
-            .text
-            .contains(&watched)
-    );
+
+    let has_watched = |page: &Value| page.to_string().contains(&watched);
+    console
+        .wait_for_json("/clusters/test/events", has_watched)
+        .await;
 
     let too_long = format!("/long/{}", "é".repeat(2_046));
     let url = format!("/clusters/test/node?path={}", encode_query(&too_long));

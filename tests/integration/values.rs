@@ -1,8 +1,8 @@
 //! Earlier values of changed znodes.
 
 use harness::{Console, Fixture, TIMEOUT, eventually, zookeeper};
-use zooscope_protocol::EventKind;
 use zooscope_protocol::api::{JournalPage, ZnodeValue};
+use zooscope_protocol::{Event, EventKind};
 
 async fn earlier_values(console: &Console, path: &str) -> Vec<ZnodeValue> {
     console
@@ -82,13 +82,13 @@ async fn event_identifies_its_change_among_the_values() {
     let versions: Vec<_> = earlier.chain([(current.mzxid, current.version)]).collect();
     assert!(versions.len() > 3, "{versions:?}");
 
-    let page: JournalPage = console
-        .get_json("/clusters/test/events?path=/busy&limit=1000")
+    let is_change = |event: &&Event| event.kind == EventKind::DataChanged;
+    let has_all =
+        |page: &JournalPage| page.events.iter().filter(is_change).count() >= CHANGES as usize;
+    let page = console
+        .wait_for_json("/clusters/test/events?path=/busy&limit=1000", has_all)
         .await;
-    let changes = page
-        .events
-        .iter()
-        .filter(|event| event.kind == EventKind::DataChanged);
+    let changes = page.events.iter().filter(is_change);
     let changes: Vec<_> = changes.zip(1..).collect();
     assert_eq!(changes.len(), CHANGES as usize);
 

@@ -15,6 +15,7 @@ use zooscope_protocol::job::JobState;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::operation::ApprovalRequired;
 use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::view::EventFilter;
 use zooscope_protocol::view::ProblemFilter;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
@@ -357,10 +358,11 @@ fn views_of_secrets() -> [View; 19] {
         View::Node {
             path: path("/hidden/lock"),
         },
-        View::Journal {
+        View::Journal(EventFilter {
             path: None,
+            query: String::new(),
             limit: 1_000,
-        },
+        }),
     ]
 }
 
@@ -470,12 +472,9 @@ async fn assert_later_znodes_are_filtered(
         })
         .await;
 
-    let events = vic.get("/clusters/test/events").await;
-    assert!(
-        events.text.contains("/open/later") && find_leak(&events.text).is_none(),
-        "{}",
-        events.text
-    );
+    let has_later = |page: &Value| page.to_string().contains("/open/later");
+    let events = vic.wait_for_json("/clusters/test/events", has_later).await;
+    assert_eq!(find_leak(&events.to_string()), None, "{events}");
 }
 
 #[tokio::test]

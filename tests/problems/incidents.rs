@@ -433,8 +433,13 @@ async fn eviction_is_shown_only_at_its_locks() {
         actions.map(|event| event.path.clone()).collect()
     };
 
+    // The action is listed after the deletion, which waits for the mirror.
+    let events_url = "/clusters/test/events?limit=1000";
+    let has_action = |page: &JournalPage| !action_paths(&page.events).is_empty();
+    bob.wait_for_json(events_url, has_action).await;
+
     for (user, expected) in [(&vic, vec![]), (&bob, vec![Some(holder.path)])] {
-        let journal: JournalPage = user.get_json("/clusters/test/events?limit=1000").await;
+        let journal: JournalPage = user.get_json(events_url).await;
         assert_eq!(action_paths(&journal.events), expected);
 
         let incidents: IncidentPage = user.get_json("/clusters/test/incidents").await;

@@ -167,7 +167,6 @@ fn tab_icon(page: &Page) -> Icon {
         Page::Sessions => Icon::SESSIONS,
         Page::Search => Icon::SEARCH,
         Page::Compare => Icon::COMPARE,
-        Page::Events => Icon::BOLT,
         Page::Audit(_) => Icon::AUDIT,
         Page::Settings => Icon::SETTINGS,
         _ => place_icon(page.place()),

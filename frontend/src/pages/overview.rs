@@ -81,7 +81,7 @@ pub(crate) fn Overview() -> impl IntoView {
                 {when(is_clear, caveat_note)}
                 {is_files.then(activity_panels)}
                 {dynamic(body)}
-                {events::recent_events("Latest events", ZnodePath::root(), 10)}
+                {events::recent_events(ZnodePath::root(), 8)}
             </div>
         </section>
     }

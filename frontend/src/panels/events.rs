@@ -1,385 +1,306 @@
-//! The event list. It can be paused and filtered.
+//! The watch events at and below a znode, the newest first. The server filters them; this list only decides when it moves.
+
+mod row;
 
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::Journal;
-use zooscope_protocol::{Event, EventKind, ZnodePath};
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::view::{EventFilter, Journal};
+use zooscope_protocol::{Event, Timestamp, ZnodePath};
 
+pub(crate) use self::row::action_line;
+use self::row::{COLUMNS, event_details, event_row};
 use crate::components::{
-    FilterField, Icon, Lines, ListHandle, ListState, absence_note, absence_state, dynamic,
-    follow_has_left_out, icon, keyed_rows, loading_state, path_text, section, segmented_control,
-    time_of_day, when,
+    FilterField, Icon, Lines, ListHandle, absence_note, absence_state, dynamic, footnote, icon,
+    loading_state, no_matches, rows_box, section, when,
 };
-use crate::format::{escape_invisible, format_number};
-use crate::lists::{EventFilter, FILTERABLE_KINDS, event_kind_name};
+use crate::format::format_number;
 use crate::memo::memo;
-use crate::panels::list::{Column, Table, cells, column_titles, grid, row_attributes};
-use crate::router::{Page, Route, Router};
-use crate::state::{Stream, use_view, views};
+use crate::panels::list::{Table, column_titles, grid};
+use crate::router::{EVENT_FILTER, Page, Router};
+use crate::state::{ClusterState, Stream, ViewHandle, capabilities, use_view, views};
 use crate::text;
 
-const MAX_EVENTS: u32 = 2_000;
-/// Short lists load more events than they show, because they omit the znodes of locks.
-const EVENTS_PER_LINE: u32 = 2;
-const SHOW_CHANGE: &str = "Show change";
+const MAX_ROWS: u32 = 1_000;
 
-const COLUMNS: &[Column<Event>] = &[
-    Column::new("c-when mono quiet", "Time", |event| {
-        time_of_day(event.at).into_any()
-    }),
-    Column::new("c-kind", "Kind", |event| {
-        view! { <span class="kind">{event_kind_name(event.kind)}</span> }.into_any()
-    }),
-    Column::new("c-path mono", "Path", |event| {
-        event
-            .path
-            .as_ref()
-            .map(|path| path_text(path.as_str()))
-            .into_any()
-    }),
-    Column::new("c-note soft fill", "Note", |event| {
-        if event.kind == EventKind::DataChanged {
-            return view! { <span class="link">{SHOW_CHANGE}</span> }.into_any();
-        }
+/// The numbers start again with the console's process, and a deletion may get its cause later.
+type RowKey = (u64, Timestamp, Option<ContenderEnd>);
 
-        let note = note_text(&event);
-        view! { <span class="cut" title=note.clone()>{note.clone()}</span> }.into_any()
-    }),
-    Column::new("c-zxid right mono quiet", "zxid", |event| {
-        event.zxid.map(|zxid| zxid.to_string()).into_any()
-    }),
-];
-
-fn note_text(event: &Event) -> Option<String> {
-    Some(escape_invisible(&text::plain(
-        &event.note.as_ref()?.to_string(),
-    )))
+#[derive(Clone, Copy)]
+struct EventList {
+    top: StoredValue<ZnodePath>,
+    view: ViewHandle<Journal>,
+    handle: ListHandle,
+    is_paused: RwSignal<bool>,
+    /// A copy of the content while the rows must not move. It keeps its events even if the server drops them.
+    held: Memo<Option<HeldContent>>,
+    keys: Memo<Vec<RowKey>>,
+    selected: RwSignal<Option<Event>>,
 }
 
-#[component]
-pub(crate) fn Events() -> impl IntoView {
-    let router = expect_context::<Router>();
-    let filter = memo(move |_| EventFilter::parse(&router.query("q")));
-    let view = use_view(move || views::Journal {
-        path: filter.with(EventFilter::common_path),
-        limit: MAX_EVENTS,
-    });
-    let current = memo(move |_| view.read(|journal: &Journal| Arc::new(journal.clone())));
+#[derive(Clone, PartialEq)]
+struct HeldContent {
+    /// The cluster and the filter.
+    source: Option<(String, zooscope_protocol::View)>,
+    journal: Arc<Journal>,
+}
 
-    // A paused list keeps its events, even if the server has dropped them.
-    let paused_list = RwSignal::new(None::<Arc<Journal>>);
-    let shown = memo(move |_| {
-        paused_list
-            .get()
-            .or_else(|| current.get())
-            .unwrap_or_default()
-    });
+impl EventList {
+    fn follow(top: ZnodePath, limit: u32, query: Signal<String>) -> Self {
+        let path = Some(top.clone());
+        let view = use_view(move || {
+            views::Journal(EventFilter {
+                path: path.clone(),
+                query: query.get(),
+                limit,
+            })
+        });
+        let handle = ListHandle::new();
+        let is_paused = RwSignal::new(false);
 
-    let handle = ListHandle::new();
-    let matching_events = memo(move |_| {
-        let filter = filter.read();
-        let shown = shown.read();
-        let matching = shown
-            .events
-            .iter()
-            .rev()
-            .filter(|event| filter.accepts(event));
-        matching.map(|event| event.seq).collect::<Vec<u64>>()
-    });
+        let is_in_use = memo(move |_| handle.is_paused() || handle.range.read().start > 0);
+        let held = memo(move |before: Option<&Option<HeldContent>>| {
+            if !is_paused.get() && !is_in_use.get() {
+                return None;
+            }
 
-    // ZooKeeper before 3.9 does not report the zxid.
-    let has_zxids = memo(move |_| shown.read().events.iter().any(|event| event.zxid.is_some()));
-    let row = move |seq: u64, index: Signal<usize>| event_row(shown, seq, index);
+            let source = view.source();
+            if let Some(Some(held)) = before
+                && held.source == source
+            {
+                return Some(held.clone());
+            }
 
-    let state = memo(move |_| {
-        let has_events = !shown.read().events.is_empty();
-        ListState::of(*view, matching_events.with(Vec::len)).filtered_if(has_events)
-    });
+            // Without rows there is nothing to point at, so only a pause holds them back.
+            let journal = Arc::new(view.read(Journal::clone)?);
+            (is_paused.get() || !journal.events.is_empty())
+                .then_some(HeldContent { source, journal })
+        });
 
-    let list = move || match state.get() {
-        ListState::Loading => loading_state(*view, 12),
-        ListState::Empty => absence_state(
-            Icon::EVENTS,
-            "No events yet",
-            "Changes to znodes appear here within a second.",
-        ),
-        ListState::NoMatch => absence_state(
-            Icon::SEARCH,
-            "No results",
-            "No recent event matches this filter.",
-        ),
-        ListState::Rows => {
-            let table = Table {
-                class: "t-events",
-                lines: Lines::ByWidth,
-                label: "Znode events",
-                head: column_titles(COLUMNS),
+        let keys = memo(move |_| {
+            let keys = |journal: &Journal| journal.events.iter().rev().map(row_key).collect();
+            read_shown(view, held, keys).unwrap_or_default()
+        });
+
+        Self {
+            top: StoredValue::new(top),
+            view,
+            handle,
+            is_paused,
+            held,
+            keys,
+            selected: RwSignal::new(None),
+        }
+    }
+
+    /// Reactive.
+    fn is_empty(self) -> bool {
+        self.keys.read().is_empty()
+    }
+
+    /// The matching events that have arrived while the list stands still. Reactive.
+    fn new_count(self) -> Option<u64> {
+        let held = self.held.get()?.journal;
+        let newest = held.events.last().map(row_key);
+
+        self.view.read(|current| {
+            let is_newest = |event: &Event| {
+                newest.is_some_and(|(seq, at, _)| (seq, at) == (event.seq, event.at))
             };
-            grid(handle, table, matching_events, row)
+            let loaded = current.events.iter().rev();
+            let loaded = loaded.take_while(|event| !is_newest(event)).count();
+
+            match loaded < current.limit as usize {
+                true => loaded as u64,
+                false => current.total.saturating_sub(held.total).max(loaded as u64),
+            }
+        })
+    }
+
+    fn resume(self) {
+        self.is_paused.set(false);
+        self.handle.to_top();
+    }
+
+    fn table(self) -> AnyView {
+        let row = move |(seq, ..): RowKey, index: Signal<usize>| {
+            let find = |journal: &Journal| {
+                let position = journal.events.binary_search_by_key(&seq, |event| event.seq);
+                Some(journal.events[position.ok()?].clone())
+            };
+
+            match untrack(|| read_shown(self.view, self.held, find)).flatten() {
+                Some(event) => event_row(event, self.top, self.selected, index),
+                None => ().into_any(),
+            }
+        };
+        let table = Table {
+            class: "t-events",
+            label: "Watch events",
+            head: column_titles(COLUMNS),
+            lines: Lines::WithDetail,
+        };
+
+        grid(self.handle, table, self.keys, row)
+    }
+
+    fn new_events_button(self) -> AnyView {
+        let count = memo(move |_| self.new_count().unwrap_or(0));
+        let label = move || text::many(count.get(), "new event", "new events");
+
+        let button = move || {
+            view! {
+                <button type="button" class="link num" data-testid="new-events" on:click=move |_| self.resume()>
+                    {dynamic(label)}
+                </button>
+            }
+        };
+        when(move || count.get() > 0, button).into_any()
+    }
+
+    fn details(self) -> AnyView {
+        let close = move || self.selected.set(None);
+        dynamic(move || {
+            let event = self.selected.get()?;
+            Some(untrack(|| event_details(&event, close)))
+        })
+        .into_any()
+    }
+}
+
+fn row_key(event: &Event) -> RowKey {
+    let end = event.meaning.as_ref().and_then(|meaning| meaning.end);
+    (event.seq, event.at, end)
+}
+
+/// Reactive.
+fn read_shown<T>(
+    view: ViewHandle<Journal>,
+    held: Memo<Option<HeldContent>>,
+    read: impl FnOnce(&Journal) -> T,
+) -> Option<T> {
+    match held.get() {
+        Some(held) => Some(read(&held.journal)),
+        None => view.read(read),
+    }
+}
+
+/// The whole list, with its controls. It fills the height of a flex column.
+pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
+    let router = expect_context::<Router>();
+    let query = memo(move |_| router.query(EVENT_FILTER).trim().to_owned());
+    let list = EventList::follow(top, MAX_ROWS, query.into());
+
+    let is_loaded = memo(move |_| list.view.read(|_| ()).is_some());
+    let is_empty = memo(move |_| list.is_empty());
+    let absence = move || {
+        if !is_loaded.get() {
+            Some(loading_state(*list.view, 8))
+        } else if !is_empty.get() {
+            None
+        } else if query.read().is_empty() {
+            Some(absence_state(Icon::BOLT, "No events", text::NO_EVENTS_BODY))
+        } else {
+            Some(no_matches(EVENT_FILTER))
         }
     };
 
-    let new_events = move || {
-        let paused = paused_list.read();
-        let current = current.read();
-        let count = count_new(paused.as_ref()?, current.as_ref()?, &filter.read());
-        (count > 0).then(|| text::many(count, "new event", "new events"))
-    };
+    let skipped = memo(move |_| read_shown(list.view, list.held, skipped_note).flatten());
 
     view! {
-        <section class="page" class:unnumbered=move || !has_zxids.get() aria-label="Znode events">
-            <header class="page-head">
-                <h1 class="page-title">"Znode events"</h1>
-                {pause_button(paused_list, current, handle)}
-                <span class="num strong" data-testid="new-events" role="status">{dynamic(new_events)}</span>
-                <span class="spacer"></span>
-                {kind_control(router)}
-                <FilterField hint="path:/jobs/** type:deleted" label="Filter events" path_terms=true/>
-            </header>
-            {dynamic(move || filter.with(invalid_terms_note))}
-            {dynamic(list)}
-            {dynamic(move || dropped_note(shown.read().dropped))}
-        </section>
+        <div class="event-tools">
+            {untrack(capabilities).events.then(|| pause_button(list))}
+            {list.new_events_button()}
+            <span class="spacer"></span>
+            <FilterField hint="Name, client or “deleted”" label="Filter events" key=EVENT_FILTER testid="event-filter" main=false/>
+        </div>
+        {blind_spot_note()}
+        {dynamic(absence)}
+        <div class="event-rows" hidden=move || is_empty.get()>{list.table()}</div>
+        {list.details()}
+        <p class="quiet footnote event-note" data-testid="events-skipped">{dynamic(move || skipped.get())}</p>
+    }
+    .into_any()
+}
+
+/// The newest rows of that list. Empty while the page shows the past, because events are not recorded.
+pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
+    let router = expect_context::<Router>();
+    let clock = expect_context::<Stream>().clock;
+
+    let content = move || {
+        let list = EventList::follow(top.clone(), limit, Signal::stored(String::new()));
+        let count = memo(move |_| list.keys.read().len());
+        let has_none = move || list.view.read(|_| ()).is_some() && list.is_empty();
+
+        let page = Page::Tree(Some(top.to_string()));
+        let href = move || router.link(page.clone()).with("tab", "events").href();
+        let links =
+            view! { {list.new_events_button()} <a class="more link" href=href>"All events"</a> };
+
+        let rows = view! {
+            {blind_spot_note()}
+            {when(has_none, || absence_note(text::NO_EVENTS_BODY))}
+            <div hidden=move || count.get() == 0>{rows_box("events-box", count, list.table())}</div>
+            {list.details()}
+        };
+        section("Watch events", links, rows)
+    };
+
+    when(move || clock.moment.with(Option::is_none), content).into_any()
+}
+
+fn blind_spot_note() -> AnyView {
+    let info = expect_context::<ClusterState>().info;
+    let note = memo(move |_| info.read().as_ref().and_then(text::missing_events));
+
+    dynamic(move || {
+        let note = footnote(note.get()?);
+        Some(view! { <div class="event-note" data-testid="events-missing">{note}</div> })
+    })
+    .into_any()
+}
+
+fn skipped_note(journal: &Journal) -> Option<String> {
+    let shown = journal.events.len() as u64;
+
+    match journal.total.saturating_sub(shown) {
+        0 => journal
+            .has_dropped
+            .then(|| text::OLDER_EVENTS_DROPPED.to_owned()),
+        skipped => Some(format!(
+            "Showing the newest {}, and skipping {} older. The filter searches all events that the console still keeps.",
+            format_number(shown),
+            format_number(skipped)
+        )),
     }
 }
 
-fn invalid_terms_note(filter: &EventFilter) -> Option<impl IntoView + use<>> {
-    let terms = &filter.invalid_terms;
-    let note = (!terms.is_empty()).then(|| text::unknown_terms(terms))?;
-
-    Some(view! { <p class="footnote warn" role="status">{note}</p> })
-}
-
-fn dropped_note(dropped: u64) -> Option<impl IntoView> {
-    let count = (dropped > 0).then(|| format_number(dropped))?;
-    Some(view! { <p class="footnote">{count} " older events are no longer kept."</p> })
-}
-
-/// The events that match the filter and arrived after the list was paused.
-fn count_new(paused: &Journal, current: &Journal, filter: &EventFilter) -> u64 {
-    let is_new = |event: &&Event| event.seq > paused.newest && filter.accepts(event);
-
-    match current.events.iter().filter(is_new).count() as u64 {
-        // More events have arrived than the page keeps.
-        count if count >= u64::from(MAX_EVENTS) => current.newest.saturating_sub(paused.newest),
-        count => count,
-    }
-}
-
-fn pause_button(
-    paused_list: RwSignal<Option<Arc<Journal>>>,
-    current: Memo<Option<Arc<Journal>>>,
-    handle: ListHandle,
-) -> impl IntoView {
-    let paused = memo(move |_| paused_list.with(Option::is_some));
-
-    let toggle = move |_| {
-        if paused.get_untracked() {
-            paused_list.set(None);
-            handle.to_top();
-        } else {
-            paused_list.set(current.get_untracked());
-        }
+fn pause_button(list: EventList) -> AnyView {
+    let is_paused = list.is_paused;
+    let toggle = move |_| match is_paused.get_untracked() {
+        true => list.resume(),
+        false => is_paused.set(true),
+    };
+    let label = move || match is_paused.get() {
+        true => (icon(Icon::PLAY), "Resume"),
+        false => (icon(Icon::PAUSE), "Pause"),
     };
 
     view! {
         <button
             type="button"
             class="button"
-            class:pressed=paused
+            class:pressed=move || is_paused.get()
             data-testid="pause-button"
             data-key="Space"
             title="Press Space to pause or resume"
-            aria-pressed=move || paused.get().to_string()
+            aria-pressed=move || is_paused.get().to_string()
             on:click=toggle
         >
-            {dynamic(move || if paused.get() { icon(Icon::PLAY) } else { icon(Icon::PAUSE) })}
-            {dynamic(move || if paused.get() { "Resume" } else { "Pause" })}
+            {dynamic(label)}
         </button>
     }
-}
-
-/// Sets the `type:` term of the filter.
-fn kind_control(router: Router) -> impl IntoView {
-    let term_of = |kind: EventKind| format!("type:{}", event_kind_name(kind));
-
-    let selected = move || {
-        let query = router.query("q");
-        let is_named =
-            |kind: &EventKind| query.split_whitespace().any(|term| term == term_of(*kind));
-        FILTERABLE_KINDS.into_iter().find(is_named)
-    };
-
-    let choose = move |kind: Option<EventKind>| {
-        let query = router.query("q");
-        let mut terms: Vec<String> = query.split_whitespace().map(str::to_owned).collect();
-
-        terms.retain(|term| !term.starts_with("type:"));
-        terms.extend(kind.map(term_of));
-        router.set_query("q", &terms.join(" "));
-    };
-
-    let options = std::iter::once((None, "All"))
-        .chain(FILTERABLE_KINDS.map(|kind| (Some(kind), event_kind_name(kind))))
-        .collect();
-
-    segmented_control("Kind", options, selected, choose)
-}
-
-/// The page that an event opens.
-fn event_route(event: &Event) -> Option<Route> {
-    let current = expect_context::<Router>().route_untracked()?;
-    Route::of_event(&current.cluster, event)
-}
-
-fn event_row(shown: Memo<Arc<Journal>>, seq: u64, index: Signal<usize>) -> AnyView {
-    let router = expect_context::<Router>();
-    // Events never change.
-    let event = shown.with_untracked(|shown| {
-        let position = shown.events.partition_point(|event| event.seq < seq);
-        shown
-            .events
-            .get(position)
-            .filter(|event| event.seq == seq)
-            .cloned()
-    });
-
-    let Some(event) = event else {
-        return ().into_any();
-    };
-
-    let path = event.path.as_ref().map(|path| path.to_string());
-    let target = event_route(&event);
-
-    let open = move || {
-        if let Some(target) = target.clone() {
-            router.navigate(target);
-        }
-    };
-
-    let is_gap = event.kind == EventKind::Gap;
-
-    view! {
-        <div
-            {..row_attributes("event-row", index, open)}
-            class="row"
-            class:gap=is_gap
-            data-kind=event_kind_name(event.kind)
-            data-path=path.clone()
-        >
-            {cells(COLUMNS, event.clone())}
-        </div>
-    }
     .into_any()
-}
-
-/// Empty while the page shows the past, because events are not recorded.
-pub(crate) fn recent_events(title: &'static str, path: ZnodePath, limit: u32) -> impl IntoView {
-    let clock = expect_context::<Stream>().clock;
-    when(
-        move || clock.moment.with(Option::is_none),
-        move || event_section(title, path.clone(), limit),
-    )
-}
-
-fn event_section(title: &'static str, path: ZnodePath, limit: u32) -> AnyView {
-    let router = expect_context::<Router>();
-    let scope = (!path.is_root()).then(|| path.clone());
-    let view = use_view(move || views::Journal {
-        path: scope.clone(),
-        limit: limit * EVENTS_PER_LINE,
-    });
-
-    // Connection events belong to the whole cluster.
-    let is_root = path.is_root();
-    let is_relevant = move |event: &&Event| is_root || event.kind != EventKind::Status;
-
-    let events = memo(move |_| {
-        view.read(|journal: &Journal| {
-            let events = journal.events.iter().filter(is_relevant);
-            let lines = events.filter(|event| !is_covered_by_lock_event(event, &journal.events));
-            lines
-                .rev()
-                .take(limit as usize)
-                .cloned()
-                .collect::<Vec<_>>()
-        })
-    });
-
-    let event_ids = move || {
-        let events = events.read();
-        events
-            .iter()
-            .flatten()
-            .map(|event| event.seq)
-            .collect::<Vec<_>>()
-    };
-
-    let row = move |seq: u64| {
-        let events = events.read_untracked();
-        let event = events.as_ref()?.iter().find(|event| event.seq == seq)?;
-        Some(event_line(event.clone()))
-    };
-
-    let has_left_out = follow_has_left_out();
-    let empty_text = move || {
-        let is_empty = events.read().as_ref()?.is_empty();
-        let text = match has_left_out.get() {
-            true => "No events to show. Changes in subtrees that are left out are not listed.",
-            false => "No events since the console started.",
-        };
-        is_empty.then(|| absence_note(text))
-    };
-
-    let more = move || {
-        let route = router.link(Page::Events);
-        let filter = if path.is_root() {
-            String::new()
-        } else {
-            format!("path:{path}")
-        };
-        route.with("q", &filter).href()
-    };
-
-    let list = view! {
-        <ul class="lines">{keyed_rows(event_ids, move |seq, _| row(seq))}</ul>
-        {dynamic(empty_text)}
-    };
-
-    section(
-        title,
-        view! { <a class="more link" href=more>"All events"</a> },
-        list,
-    )
-}
-
-/// Whether a znode of a lock was created or deleted, and the events also have the steps of that lock's clients.
-fn is_covered_by_lock_event(event: &Event, events: &[Event]) -> bool {
-    let is_about_its_lock = |other: &Event| {
-        let paths = event.path.as_ref().zip(other.path.as_ref());
-        other.kind == EventKind::Lock && paths.is_some_and(|(path, lock)| path.is_within(lock))
-    };
-
-    matches!(event.kind, EventKind::Created | EventKind::Deleted)
-        && events.iter().any(is_about_its_lock)
-}
-
-pub(crate) fn event_line(event: Event) -> impl IntoView {
-    let path = event.path.as_ref().map(|path| path_text(path.as_str()));
-    let note = note_text(&event);
-    let route = match event.kind {
-        EventKind::DataChanged => event_route(&event),
-        _ => None,
-    };
-    let change = route.map(|route| view! { <a class="link" href=route.href()>{SHOW_CHANGE}</a> });
-
-    view! {
-        <li class="line" data-kind=event_kind_name(event.kind)>
-            <span class="quiet mono">{time_of_day(event.at)}</span>
-            <span class="kind">{event_kind_name(event.kind)}</span>
-            <span class="mono grow">{path} {note.map(|note| view! { <span class="soft note">{note}</span> })}</span>
-            {change}
-        </li>
-    }
 }

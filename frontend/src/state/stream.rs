@@ -585,7 +585,7 @@ fn has_past(view: &View) -> bool {
             | View::Children(_)
             | View::Node { .. }
             | View::Watchers { .. }
-            | View::Journal { .. }
+            | View::Journal(_)
             | View::Operations { .. }
     )
 }

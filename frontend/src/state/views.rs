@@ -90,7 +90,7 @@ typed_view!(Problem { key: ProblemKey } => Option<Box<ProblemRow>>);
 typed_view!(Ensemble => ensemble::Ensemble);
 typed_view!(Node { path: ZnodePath } => Option<Box<zooscope_protocol::Node>>);
 typed_view!(Watchers { path: ZnodePath } => Option<znode::Watchers>);
-typed_view!(Journal { path: Option<ZnodePath>, limit: u32 } => view::Journal);
+typed_view!(Journal(view::EventFilter) => view::Journal);
 typed_view!(Operations { id: Option<String> } => Vec<Operation>);
 
 pub(crate) struct FilteredOverview {

@@ -117,6 +117,10 @@ impl Reader for Visibility {
     fn can_see_data(&self, path: &ZnodePath) -> bool {
         Self::can_see_data(self, path)
     }
+
+    fn can_see_children(&self, path: &ZnodePath) -> bool {
+        Self::can_see_children(self, path)
+    }
 }
 
 impl TreeRules for RulesAt<'_> {

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use zooscope_cluster::{FilesReader, IncidentRecord, MirrorStats, Problems, Reread, zookeeper};
+use zooscope_cluster::{
+    EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems, Reread, zookeeper,
+};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::ensemble::Ensemble;
@@ -11,9 +13,9 @@ use zooscope_protocol::files::{Certainty, LogMoment};
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::{CausesQuery, Caveats, CaveatsQuery};
 use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::view::{Journal, LeftOutQuery, NodeQuery, StatusQuery};
+use zooscope_protocol::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
-    AclEntry, ClusterStatus, Event, Fallback, LeftOut, Node, Refusal, Role, Stat, Timestamp,
+    AclEntry, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role, Stat, Timestamp,
     ZnodePath, Zxid,
 };
 use zooscope_replay::Position;
@@ -39,6 +41,14 @@ struct PinnedMoment {
     position: Position,
     time: Timestamp,
     revision: Arc<VisibleRevision>,
+}
+
+/// How far one subscription has followed the events.
+#[derive(Debug, Default)]
+pub struct EventCursor {
+    feed: EventFeed,
+    /// The instance of the cluster, and the rules of the caller.
+    owner: Option<(u64, Visibility)>,
 }
 
 #[derive(Debug, Clone, Copy)]
@@ -211,19 +221,22 @@ impl VisibleCluster {
         self.cluster.stats()
     }
 
-    /// The newest events at or below a path. The console's own znodes are included only if the path is one of them.
-    pub fn latest_events(&self, path: Option<&ZnodePath>, limit: u32) -> Journal {
-        let is_own = |path: &ZnodePath| path.as_str().split('/').nth(1) == Some("zooscope");
-        let includes_own = path.is_some_and(is_own);
-        let is_visible = |event: &Event| {
-            (includes_own || !event.path.as_ref().is_some_and(is_own))
-                && event.is_visible_to(&self.visibility)
-        };
-        let journal = self.cluster.unredacted.mirror().journal();
+    /// The newest events with their version, unless they are the same as at the last call with this cursor.
+    pub fn latest_events(
+        &self,
+        filter: &EventFilter,
+        cursor: &mut EventCursor,
+    ) -> Option<(RevisionId, Journal)> {
+        // The rows so far were chosen and redacted by other rules, or belong to an earlier start of the cluster.
+        let owner = Some((self.cluster.instance, self.visibility.clone()));
+        if cursor.owner != owner {
+            let feed = EventFeed::default();
+            *cursor = EventCursor { feed, owner };
+        }
 
-        let mut latest = journal.latest(path, limit, is_visible);
-        latest.events.redact(&self.visibility);
-        latest
+        let journal = self.cluster.unredacted.mirror().journal();
+        let latest = cursor.feed.update(journal, filter, &self.visibility)?;
+        Some((RevisionId(cursor.feed.version()), latest))
     }
 
     /// The problems of the newest revision and of the ensemble.

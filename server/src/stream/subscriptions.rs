@@ -11,17 +11,28 @@ use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal, StreamRefusal};
 use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::view::{EventFilter, ProblemFilter};
 use zooscope_protocol::{
     Capabilities, ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId,
     Timestamp, View, ZnodePath,
 };
 
 use crate::access::Visibility;
+use crate::app::EventCursor;
 
 pub(super) trait ViewSource {
-    /// Returns the newest content of a view, or `None` if there is no such cluster.
-    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)>;
+    /// Returns the newest content of a view. `None` if there is no such cluster, and for events if the cursor has passed them all.
+    fn view(
+        &self,
+        cluster: &str,
+        view: &View,
+        cursor: &mut EventCursor,
+    ) -> Option<(RevisionId, Arc<SharedView>)>;
+
+    fn has_cluster(&self, cluster: &str) -> bool {
+        let status = self.view(cluster, &View::Status, &mut EventCursor::default());
+        status.is_some()
+    }
 
     /// For a view that is not cached: a number that changes whenever its content may have changed.
     fn version(&self, _: &View) -> Option<u64> {
@@ -85,6 +96,7 @@ struct Subscription {
     sent: Option<(RevisionId, Arc<SharedView>)>,
     /// The [`ViewSource::version`] at the last update.
     version: Option<u64>,
+    cursor: EventCursor,
 }
 
 impl Subscriptions {
@@ -119,7 +131,7 @@ impl Subscriptions {
             } => {
                 let capabilities = source.capabilities(&cluster);
                 validate(&view, at, capabilities).map_err(|refusal| (Some(id), refusal))?;
-                if source.view(&cluster, &View::Status).is_none() {
+                if !source.has_cluster(&cluster) {
                     return Err((
                         Some(id),
                         ReadRefusal::NoSuchCluster {
@@ -145,6 +157,7 @@ impl Subscriptions {
                     is_due: true,
                     sent: None,
                     version: None,
+                    cursor: EventCursor::default(),
                 };
                 self.subscriptions.insert(id, subscription);
                 Ok(ClientMessage::Subscribe)
@@ -205,8 +218,9 @@ impl Subscriptions {
             subscription.is_due = true;
             subscription.sent = None;
             subscription.version = None;
+            subscription.cursor = EventCursor::default();
 
-            if source.view(&subscription.cluster, &View::Status).is_none() {
+            if !source.has_cluster(&subscription.cluster) {
                 let cluster = Verbatim::new(&subscription.cluster);
                 refusals.push((*id, ReadRefusal::NoSuchCluster { cluster }.into()));
             }
@@ -216,7 +230,7 @@ impl Subscriptions {
 
     pub(super) fn shows_journal(&self) -> bool {
         self.views()
-            .any(|(_, view)| matches!(view, View::Journal { .. }))
+            .any(|(_, view)| matches!(view, View::Journal(_)))
     }
 
     pub(super) fn shows_operations(&self) -> bool {
@@ -245,7 +259,7 @@ impl Subscription {
             return None;
         }
 
-        let (revision, view) = source.view(&self.cluster, &self.view)?;
+        let (revision, view) = source.view(&self.cluster, &self.view, &mut self.cursor)?;
         let update = match &self.sent {
             None => Update::Snapshot {
                 id,
@@ -430,7 +444,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Node { .. }
         | View::Applications { .. }
         | View::Application { .. } => capabilities.past_tree,
-        View::Watchers { .. } | View::Journal { .. } | View::Operations { .. } => false,
+        View::Watchers { .. } | View::Journal(_) | View::Operations { .. } => false,
         _ => true,
     };
     if at.is_some() && !is_recorded {
@@ -448,11 +462,12 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
         | View::Queues { limit, query, .. }
         | View::Children(ChildRange { limit, query, .. })
         | View::Problems(ProblemFilter { limit, query, .. })
+        | View::Journal(EventFilter { limit, query, .. })
         | View::Applications { limit, query }
         | View::Sessions { limit, query } => (*limit, query.as_str()),
         View::FilteredOverview { query } => (1, query.as_str()),
         View::Operations { id } => (1, id.as_deref().unwrap_or_default()),
-        View::Queue { limit, .. } | View::Journal { limit, .. } => (*limit, ""),
+        View::Queue { limit, .. } => (*limit, ""),
         View::Status
         | View::Overview
         | View::Lock { .. }
@@ -515,7 +530,12 @@ mod tests {
     }
 
     impl ViewSource for CountingSource {
-        fn view(&self, cluster: &str, _: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+        fn view(
+            &self,
+            cluster: &str,
+            _: &View,
+            _: &mut EventCursor,
+        ) -> Option<(RevisionId, Arc<SharedView>)> {
             let state = self.0.borrow();
             (cluster == "demo").then(|| (RevisionId(state.0), state.1.clone()))
         }
@@ -633,10 +653,11 @@ mod tests {
         assert_eq!(subscriptions.take_past_views().len(), 1);
         let (_, journal) = replica.subscribe(
             "demo",
-            View::Journal {
+            View::Journal(EventFilter {
                 path: None,
+                query: String::new(),
                 limit: 1,
-            },
+            }),
             Some(at),
         );
         assert!(send(&mut subscriptions, &journal, &source).is_err());
@@ -683,10 +704,11 @@ mod tests {
             subscribe(
                 1,
                 "demo",
-                View::Journal {
+                View::Journal(EventFilter {
                     path: None,
+                    query: String::new(),
                     limit: 0
-                }
+                })
             ),
             Some(RefusalCode::BadFrame)
         );

@@ -13,7 +13,7 @@ use zooscope_protocol::{Capabilities, Content, Refusal, RevisionId, Timestamp, V
 use super::subscriptions::{SharedView, ViewCache, ViewSource};
 use crate::access::Principal;
 use crate::actions::Actions;
-use crate::app::{App, VisibleCluster};
+use crate::app::{App, EventCursor, VisibleCluster};
 
 /// The views as one user may see them.
 pub(super) struct UserViews<'a> {
@@ -35,7 +35,12 @@ impl ViewSource for UserViews<'_> {
             .unwrap_or_default()
     }
 
-    fn view(&self, cluster: &str, view: &View) -> Option<(RevisionId, Arc<SharedView>)> {
+    fn view(
+        &self,
+        cluster: &str,
+        view: &View,
+        cursor: &mut EventCursor,
+    ) -> Option<(RevisionId, Arc<SharedView>)> {
         let mirrored = self.app.cluster(cluster)?;
         let visible = self.app.visible(&mirrored, self.principal);
 
@@ -69,9 +74,8 @@ impl ViewSource for UserViews<'_> {
                 let newest = RevisionId(mirrored.ensemble_version());
                 cached(newest, &|| Content::Ensemble(Box::new(visible.ensemble())))
             }
-            ContentSource::Journal { path, limit } => {
-                let journal = visible.latest_events(path, limit);
-                let newest = RevisionId(journal.newest);
+            ContentSource::Journal(filter) => {
+                let (newest, journal) = visible.latest_events(filter, cursor)?;
                 (newest, SharedView::new(Content::Journal(journal), None))
             }
             ContentSource::Operations { id } => {
@@ -109,7 +113,7 @@ pub(super) async fn past_content(
         }
         ContentSource::Problem(key) => problem_content(cluster.problems_at(at).await, key),
         ContentSource::Ensemble => Content::Ensemble(Box::new(cluster.ensemble_at(at).await?)),
-        ContentSource::Journal { .. } | ContentSource::Operations { .. } => {
+        ContentSource::Journal(_) | ContentSource::Operations { .. } => {
             return Err(StreamRefusal::ViewNotRecorded.into());
         }
     };

@@ -50,6 +50,17 @@ impl Browser {
         .await;
     }
 
+    /// Opens a folder of the tree without the mouse, because the rows hold still under the pointer.
+    pub async fn expand_folder(&self, path: &str) {
+        let row = format!("[data-testid=tree-row][data-path={path:?}]");
+        let script = format!(
+            "const row = document.querySelector({row:?});
+            if (row?.ariaExpanded === 'false') row.dispatchEvent(new KeyboardEvent('keydown', {{key: 'ArrowRight', bubbles: true}}));
+            return row?.ariaExpanded ?? null"
+        );
+        self.wait_for_script(&script, json!("true")).await;
+    }
+
     async fn try_click(&self, element: &Element) -> Result<(), Box<dyn Error>> {
         self.wait_for_frame().await;
         if !element.is_enabled().await? {

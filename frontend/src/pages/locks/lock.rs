@@ -232,7 +232,7 @@ fn background(state: LockState, path: &ZnodePath) -> AnyView {
 
     view! {
         {limit_note("A hold", memo(move |_| lock.read().as_ref()?.hold_limit))}
-        {events::recent_events("Recent events", path.clone(), 12)}
+        {events::recent_events(path.clone(), 8)}
         {when(move || lock.read().is_some(), blind_spots)}
         {dynamic(move || kind_reason.get().map(footnote))}
         {dynamic(move || explanation.get().map(detection_note))}

@@ -28,7 +28,7 @@ use crate::components::{
 use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
 use crate::panels::deadlocks::session_link;
-use crate::panels::events::event_line;
+use crate::panels::events::action_line;
 use crate::panels::problem::headline::recap_or_headline;
 use crate::panels::problem::parts::{
     ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, page_of, problem_blocker,
@@ -457,12 +457,7 @@ fn incident_line(incident: &Incident) -> AnyView {
     let length = time_between(Some(incident.since), until);
 
     let actions = (!incident.actions.is_empty()).then(|| {
-        let lines = incident
-            .actions
-            .iter()
-            .cloned()
-            .map(event_line)
-            .collect_view();
+        let lines = incident.actions.iter().map(action_line).collect_view();
         view! { <ul class="lines">{lines}</ul> }
     });
 

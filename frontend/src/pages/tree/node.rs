@@ -1,4 +1,4 @@
-//! One znode, with tabs for its data, children, history, ACL and stat.
+//! One znode, with tabs for its events, data, children, history, ACL and stat.
 
 mod acl;
 mod deleted;
@@ -11,7 +11,7 @@ mod watchers;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::escape::url_decoded;
+use zooscope_protocol::escape::{quote_for_shell, url_decoded};
 use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{Node, Stat, Timestamp, ZnodePath, Zxid};
 
@@ -53,6 +53,8 @@ struct OpenZnode {
     fetched: FetchedNode,
     is_deleted: Signal<bool>,
     editor: Editor,
+    /// Whether the tab with the events is open.
+    is_watched: RwSignal<bool>,
 }
 
 /// The stream reports changes. The full data and the ACL are then fetched.
@@ -91,17 +93,20 @@ pub(crate) fn node_panel(
         stat: memo(move |_| node.read().as_ref().map(|node| node.stat)),
         fetched,
         is_deleted: Signal::derive(move || state.get() == DetailState::Missing),
+        is_watched: RwSignal::new(false),
     };
 
     let actions = move || {
         view! { {compare_button(znode.path.get_value())} {export::export_button(znode.path.get_value())} }
     };
 
-    // A draft stays on the page after its znode was deleted.
-    let shown = memo(move |_| match znode.editor.is_edited() {
-        true => DetailState::Found,
-        false => state.get(),
-    });
+    // A draft stays on the page after its znode was deleted. So do the events, because the directories of many locks come and go.
+    let shown = memo(
+        move |_| match znode.editor.is_edited() || znode.is_watched.get() {
+            true => DetailState::Found,
+            false => state.get(),
+        },
+    );
     let body = move || match shown.get() {
         DetailState::Loading => loading_state(*view, 8),
         DetailState::Missing => untrack(|| missing_znode(znode)),
@@ -145,6 +150,7 @@ fn absent_znode(znode: OpenZnode) -> AnyView {
         <div class="tab-panel">
             {deleted::absence(znode.path.get_value())}
             {history(znode)}
+            {capabilities().events.then(|| events::recent_events(znode.path.get_value(), 8))}
         </div>
     }
     .into_any()
@@ -154,18 +160,13 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
     let router = expect_context::<Router>();
     let OpenZnode { editor, stat, .. } = znode;
 
-    // Decided once, so that the tab does not change by itself.
     let left_out = memo(move |_| znode.node.read().as_ref()?.left_out.clone());
     let is_left_out = memo(move |_| left_out.read().is_some());
-    let is_folder = stat
-        .get()
-        .is_some_and(|stat| stat.data_length == 0 && (stat.num_children > 0 || is_left_out.get()));
-    let first = if is_folder && !editor.is_edited() {
-        Tab::Children
-    } else {
-        Tab::Data
-    };
+
+    // Decided once, so that the tab does not change by itself.
+    let first = first_tab(znode);
     let open = memo(move |_| Tab::in_url(router).unwrap_or(first));
+    Effect::new(move || znode.is_watched.set(open.get() == Tab::Events));
 
     let is_edited = memo(move |_| editor.is_edited());
     let has_stat = memo(move |_| stat.get().is_some_and(|stat| stat.is_known()));
@@ -207,7 +208,9 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
 
     view! {
         <div class="znode-notes">{dynamic(move || znode.node.read().as_ref().map(|node| recognised_links(router, node)))}</div>
+        {when(move || znode.is_deleted.get() && !is_edited.get(), || view! { <p class="znode-notes soft" role="status">"Znode deleted."</p> })}
         {tab_list(open, badge)}
+        {panel(Tab::Events, Box::new(move || events::watch_events(znode.path.get_value())))}
         {tab_panel(open, Tab::Data, data)}
         {panel(Tab::Children, Box::new(children))}
         {panel(Tab::History, Box::new(move || history(znode)))}
@@ -217,9 +220,36 @@ fn znode_tabs(znode: OpenZnode, children_table: fn(ZnodePath) -> AnyView) -> Any
             {dynamic(move || stat.get().map(|stat| essentials(router, &stat)))}
             <span class="spacer"></span>
             {when(move || open.get() == Tab::Data && has_stat.get(), move || editor_facts(editor))}
+            {when(move || open.get() == Tab::Events && capabilities().events, move || watch_command(&znode.path.get_value()))}
         </footer>
     }
     .into_any()
+}
+
+/// A znode without data opens on its events. Rewind and files show a moment, so there a folder opens on its children.
+fn first_tab(znode: OpenZnode) -> Tab {
+    let node = znode.node.read();
+    let Some(node) = node.as_ref().filter(|_| !znode.editor.is_edited()) else {
+        return Tab::Data;
+    };
+    let is_live = capabilities().events && !expect_context::<Router>().is_rewound();
+
+    if node.stat.data_length != 0 {
+        Tab::Data
+    } else if node.left_out.is_some() {
+        Tab::Children
+    } else if is_live && node.readable {
+        Tab::Events
+    } else if node.stat.num_children > 0 {
+        Tab::Children
+    } else {
+        Tab::Data
+    }
+}
+
+fn watch_command(path: &ZnodePath) -> AnyView {
+    let command = format!("zooscope watch {}", quote_for_shell(path.as_str()));
+    view! { <span class="watch-command">"In a terminal: " <span class="mono">{command}</span></span> }.into_any()
 }
 
 /// `None` if ZooKeeper or a rule withholds it.
@@ -265,18 +295,11 @@ fn essentials(router: Router, stat: &Stat) -> AnyView {
 }
 
 fn history(znode: OpenZnode) -> AnyView {
-    let source = capabilities();
     let path = znode.path.get_value();
-    let changes = match source.changes {
+    match capabilities().changes {
         true => logged_changes(ChangesOf::Znode(&path)),
-        false => values::values_section(path.clone(), znode.fetched, znode.is_deleted).into_any(),
-    };
-
-    // ZooKeeper sends no events about a znode without READ permission.
-    let has_events = move || source.events && znode.stat.get().is_none_or(|stat| stat.is_known());
-    let events = move || events::recent_events("Recent events", path.clone(), 8);
-
-    view! { {changes} {when(has_events, events)} }.into_any()
+        false => values::values_section(path, znode.fetched, znode.is_deleted).into_any(),
+    }
 }
 
 fn stat_details(znode: OpenZnode) -> AnyView {

@@ -23,8 +23,8 @@ pub use ensemble::{EnsembleWatcher, HostReport, hard_quotas};
 pub use files::{Files, FilesReader, OpenFilesError};
 pub use memory::MemoryBudget;
 pub use mirror::{
-    ChangeReceiver, EarlierValues, Journal, Landmark, Mirror, MirrorStats, NoAnswer, Reader,
-    Reread, Tombstone, find_ensemble,
+    ChangeReceiver, EarlierValues, EventFeed, Journal, Landmark, Mirror, MirrorStats, NoAnswer,
+    Reader, Reread, Tombstone, find_ensemble,
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{

@@ -27,7 +27,7 @@ pub use catch_up::Reread;
 pub(crate) use follower::{TreeCheck, follow};
 pub use identity::{Landmark, NoAnswer, find_ensemble};
 pub(crate) use identity::{Likeness, TreeIdentity, existed_before};
-pub use journal::Journal;
+pub use journal::{EventFeed, Journal};
 pub use reader::Reader;
 pub use store::{ChangeReceiver, Mirror, MirrorStats};
 pub(crate) use store::{SessionState, Writer, create};

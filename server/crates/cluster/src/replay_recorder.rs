@@ -6,8 +6,8 @@ use std::sync::mpsc::sync_channel;
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_model::Revision;
-use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, Zxid};
+use zooscope_model::{Revision, diff};
+use zooscope_protocol::{ClusterStatus, EventKind, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{Change, Effect};
 
 use crate::demand::Demand;
@@ -39,6 +39,8 @@ pub(crate) struct ReplayRecorder {
     newest: Arc<Revision>,
     queues_sampled_at: Timestamp,
     uncommitted: u32,
+    /// The replay passes on only the last changes of the files.
+    has_events: bool,
 }
 
 impl ReplayRecorder {
@@ -53,10 +55,8 @@ impl ReplayRecorder {
     ) -> Self {
         let start = mirror.clock().read();
 
-        // The journal begins with the first change that the replay passes on.
-        let mut writer =
+        let writer =
             RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), options);
-        writer.writes_journal = false;
         *recorder.blocked.lock() = BlockedTime::for_replay(files.end());
 
         Self {
@@ -72,6 +72,7 @@ impl ReplayRecorder {
             newest: mirror.current(),
             queues_sampled_at: start.time,
             uncommitted: 0,
+            has_events: false,
         }
     }
 
@@ -157,7 +158,7 @@ impl ReplayRecorder {
         };
         let previous_zxid = Zxid(change.zxid.0.wrapping_sub(1));
 
-        self.writer.writes_journal = true;
+        self.has_events = true;
         self.clock.set(at);
         self.mirror
             .journal()
@@ -174,6 +175,12 @@ impl ReplayRecorder {
 
         self.clock.set(revision.at);
         self.count_waits_until(revision.at);
+        if self.has_events {
+            let differences = diff(&self.newest.tree, &revision.tree);
+            let end_of = |path: &ZnodePath| ends.get(path).copied();
+            let journal = self.mirror.journal();
+            journal.explain(&self.newest, revision, &differences, end_of);
+        }
         self.newest = revision.clone();
         self.uncommitted += 1;
 
@@ -202,6 +209,7 @@ impl ReplayRecorder {
     /// Saves what is still in memory.
     fn finish(mut self) -> Result<(), OpenFilesError> {
         self.clock.set(self.end);
+        self.mirror.journal().list_all();
         self.summary.save_waits(&self.newest, Duration::ZERO);
         self.commit()
     }

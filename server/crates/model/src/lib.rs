@@ -31,8 +31,8 @@ pub use recognize::recipes::{
 };
 pub use recognize::roles::Role;
 pub use revision::{
-    Departure, Departures, LockRecipe, MissedContenders, MissedCount, PastClaim, RecordedChanges,
-    RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
+    Departure, Departures, LockRecipe, Meanings, MissedContenders, MissedCount, PastClaim,
+    RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
 };
 pub use state::locations::ClientAddress;
 pub use state::{ClusterState, RecordedName};

@@ -35,6 +35,7 @@ mod causes;
 mod departures;
 mod followed_holds;
 mod lock_notes;
+mod meanings;
 mod missed;
 mod recorded;
 mod vacancies;
@@ -43,6 +44,7 @@ use causes::Causes;
 pub(crate) use causes::Group;
 pub use causes::ensemble_causes;
 pub use departures::{Departure, Departures, PastClaim};
+pub use meanings::Meanings;
 pub use missed::{MissedContenders, MissedCount};
 pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, ZnodeChange};
 

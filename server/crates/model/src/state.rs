@@ -428,6 +428,18 @@ impl ClusterState {
             .map(Arc::as_ref)
     }
 
+    /// The queue whose items are the children of a directory, with its path.
+    pub(crate) fn queue_of_items(
+        &self,
+        directory: &ZnodePath,
+    ) -> Option<(ZnodePath, &DetectedQueue)> {
+        let queue_at = |path: ZnodePath| {
+            let queue = self.queue(&path)?;
+            (queue.items == *directory).then_some((path, queue))
+        };
+        queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
+    }
+
     /// All queues, the empty ones last.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue)> {
         let queues = self

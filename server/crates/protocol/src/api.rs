@@ -259,8 +259,10 @@ pub struct JournalPage {
     pub events: Vec<Event>,
     /// The number of dropped events between `after` and the first of these.
     pub dropped: u64,
-    /// The number of the newest event.
+    /// The number of the newest event. If there are fewer events than the limit, the next request can begin after it.
     pub newest: u64,
+    /// When the journal began. If this changes, the console or the cluster has restarted, and events are numbered from 1 again.
+    pub started_at: Timestamp,
 }
 
 /// The body of `POST /clusters/C/plans/ID/execute`.

@@ -74,10 +74,8 @@ pub enum Delta {
     },
     /// New events of the journal.
     Journal {
-        /// The new number of dropped events.
-        dropped: u64,
-        /// The new number of the newest event.
-        newest: u64,
+        has_dropped: bool,
+        total: u64,
         append: Vec<Event>,
     },
     Operations(RowChanges<Operation>),
@@ -260,12 +258,12 @@ impl Content {
             (
                 Self::Journal(journal),
                 Delta::Journal {
-                    dropped,
-                    newest,
+                    has_dropped,
+                    total,
                     append,
                 },
             ) => {
-                journal.advance(dropped, newest, append);
+                journal.advance(has_dropped, total, append);
             }
             (Self::Operations(operations), Delta::Operations(rows)) => {
                 rows.apply(operations, |a, b| a.id.cmp(&b.id));
@@ -294,9 +292,9 @@ impl Content {
 }
 
 impl Journal {
-    fn advance(&mut self, dropped: u64, newest: u64, append: Vec<Event>) {
-        self.dropped = dropped;
-        self.newest = newest;
+    fn advance(&mut self, has_dropped: bool, total: u64, append: Vec<Event>) {
+        self.has_dropped = has_dropped;
+        self.total = total;
         self.events.extend(append);
 
         let surplus = self.events.len().saturating_sub(self.limit as usize);
@@ -313,8 +311,8 @@ fn journal_between(before: &Journal, after: &Journal) -> Option<Delta> {
         && (kept.len() == before.events.len() || after.events.len() == after.limit as usize);
 
     continues.then(|| Delta::Journal {
-        dropped: after.dropped,
-        newest: after.newest,
+        has_dropped: after.has_dropped,
+        total: after.total,
         append: append.to_vec(),
     })
 }

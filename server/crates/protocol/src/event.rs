@@ -1,7 +1,14 @@
 //! The events of a cluster.
 
+mod description;
+mod meaning;
+
+use std::sync::Arc;
+
 use serde::{Deserialize, Serialize};
 
+pub use self::description::{Description, Emphasis};
+pub use self::meaning::{Consumer, Count, Meaning, Step, Successor, Successors, Value};
 use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::fact::{Client, Statement, Verbatim, fact};
 use crate::mirror_error::MirrorError;
@@ -26,6 +33,9 @@ pub struct Event {
     /// Details, such as the duration of a gap or the outcome of an action.
     // Boxed, because the journal has many events, and few of them have a note.
     pub note: Option<Box<Statement<EventNote>>>,
+    /// For a change of a znode. `null` if the mirror could not read it within a second.
+    // Shared, because each browser has its own list of events.
+    pub meaning: Option<Arc<Meaning>>,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]
@@ -44,8 +54,8 @@ pub enum EventKind {
     Status,
     /// A user acted with this console.
     Action,
-    /// A client began or ceased to wait for a lock, or to hold it. The path is that of the lock.
-    Lock,
+    /// The cause of an earlier deletion has become known. That event now has it too.
+    Cause,
 }
 
 fact!(
@@ -75,7 +85,9 @@ fact!(
             /// Only without a reason. For a failed action, it says why.
             detail: Option<Statement<AuditDetail>>,
         },
-        /// A change of a lock's holders or waiters.
+        /// The journal has dropped events before this reader got them.
+        Skipped,
+        /// A change of a lock's holders or waiters in the recording.
         Lock {
             client: Client,
             kind: LockKind,
@@ -134,14 +146,51 @@ pub enum ContenderEnd {
 }
 
 impl Event {
-    /// Whether its znode, if any, is not hidden. For a change of a lock, the client's znode counts too.
-    pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
-        if let Some(EventNote::Lock { client, .. }) = self.fact()
-            && !client.is_visible_to(reader)
-        {
-            return false;
+    /// An event without details.
+    pub fn new(seq: u64, at: Timestamp, kind: EventKind, path: Option<ZnodePath>) -> Self {
+        Self {
+            seq,
+            at,
+            kind,
+            path,
+            zxid: None,
+            previous_zxid: None,
+            note: None,
+            meaning: None,
         }
+    }
 
+    /// The kind follows from the note.
+    #[cfg(feature = "facts")]
+    pub fn of_note(seq: u64, at: Timestamp, path: Option<ZnodePath>, note: EventNote) -> Self {
+        let kind = match note {
+            EventNote::Gap { .. } | EventNote::Skipped => EventKind::Gap,
+            EventNote::Status { .. } => EventKind::Status,
+            EventNote::Action { .. } | EventNote::Lock { .. } => EventKind::Action,
+        };
+
+        Self {
+            note: Some(Box::new(note.into())),
+            ..Self::new(seq, at, kind, path)
+        }
+    }
+
+    /// The row that stands for the dropped events up to number `seq`.
+    #[cfg(feature = "facts")]
+    pub fn skipped(seq: u64, at: Timestamp) -> Self {
+        Self::of_note(seq, at, None, EventNote::Skipped)
+    }
+
+    /// Whether a state of its znode or parent includes this change. `zxid` is the `mzxid` or `pzxid` of that state.
+    pub fn is_included_in(&self, zxid: Zxid) -> bool {
+        match self.zxid {
+            Some(own) => own <= zxid,
+            None => self.previous_zxid < Some(zxid),
+        }
+    }
+
+    /// Whether its znode, if any, is not hidden.
+    pub fn is_visible_to(&self, reader: &dyn Reader) -> bool {
         self.path.as_ref().is_none_or(|path| reader.can_see(path))
     }
 
@@ -155,13 +204,27 @@ impl Event {
 impl Redact for Vec<Event> {
     fn redact(&mut self, reader: &dyn Reader) {
         self.retain(|event| event.is_visible_to(reader));
-        for note in self.iter_mut().filter_map(|event| event.note.as_mut()) {
+        for event in self {
+            event.redact(reader);
+        }
+    }
+}
+
+impl Event {
+    /// Keeps the path, so the event must be [visible](Self::is_visible_to).
+    pub fn redact(&mut self, reader: &dyn Reader) {
+        if reader.is_unrestricted() {
+            return;
+        }
+
+        if let Some((meaning, path)) = self.meaning.as_mut().zip(self.path.as_ref()) {
+            Arc::make_mut(meaning).redact(path, reader);
+        }
+        if let Some(note) = &mut self.note {
             note.redact(reader);
 
             #[cfg(feature = "facts")]
-            if !reader.is_unrestricted()
-                && let Some(reduced) = note.fact().and_then(without_hints)
-            {
+            if let Some(reduced) = note.fact().and_then(without_hints) {
                 **note = reduced.into();
             }
         }
@@ -193,16 +256,8 @@ mod tests {
     use crate::action::refusal::ExecutionRefusal;
     use crate::redact::Masks;
 
-    fn events_with(kind: EventKind, note: EventNote) -> Vec<Event> {
-        vec![Event {
-            seq: 1,
-            at: Timestamp(0),
-            kind,
-            path: None,
-            zxid: None,
-            previous_zxid: None,
-            note: Some(Box::new(note.into())),
-        }]
+    fn events_with(note: EventNote) -> Vec<Event> {
+        vec![Event::of_note(1, Timestamp(0), None, note)]
     }
 
     #[test]
@@ -213,7 +268,7 @@ mod tests {
                 changed_znodes,
                 rollback: None,
             };
-            events_with(EventKind::Gap, note)
+            events_with(note)
         };
 
         let mut events = gap(Some(4));
@@ -234,7 +289,7 @@ mod tests {
                 reason: None,
                 detail,
             };
-            events_with(EventKind::Action, note)
+            events_with(note)
         };
         let refusal = ExecutionRefusal::AclForbids.into();
         let with_cause = failure(Some(AuditDetail::Refused { refusal }.into()));

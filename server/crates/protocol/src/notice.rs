@@ -6,6 +6,10 @@ pub const PRIVATE_ZNODES: &str =
     "The console is not allowed to read some znodes, so it cannot see locks and queues below them.";
 pub const LEFT_OUT_SUBTREES: &str = "Some subtrees are left out, so the console cannot see locks, queues and ephemeral znodes in them.";
 pub const LEFT_OUT_SUBTREES_IN_PAST: &str = "Some subtrees are left out now. If they were at that time too, the recording lacks their locks and queues.";
+/// What the list of events lacks in the fallback.
+pub const EVENTS_WITHOUT_WATCH: &str = "Without a recursive watch, the console finds changes by reading the tree again. It misses \
+    short-lived znodes and repeated changes, and the times and the order may be wrong.";
+
 /// Follows [`fallback_cause`].
 pub const FALLBACK_EFFECT: &str = "Known locks and queues are watched. Everything else, also a new lock, appears with the next scan.";
 pub const KEEPER_ACTIONS: &str = "Actions are disabled on ClickHouse Keeper.";

@@ -14,6 +14,11 @@ pub trait Reader {
 
     /// Whether the reader may see the data of the znode. False for a hidden znode.
     fn can_see_data(&self, path: &ZnodePath) -> bool;
+
+    /// Whether no child of the znode can be hidden, so that the reader may know their number.
+    fn can_see_children(&self, _: &ZnodePath) -> bool {
+        self.is_unrestricted()
+    }
 }
 
 /// The disk as a reader: it sees every znode, but not the data of those that match a pattern.

@@ -137,12 +137,7 @@ pub enum View {
         path: ZnodePath,
     },
     /// The newest events.
-    Journal {
-        /// Only those at or below this znode. `None` for all.
-        path: Option<ZnodePath>,
-        /// The maximum number of events, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
+    Journal(EventFilter),
     /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
     Operations {
         /// Only this one, with the first results of a job. `None` for all, without results.
@@ -163,9 +158,8 @@ impl View {
             | Self::Node { path }
             | Self::Watchers { path }
             | Self::Children(ChildRange { path, .. }) => Some(path),
-            Self::Journal { path, .. } | Self::Problems(ProblemFilter { path, .. }) => {
-                path.as_ref()
-            }
+            Self::Journal(EventFilter { path, .. })
+            | Self::Problems(ProblemFilter { path, .. }) => path.as_ref(),
             Self::Status
             | Self::Overview
             | Self::FilteredOverview { .. }
@@ -194,7 +188,7 @@ impl View {
             | Self::Sessions { limit, .. }
             | Self::Applications { limit, .. }
             | Self::Problems(ProblemFilter { limit, .. })
-            | Self::Journal { limit, .. } => *limit = max_rows,
+            | Self::Journal(EventFilter { limit, .. }) => *limit = max_rows,
             Self::Status
             | Self::Overview
             | Self::FilteredOverview { .. }
@@ -270,15 +264,28 @@ impl Redact for Content {
     }
 }
 
-/// The newest events.
+/// Selects events.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EventFilter {
+    /// Only those at or below this znode. `None` for all.
+    pub path: Option<ZnodePath>,
+    /// Only those whose kind, path, session or description contains each of these words, ignoring case. Gaps always match.
+    #[serde(default)]
+    pub query: String,
+    /// The maximum number of events, up to [`View::MAX_ROWS`].
+    pub limit: u32,
+}
+
+/// The newest events that match a filter.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Journal {
     /// The maximum number of events that are kept here.
     pub limit: u32,
-    /// The number of events that the journal has dropped since the server started.
-    pub dropped: u64,
-    /// The number of the newest event.
-    pub newest: u64,
+    /// Whether the console no longer has all events since its start.
+    pub has_dropped: bool,
+    /// The number of matches: those that the console kept when the subscription began, and all since.
+    pub total: u64,
     /// The events, the oldest first.
     pub events: Vec<Event>,
 }

@@ -347,20 +347,12 @@ fn content() -> impl Strategy<Value = Content> {
 fn journal() -> impl Strategy<Value = Journal> {
     (0..30_u64, 1..12_u32).prop_map(|(newest, limit)| {
         let first = (newest + 1).saturating_sub(u64::from(limit)).max(1);
-        let event = |seq| Event {
-            seq,
-            at: Timestamp(i64::try_from(seq).unwrap()),
-            kind: EventKind::Created,
-            path: None,
-            zxid: None,
-            previous_zxid: None,
-            note: None,
-        };
+        let event = |seq| Event::new(seq, Timestamp(0), EventKind::Created, None);
 
         Journal {
             limit,
-            dropped: 0,
-            newest,
+            has_dropped: false,
+            total: newest,
             events: (first..=newest).map(event).collect(),
         }
     })

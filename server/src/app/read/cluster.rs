@@ -11,7 +11,7 @@ use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::request::{
     ClientHostsRequest, EnsembleRequest, EventsRequest, OversizeRequest, PermissionsRequest,
 };
-use zooscope_protocol::{Event, Refusal, Role};
+use zooscope_protocol::{Refusal, Role};
 
 use super::{Read, Source, check_limit};
 use crate::access::Permission;
@@ -67,10 +67,10 @@ impl Read for OversizeRequest {
 impl Read for EventsRequest {
     async fn answer(self, source: Source) -> Result<JournalPage, Refusal> {
         let limit = check_limit(self.limit, 1_000)?;
-        let is_visible = |event: &Event| event.is_visible_to(&source.visible.visibility);
+        let reader = &source.visible.visibility;
 
         let journal = source.unredacted.mirror().journal();
-        Ok(journal.page(self.after, self.path.as_ref(), limit, is_visible))
+        Ok(journal.page(self.after, self.path.as_ref(), limit, reader))
     }
 }
 

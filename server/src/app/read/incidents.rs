@@ -13,7 +13,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::history::{Incident, IncidentPage};
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::request::{IncidentRequest, IncidentsRequest};
-use zooscope_protocol::{Event, EventKind, Finding, FindingFact, Refusal, Timestamp, ZnodePath};
+use zooscope_protocol::{Event, Finding, FindingFact, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit};
 use crate::app::ClusterContext;
@@ -167,17 +167,7 @@ fn last_action_at(record: &IncidentRecord) -> Timestamp {
 
 fn to_event(entry: &AuditEntry, path: Option<ZnodePath>) -> Event {
     let note = event_note(entry, entry.outcome, entry.detail.as_ref());
-    let note = Some(Box::new(note.into()));
-
-    Event {
-        seq: entry.seq,
-        at: entry.at,
-        kind: EventKind::Action,
-        path,
-        zxid: None,
-        previous_zxid: None,
-        note,
-    }
+    Event::of_note(entry.seq, entry.at, path, note)
 }
 
 /// Whether an action is about the znodes of an incident, about the incident itself, or about the whole cluster.

@@ -7,6 +7,7 @@ use crate::router::{Router, UrlOption};
 
 #[derive(Clone, Copy, PartialEq, Eq)]
 pub(super) enum Tab {
+    Events,
     Data,
     Children,
     History,
@@ -16,7 +17,8 @@ pub(super) enum Tab {
 
 /// In the order of the variants.
 #[rustfmt::skip]
-static TABS: [UrlOption<Tab>; 5] = [
+static TABS: [UrlOption<Tab>; 6] = [
+    UrlOption { value: Tab::Events, in_url: "events", label: "Watch events" },
     UrlOption { value: Tab::Data, in_url: "data", label: "Data" },
     UrlOption { value: Tab::Children, in_url: "children", label: "Children" },
     UrlOption { value: Tab::History, in_url: "history", label: "History" },

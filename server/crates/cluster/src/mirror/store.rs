@@ -153,7 +153,11 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         recorder: OnceLock::new(),
         publishing: Mutex::default(),
         heartbeat: Mutex::default(),
-        journal: Journal::new(options.journal_events, clock.clone()),
+        journal: Journal::new(
+            options.journal_events,
+            options.values_bytes > 0,
+            clock.clone(),
+        ),
         values: EarlierValues::new(options.values_bytes),
         tombstones: Tombstones::default(),
         reader: Mutex::default(),
@@ -587,7 +591,7 @@ impl Mirror {
 }
 
 impl ChangeReceiver {
-    /// Waits for a new revision, or also for an event of the journal. Events are recorded before the mirror has read the change.
+    /// Waits for a new revision, or also for an event of the journal.
     pub async fn changed(&mut self, includes_events: bool) {
         // Neither can fail, because the mirror keeps the senders.
         tokio::select! {
@@ -631,6 +635,7 @@ impl Writer {
         self.packing = PackingPolicy::default();
         self.mirror.state.tombstones.clear();
         self.mirror.state.values.clear();
+        self.mirror.journal().forget_values(None);
         *self.mirror.state.scan_duration.lock() = None;
 
         let info = self.info.clone();
@@ -668,6 +673,9 @@ impl Writer {
     pub(super) fn set_reader(&mut self, reader: Option<Arc<Reader>>) {
         self.info.session = reader.as_ref().map(|reader| reader.session.id());
         *self.mirror.state.reader.lock() = reader;
+
+        // The events of the last session would otherwise wait for the next one.
+        self.mirror.journal().list_all();
     }
 
     pub(super) fn set_session_state(&self, state: SessionState) {
@@ -689,19 +697,23 @@ impl Writer {
         }
 
         // The first scan replaces no values, and its difference would list every znode.
-        if before.info.status != ClusterStatus::Scanning {
-            let differences = diff(&before.tree, &tree);
-            self.record_deletions(&before, &differences);
-            self.mirror
-                .state
-                .values
-                .record(&before.tree, &tree, differences);
+        let differences = match before.info.status {
+            ClusterStatus::Scanning => Vec::new(),
+            _ => diff(&before.tree, &tree),
+        };
+        self.record_deletions(&before, &differences);
+
+        let (journal, values) = (self.mirror.journal(), self.mirror.values());
+        let private = values.record(&before.tree, &tree, &differences);
+        if !private.is_empty() {
+            journal.forget_values(Some(&private));
         }
 
         let published = self
             .mirror
             .publish(|newest| Some(newest.next(tree, info, self.mirror.clock().now())));
         self.info.znodes = published.info.znodes;
+        journal.explain(&before, &published, &differences, |_| None);
     }
 
     fn record_deletions(&self, before: &Revision, differences: &[Difference]) {
@@ -754,6 +766,8 @@ impl Writer {
 
     /// Publishes time-dependent values, such as rates.
     pub(crate) fn tick(&mut self) {
+        self.mirror.journal().list_overdue();
+
         // The heartbeat may have been late by too little for this task to notice a pause itself.
         if self.mirror.current().info.status != self.info.status {
             return self.publish();

@@ -1,6 +1,6 @@
 //! The earlier values of changed znodes, the newest ones within a memory limit.
 
-use std::collections::{HashMap, VecDeque};
+use std::collections::{HashMap, HashSet, VecDeque};
 
 use parking_lot::Mutex;
 use zooscope_model::{Difference, Record, Tree, Znode};
@@ -35,37 +35,49 @@ impl EarlierValues {
         }
     }
 
-    /// Records the values that differ between two trees.
-    pub(super) fn record(&self, before: &Tree, after: &Tree, differences: Vec<Difference>) {
+    /// Records the values that differ between two trees. Returns the znodes that the console may no longer read.
+    pub(super) fn record<'a>(
+        &self,
+        before: &Tree,
+        after: &Tree,
+        differences: &'a [Difference],
+    ) -> HashSet<&'a ZnodePath> {
+        let mut private = HashSet::new();
         if self.max_bytes == 0 {
-            return;
+            return private;
         }
 
         let mut has_forgotten = false;
         for Difference { path, .. } in differences {
             let mut values = self.values.lock();
-            if after.get(&path).is_some_and(|new| !new.readable()) {
-                has_forgotten |= values.forget(&path);
+            if after.get(path).is_some_and(|new| !new.readable()) {
+                has_forgotten |= values.forget(path);
+                private.extend(
+                    before
+                        .get(path)
+                        .is_some_and(Znode::readable)
+                        .then_some(path),
+                );
                 continue;
             }
 
             let Some(old) = before
-                .get(&path)
+                .get(path)
                 .map(Znode::record)
                 .filter(|old| old.readable)
             else {
                 continue;
             };
 
-            let is_needed = match after.get(&path) {
+            let is_needed = match after.get(path) {
                 // Another znode may have been created at the same path.
                 Some(new) => {
                     old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version
                 }
-                None => values.by_path.contains_key(&path),
+                None => values.by_path.contains_key(path),
             };
             if is_needed {
-                values.add(path, old.clone(), self.max_bytes);
+                values.add(path.clone(), old.clone(), self.max_bytes);
             }
         }
 
@@ -75,6 +87,7 @@ impl EarlierValues {
             } = &mut *self.values.lock();
             oldest.retain(|path| by_path.contains_key(path));
         }
+        private
     }
 
     /// Without a tree, the console would not notice that it may no longer read a znode.
@@ -165,7 +178,7 @@ mod tests {
     }
 
     fn record(earlier: &EarlierValues, before: &Tree, after: &Tree) {
-        earlier.record(before, after, diff(before, after));
+        earlier.record(before, after, &diff(before, after));
     }
 
     fn versions(earlier: &EarlierValues, znode: &str) -> Vec<i32> {

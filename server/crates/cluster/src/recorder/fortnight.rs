@@ -130,7 +130,6 @@ impl Simulation {
             Demand::default(),
             &options,
         );
-        writer.writes_journal = false;
 
         let revision = mirror.current();
         let ensemble = EnsembleWatcher::default();

@@ -157,15 +157,12 @@ fn file_describes_each_recorded_moment() {
 }
 
 #[test]
-fn live_and_recorded_changes_have_the_same_words() {
+fn recorded_changes_are_steps_of_clients() {
     let folder = tempfile::tempdir().unwrap();
     let db = folder.path().join("000001.db");
     let mut file = RecordingFile::create(&db, Timestamp(1_500), None).unwrap();
-    let mut live = Vec::new();
     for pair in revisions().windows(2) {
         record(&mut file, &pair[0], &pair[1]);
-        let notes = RecordedChanges::between(&pair[0], &pair[1]).lock_notes(&pair[0], &pair[1]);
-        live.extend(notes.into_iter().map(|(_, note)| note.sentence()));
     }
     file.commit(Timestamp(4_000)).unwrap();
 
@@ -203,10 +200,6 @@ fn live_and_recorded_changes_have_the_same_words() {
         read(0, Direction::Next, true)[..2],
         ["10.2.0.7:51234 acquired the lock", expected[1]]
     );
-
-    // A live wait counts from the znode's creation.
-    assert_eq!(live[..3], expected[..3]);
-    assert_eq!(live[3..], [expected[3].replace("1.0 s", "2.9 s")]);
 }
 
 #[test]

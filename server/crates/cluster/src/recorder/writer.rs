@@ -72,8 +72,6 @@ pub(crate) struct RecordingThread {
     missed_contenders: MissedContenders,
     departures: Departures,
     ends: EndTracker,
-    /// Whether the steps of clients become events.
-    pub(crate) writes_journal: bool,
 }
 
 /// The file that is being written, with the state that it describes.
@@ -121,7 +119,6 @@ impl RecordingThread {
             missed_contenders: MissedContenders::new(now.time),
             departures: Departures::default(),
             ends: EndTracker::default(),
-            writes_journal: true,
         }
     }
 
@@ -198,14 +195,6 @@ impl RecordingThread {
 
         let previous = std::mem::replace(&mut self.newest, revision);
         let changes = self.count_waits(&previous);
-        if self.writes_journal
-            && let Some(changes) = &changes
-        {
-            let end_of = |path: &ZnodePath| ends?.get(path).copied();
-            for (lock, note) in changes.lock_notes_with_ends(&previous, &self.newest, end_of) {
-                self.mirror.journal().record(Some(lock), note);
-            }
-        }
 
         if ends.is_none() && !Arc::ptr_eq(&previous.session_report, &self.newest.session_report) {
             self.ends.observe(&self.newest.session_report);
@@ -394,7 +383,18 @@ impl RecordingThread {
         }
 
         let removed = || self.recorder.removed.lock().newest();
-        for end in self.ends.take(&self.newest, self.seen_until, removed) {
+        let ends = self.ends.take(&self.newest, self.seen_until, removed);
+
+        let unusual = ends.iter().filter(|end| {
+            !matches!(
+                end.cause,
+                ContenderEnd::Released | ContenderEnd::ReleasedOrClosed
+            )
+        });
+        let causes = unusual.map(|end| ((end.hold.znode.clone(), end.hold.czxid), end.cause));
+        self.mirror.journal().record_causes(causes.collect());
+
+        for end in ends {
             if let Some((recording, row)) = self.recording.as_mut().zip(end.row) {
                 recording.file.set_cause(row, end.cause)?;
             }

@@ -6,7 +6,7 @@ use zooscope_protocol::{Item, Member, Timestamp, ZnodePath, Zxid};
 
 use super::Revision;
 use crate::learn::{ReturningItem, ZnodeId};
-use crate::recognize::recipes::{DetectedQueue, outer_directory};
+use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::state::consumers::item_name;
 use crate::tree::{Znode, diff, names_by_parent};
@@ -284,11 +284,8 @@ fn recorded_queue<'a>(
     revision: &'a Revision,
     directory: &ZnodePath,
 ) -> Option<(ZnodePath, &'a DetectedQueue)> {
-    let queue_at = |path: ZnodePath| {
-        let queue = revision.queue(&path)?;
-        (queue.items == *directory && queue.recipe.application.is_none()).then_some((path, queue))
-    };
-    queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
+    let queue = revision.queue_of_items(directory);
+    queue.filter(|(_, queue)| queue.recipe.application.is_none())
 }
 
 /// False for a znode that the console may no longer read or list.

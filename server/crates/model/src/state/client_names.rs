@@ -63,23 +63,6 @@ impl ClusterState {
         self.named_client(&member.path, name.as_ref(), member.session)
     }
 
-    /// Like [`Self::client`], from the name in the member's record. That saves reading the other znodes of its session again.
-    pub(crate) fn recorded_client(&self, member: &Member, name: Option<&RecordedName>) -> Client {
-        let written = match name {
-            Some(name) => ClientName::recorded(name, &member.path),
-            None => {
-                let own = member.identity.as_ref();
-                own.map(|text| ClientName::new(text, &member.path))
-            }
-        };
-
-        let name = match member.session {
-            Some(session) => self.client_names().locate(session, written).0,
-            None => written,
-        };
-        self.named_client(&member.path, name.as_ref(), member.session)
-    }
-
     /// The client of a session, which owns `znode`.
     pub(crate) fn session_client(&self, session: SessionId, znode: &ZnodePath) -> Client {
         let name = self.client_names().of_session(session);

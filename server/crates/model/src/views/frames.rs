@@ -6,11 +6,11 @@ use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
-    ApplicationQuery, ApplicationsQuery, ItemStart, ListQuery, LockListQuery, LockQuery, LockScope,
-    NodeQuery, OverviewQuery, ProblemFilter, QueueQuery, SessionQuery, SessionsQuery, SortedList,
-    StatusQuery, WaitsQuery, WatchersQuery,
+    ApplicationQuery, ApplicationsQuery, EventFilter, ItemStart, ListQuery, LockListQuery,
+    LockQuery, LockScope, NodeQuery, OverviewQuery, ProblemFilter, QueueQuery, SessionQuery,
+    SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
 };
-use zooscope_protocol::{ClusterInfo, Content, RevisionId, View, ZnodePath};
+use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
 use super::Query;
 use crate::revision::Revision;
@@ -25,13 +25,8 @@ pub enum ContentSource<'a> {
     Problems(&'a ProblemFilter),
     Problem(&'a ProblemKey),
     Ensemble,
-    Journal {
-        path: Option<&'a ZnodePath>,
-        limit: u32,
-    },
-    Operations {
-        id: Option<&'a str>,
-    },
+    Journal(&'a EventFilter),
+    Operations { id: Option<&'a str> },
 }
 
 /// A query whose answer is wrapped as the content of a frame.
@@ -112,10 +107,7 @@ impl<'a> ContentSource<'a> {
             View::Problems(filter) => Self::Problems(filter),
             View::Problem { key } => Self::Problem(key),
             View::Ensemble => Self::Ensemble,
-            View::Journal { path, limit } => Self::Journal {
-                path: path.as_ref(),
-                limit: *limit,
-            },
+            View::Journal(filter) => Self::Journal(filter),
             View::Operations { id } => Self::Operations { id: id.as_deref() },
         }
     }

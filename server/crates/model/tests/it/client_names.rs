@@ -64,27 +64,6 @@ fn problem_plan_and_event_use_the_name_of_the_lock_page() {
     assert_same_views_of_lock(&revision);
 }
 
-#[test]
-fn notes_from_records_equal_those_from_the_revision() {
-    let mut zk = registered_contenders();
-    let before = zk.revision();
-    let (holder, waiter) = (zk.nth_child("/l", 0), zk.nth_child("/l", 1));
-    zk.delete(&holder);
-    zk.curator("/m", &[3, 1]);
-    let after = zk.after(&before);
-
-    let notes = RecordedChanges::between(&before, &after).lock_notes(&before, &after);
-    let acquired = |waited_ms| ContenderStep::Acquired { waited_ms };
-    let waited = before.tree.get(&at(&waiter)).unwrap().stat().ctime;
-    let expected = [
-        before.lock_note(&at(&holder), ContenderStep::StoppedHolding { end: None }),
-        after.lock_note(&at(&waiter), acquired(Some(waited.millis_until(after.at)))),
-        after.lock_note(&at(&zk.nth_child("/m", 0)), acquired(None)),
-        after.lock_note(&at(&zk.nth_child("/m", 1)), ContenderStep::StartedWaiting),
-    ];
-    assert_eq!(notes, expected.map(Option::unwrap));
-}
-
 /// The history of one lock has no other znodes.
 fn recorded_lock(live: &Revision) -> Revision {
     let mut znodes = recorded_znodes(live);

@@ -121,11 +121,6 @@ fn claim_outlasts_its_item_and_is_never_a_lock() {
     apply(RecordedChanges::between(&taken, &finished), &mut znodes);
     assert_eq!(znodes[&at(CLAIM)].queue, Some(at("/q")));
     assert_eq!(znodes[&at(CLAIM)].lock, None);
-
-    zk.delete(CLAIM);
-    let released = zk.after(&finished);
-    let changes = RecordedChanges::between(&finished, &released);
-    assert!(changes.lock_notes(&finished, &released).is_empty());
 }
 
 fn without_items(revision: &Revision) -> QueueDetail {

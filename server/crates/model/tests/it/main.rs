@@ -35,6 +35,7 @@ mod layouts;
 mod left_out;
 mod left_out_plans;
 mod lock_plans;
+mod meanings;
 mod missed_contenders;
 mod private_members;
 mod properties;

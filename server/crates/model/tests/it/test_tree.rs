@@ -11,7 +11,7 @@ use crate::support::{at, info, live_revision};
 #[derive(Debug, Default, Clone)]
 pub(crate) struct TestTree {
     pub(crate) tree: Tree,
-    zxid: i64,
+    pub(crate) zxid: i64,
     /// If set, transactions happen at this time.
     pub(crate) clock: Option<Timestamp>,
 }

@@ -15,6 +15,9 @@ impl Wording for EventNote {
                 changed_znodes,
                 rollback,
             } => gap(*duration_ms, *changed_znodes, rollback.as_ref()),
+            Self::Skipped => {
+                "events may be missing here: more arrived than the console keeps".to_owned()
+            }
             Self::Status { status, error } => {
                 let error = error.as_ref().map(Wording::sentence);
                 with_cause(status_name(*status), error.as_deref())

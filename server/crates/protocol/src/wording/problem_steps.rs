@@ -121,7 +121,6 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
 #[cfg(all(test, feature = "facts"))]
 mod tests {
     use super::*;
-    use crate::EventKind;
     use crate::action::refusal::ExecutionRefusal;
     use crate::audit::{AuditDetail, AuditKind};
 
@@ -133,15 +132,7 @@ mod tests {
             reason: None,
             detail: detail.map(Into::into),
         };
-        let event = Event {
-            seq: 1,
-            at: Timestamp(0),
-            kind: EventKind::Action,
-            path: None,
-            zxid: None,
-            previous_zxid: None,
-            note: Some(Box::new(note.into())),
-        };
+        let event = Event::of_note(1, Timestamp(0), None, note);
 
         action_step(&event).unwrap()
     }

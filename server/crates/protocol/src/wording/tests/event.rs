@@ -29,6 +29,7 @@ fn gaps_and_statuses() -> Vec<EventNote> {
         gap(Some(1), None),
         gap(Some(4), Some(rollback)),
         gap(None, None),
+        EventNote::Skipped,
         status(ClusterStatus::Connecting, None),
         status(ClusterStatus::Scanning, None),
         status(ClusterStatus::Live, None),

@@ -1,0 +1,104 @@
+//! Shortens the data of a znode, or the difference between two versions of it, to a part of a line.
+
+use zooscope_protocol::event::Value;
+
+use crate::saturating_u32;
+
+const MAX_CHARS: usize = 60;
+const MAX_CONTEXT_CHARS: usize = 30;
+
+/// `None` if the data is empty or binary.
+pub(super) fn start(data: &[u8]) -> Option<Value> {
+    // A character has at most four bytes, and the cut may fall into one.
+    let head = &data[..data.len().min(8 * MAX_CHARS)];
+    let text = head.utf8_chunks().next()?.valid();
+    let is_text =
+        text.len() == head.len() || (head.len() < data.len() && text.len() + 4 > head.len());
+
+    (is_text && !is_binary(text)).then(|| Value::Whole(shortened(text)))
+}
+
+/// `None` if either is binary.
+pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
+    if old == new {
+        return Some(Value::Unchanged);
+    }
+    let text = |data| str::from_utf8(data).ok().filter(|text| !is_binary(text));
+    let (old, new) = (text(old)?, text(new)?);
+
+    // Fields can be compared one by one only if none was added or removed.
+    let fields = |text| str::split_inclusive(text, [',', '\n']);
+    let (old, new, others) = if fields(old).count() == fields(new).count() {
+        let mut differing = fields(old).zip(fields(new)).filter(|(old, new)| old != new);
+        let (old, new) = differing.next()?;
+        (old, new, differing.count())
+    } else {
+        (old, new, 0)
+    };
+
+    let (old, new) = (words(old), words(new));
+    let is_equal = |(old, new): &(&&str, &&str)| old == new;
+    let prefix = old.iter().zip(&new).take_while(is_equal).count();
+    let (removed, added) = (&old[prefix..], &new[prefix..]);
+    let ends = removed.iter().rev().zip(added.iter().rev());
+    let suffix = ends.take_while(is_equal).count();
+
+    Some(Value::Difference {
+        context: context(&old[..prefix].concat()),
+        removed: shortened(&removed[..removed.len() - suffix].concat()),
+        added: shortened(&added[..added.len() - suffix].concat()),
+        others: saturating_u32(others),
+    })
+}
+
+fn is_binary(text: &str) -> bool {
+    text.chars().any(|c| c.is_control() && !c.is_whitespace())
+}
+
+/// The values, and each character between them. So `10` → `100` is not shown as an added `0`.
+fn words(text: &str) -> Vec<&str> {
+    let is_separator = |c: char| c.is_whitespace() || ",:=;{}[]<>".contains(c);
+
+    let mut words = Vec::new();
+    let mut start = 0;
+    for (index, separator) in text.match_indices(is_separator) {
+        words.extend([&text[start..index], separator]);
+        start = index + separator.len();
+    }
+    words.push(&text[start..]);
+
+    words.retain(|word| !word.is_empty());
+    words
+}
+
+fn context(prefix: &str) -> String {
+    let field = prefix.rsplit([',', '\n', '{']).next().unwrap_or_default();
+    let field = field.trim_start();
+
+    match field.char_indices().rev().nth(MAX_CONTEXT_CHARS) {
+        Some((index, _)) => format!("…{}", &field[index..]),
+        None => field.to_owned(),
+    }
+}
+
+/// On one line, with each run of white space as one space.
+fn shortened(text: &str) -> String {
+    let mut short = String::new();
+    let mut length = 0;
+
+    for c in text
+        .chars()
+        .map(|c| if c.is_whitespace() { ' ' } else { c })
+    {
+        if c == ' ' && short.ends_with(' ') {
+            continue;
+        }
+        if length == MAX_CHARS {
+            short.push('…');
+            break;
+        }
+        short.push(c);
+        length += 1;
+    }
+    short
+}

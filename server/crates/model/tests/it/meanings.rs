@@ -1,0 +1,406 @@
+//! The meanings of watch events, also if the mirror reads several changes at once.
+
+use proptest::prelude::*;
+use zooscope_model::{Meanings, Revision, diff};
+use zooscope_protocol::event::{Description, Step};
+use zooscope_protocol::redact::Reader;
+use zooscope_protocol::{Event, EventKind, MemberState, ZnodePath, Zxid};
+
+use crate::support::at;
+use crate::test_tree::{TestTree, hex};
+
+const ITEM: &str = "/q/entries/entry-100-0000000000";
+const CLAIM: &str = "/q/taken/entry-100-0000000000";
+
+/// A server, and a mirror that reads it only on request. The events have no zxid, as before ZooKeeper 3.9.
+struct Watched {
+    zk: TestTree,
+    revision: Revision,
+    read_zxid: i64,
+    pending: Vec<Event>,
+}
+
+impl Watched {
+    fn new(directories: &[&str]) -> Self {
+        let mut zk = TestTree::default();
+        for directory in directories {
+            zk.dir(directory);
+        }
+
+        Self {
+            revision: zk.revision(),
+            read_zxid: zk.zxid,
+            zk,
+            pending: Vec::new(),
+        }
+    }
+
+    fn announce(&mut self, kind: EventKind, path: &str) {
+        self.pending.push(Event {
+            previous_zxid: Some(Zxid(self.read_zxid)),
+            ..Event::new(self.zk.zxid as u64, self.zk.now(), kind, Some(at(path)))
+        });
+    }
+
+    fn create(&mut self, path: &str, session: i64, data: &str) -> &mut Self {
+        self.zk.create(path, session, data.as_bytes());
+        self.announce(EventKind::Created, path);
+        self
+    }
+
+    fn delete(&mut self, path: &str) -> &mut Self {
+        self.zk.delete(path);
+        self.announce(EventKind::Deleted, path);
+        self
+    }
+
+    fn set(&mut self, path: &str, data: &[u8]) -> &mut Self {
+        self.zk.advance(1);
+        let mut record = self.zk.tree.get(&at(path)).unwrap().record().clone();
+        record.data = data.into();
+        record.stat.data_length = data.len().try_into().unwrap();
+        record.stat.version += 1;
+        record.stat.mzxid = Zxid(self.zk.zxid);
+        self.zk.tree.put(&at(path), record);
+
+        self.announce(EventKind::DataChanged, path);
+        self
+    }
+
+    fn join(&mut self, number: u32) -> &mut Self {
+        self.create(
+            &contender(number),
+            i64::from(number) + 1,
+            &format!("w{number}"),
+        )
+    }
+
+    fn leave(&mut self, number: u32) -> &mut Self {
+        self.delete(&contender(number))
+    }
+
+    fn meanings(&mut self) -> Meanings {
+        let after = self.zk.after(&self.revision);
+        let differences = diff(&self.revision.tree, &after.tree);
+        let meanings = Meanings::between(&self.revision, &after, &differences, &self.pending);
+
+        self.revision = after;
+        self.read_zxid = self.zk.zxid;
+        meanings
+    }
+
+    fn events(&mut self) -> Vec<Event> {
+        let meanings = self.meanings().of_events;
+        assert_eq!(meanings.len(), self.pending.len());
+
+        let explain = |(event, (seq, meaning)): (Event, (u64, _))| {
+            assert_eq!(event.seq, seq);
+            Event {
+                meaning: Some(std::sync::Arc::new(meaning)),
+                ..event
+            }
+        };
+        self.pending.drain(..).zip(meanings).map(explain).collect()
+    }
+
+    fn rows(&mut self) -> Vec<String> {
+        self.events().iter().map(words).collect()
+    }
+}
+
+fn contender(number: u32) -> String {
+    format!("/l/{}__lock__{number:010}", hex(number))
+}
+
+fn words(event: &Event) -> String {
+    Description::of(event).to_string()
+}
+
+#[test]
+fn lock_passes_from_client_to_client() {
+    let mut zk = Watched::new(&["/l"]);
+
+    assert_eq!(zk.join(0).rows(), ["w0 holds the lock (It was free)"]);
+    assert_eq!(zk.join(1).rows(), ["w1 waits (Next in line)"]);
+    assert_eq!(zk.join(2).rows(), ["w2 waits (Number 2 in line)"]);
+    assert_eq!(
+        zk.leave(0).rows(),
+        ["The lock passes from w0 to w1 (Held for 3.0 s; w1 waited 2.0 s)"]
+    );
+    assert_eq!(zk.leave(2).rows(), ["w2 stops waiting (Waited 2.0 s)"]);
+    assert_eq!(
+        zk.leave(1).rows(),
+        ["w1 no longer holds the lock (Held for 2.0 s; the lock is free)"]
+    );
+}
+
+#[test]
+fn order_of_events_tells_a_handover_from_a_free_lock() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+
+    assert_eq!(
+        zk.join(1).leave(0).rows(),
+        [
+            "w1 waits (Next in line)",
+            "The lock passes from w0 to w1 (Held for 2.0 s; w1 waited 1.0 s)"
+        ]
+    );
+    assert_eq!(
+        zk.leave(1).join(2).rows(),
+        [
+            "w1 no longer holds the lock (Held for 1.0 s; the lock is free)",
+            "w2 holds the lock (It was free)"
+        ]
+    );
+}
+
+#[test]
+fn unread_contender_is_not_guessed_at() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+
+    assert_eq!(
+        zk.join(1).leave(0).join(2).leave(1).rows(),
+        [
+            "Too short-lived for the console to read",
+            "w0 no longer holds the lock (Held for 2.0 s)",
+            "w2 joins the line",
+            "Too short-lived for the console to read",
+        ]
+    );
+}
+
+#[test]
+fn new_holder_is_named_despite_an_unread_contender() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+    zk.join(1).rows();
+
+    assert_eq!(
+        zk.leave(0).join(2).leave(2).rows()[0],
+        "w0 no longer holds the lock; w1 holds the lock (Held for 2.0 s; w1 waited 1.0 s)"
+    );
+}
+
+#[test]
+fn reader_does_not_take_over_from_a_reader() {
+    let reader = |number| contender(number).replace("__lock__", "__rlock__");
+    let mut zk = Watched::new(&["/l"]);
+    zk.create(&reader(0), 1, "w0").rows();
+
+    let rows = zk.create(&reader(1), 2, "w1").delete(&reader(0)).rows();
+    assert_eq!(rows[1], "w0 no longer holds the lock (Held for 2.0 s)");
+}
+
+#[test]
+fn item_is_not_credited_to_an_earlier_consumer() {
+    let mut zk = Watched::new(&["/q/entries", "/q/taken"]);
+    zk.create(ITEM, 0, "")
+        .create(CLAIM, 7, "w-1.example")
+        .rows();
+
+    zk.delete(CLAIM).create(CLAIM, 8, "w-2.example");
+    let rows = zk.delete(ITEM).delete(CLAIM).rows();
+    assert_eq!(rows[2], "Item left (After 4.0 s; the queue is empty)");
+}
+
+#[test]
+fn event_waits_until_the_mirror_has_its_change() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+
+    zk.announce(EventKind::Deleted, &contender(0));
+    zk.announce(EventKind::Created, &contender(1));
+    zk.announce(EventKind::Deleted, &contender(1));
+    assert!(zk.meanings().of_events.is_empty());
+}
+
+#[test]
+fn item_is_added_taken_and_finished() {
+    let mut zk = Watched::new(&["/q/entries", "/q/taken"]);
+
+    assert_eq!(
+        zk.create(ITEM, 0, r#"{"order": 7}"#).rows(),
+        [r#"Item added {"order": 7} (1 in the queue)"#]
+    );
+    assert_eq!(
+        zk.create(CLAIM, 7, "w-1.example").rows(),
+        ["w-1.example takes entry-100-0000000000"]
+    );
+    assert_eq!(
+        zk.delete(CLAIM).rows(),
+        [
+            "w-1.example no longer has entry-100-0000000000 (After 1.0 s; the item stays in the queue)"
+        ]
+    );
+
+    zk.create(CLAIM, 8, "w-2.example").rows();
+    assert_eq!(
+        zk.delete(ITEM).delete(CLAIM).rows(),
+        [
+            "Item left, taken by w-2.example (After 4.0 s; the queue is empty)",
+            "w-2.example no longer has entry-100-0000000000 (After 2.0 s)"
+        ]
+    );
+}
+
+#[test]
+fn write_shows_the_first_difference() {
+    let long = "x".repeat(70);
+    let cut = format!("a → {}… (Version 1)", &long[..60]);
+
+    for (old, new, expected) in [
+        (
+            r#"{"a": 1, "retries": 3}"#,
+            r#"{"a": 1, "retries": 5}"#,
+            r#""retries": 3 → 5 (Version 1)"#,
+        ),
+        (
+            "max=10\nmin=0\n",
+            "max=100\nmin=1\n",
+            "max=10 → 100 (Version 1; 1 more difference)",
+        ),
+        ("a,b", "a,b,c", "b + ,c (Version 1)"),
+        ("", "on", "+ on (Version 1)"),
+        ("on", "", "− on (Version 1)"),
+        ("on", "on", "The same data again (Version 1)"),
+        ("text", "\0\u{1}", "Version 1"),
+        ("a", &long, &cut),
+    ] {
+        let mut zk = Watched::new(&[]);
+        zk.create("/config", 0, old).rows();
+        assert_eq!(zk.set("/config", new.as_bytes()).rows(), [expected]);
+    }
+}
+
+#[test]
+fn writes_between_two_reads_are_counted() {
+    let mut zk = Watched::new(&[]);
+    assert_eq!(zk.create("/config", 0, "1").rows(), ["1"]);
+
+    assert_eq!(
+        zk.set("/config", b"2").set("/config", b"3").rows(),
+        [
+            "Replaced before the console could read it",
+            "1 → 3 (Version 2; 1 version before it not read)"
+        ]
+    );
+}
+
+#[test]
+fn changes_without_events_are_listed_only_if_none_can_come() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).pending.clear();
+    assert!(zk.meanings().unannounced.is_empty());
+
+    zk.join(1).pending.clear();
+    let mut private = zk.zk.tree.get(&at(&contender(1))).unwrap().record().clone();
+    private.readable = false;
+    zk.zk.tree.put(&at(&contender(1)), private);
+
+    let unannounced = zk.meanings().unannounced;
+    assert_eq!(unannounced.len(), 1);
+    assert!(matches!(
+        unannounced[0].2.step,
+        Some(Step::Arrived {
+            state: Some(MemberState::Waiting),
+            ..
+        })
+    ));
+}
+
+struct Hides(ZnodePath);
+
+impl Reader for Hides {
+    fn is_unrestricted(&self) -> bool {
+        false
+    }
+
+    fn can_see(&self, path: &ZnodePath) -> bool {
+        *path != self.0
+    }
+
+    fn can_see_data(&self, path: &ZnodePath) -> bool {
+        self.can_see(path)
+    }
+}
+
+#[test]
+fn hidden_contender_is_neither_named_nor_counted() {
+    let mut zk = Watched::new(&["/l"]);
+    let mut events = zk.join(0).join(1).join(2).events();
+    events.extend(zk.leave(0).events());
+
+    zooscope_protocol::redact::Redact::redact(&mut events, &Hides(at(&contender(1))));
+    assert_eq!(
+        Vec::from_iter(events.iter().map(words)),
+        [
+            "w0 holds the lock",
+            "w2 waits",
+            "w0 no longer holds the lock (Held for 1.0 s)"
+        ]
+    );
+}
+
+/// Whether a row is true. `line` has the contenders before the change, the holder first.
+fn is_true(row: &str, line: &[u32], changed: u32) -> bool {
+    let rest: Vec<u32> = line
+        .iter()
+        .copied()
+        .filter(|other| *other != changed)
+        .collect();
+    let has_held = line.first() == Some(&changed);
+    let holder = rest.first().copied().unwrap_or(changed);
+    let says = |words: &str| row.contains(words);
+
+    let claims = [
+        (
+            row.replace("no longer holds", "").contains(" holds"),
+            says(&format!("w{holder} holds")),
+        ),
+        (says("It was free"), line.is_empty()),
+        (says(" waits"), !line.is_empty()),
+        (says("Next in line"), line.len() == 1),
+        (says("Number "), says(&format!("Number {} ", line.len()))),
+        (says("stops waiting"), !has_held),
+        (says("no longer holds"), has_held),
+        (
+            says("passes"),
+            has_held && says(&format!("from w{changed} to w{holder} ")),
+        ),
+        (says("lock is free"), rest.is_empty()),
+    ];
+    claims
+        .iter()
+        .all(|(is_claimed, holds)| !is_claimed || *holds)
+}
+
+proptest! {
+    /// A step is an arrival (0 to 2), the departure of one contender (3 to 5), or a read of the mirror.
+    #[test]
+    fn rows_are_true_wherever_the_mirror_reads(steps in prop::collection::vec(0..8_usize, 1..30)) {
+        let mut zk = Watched::new(&["/l"]);
+        let mut line: Vec<u32> = Vec::new();
+        let mut truths = Vec::new();
+
+        for (number, step) in (0..).zip(steps.into_iter().chain([7])) {
+            match step {
+                0..3 => {
+                    truths.push((line.clone(), number));
+                    line.push(number);
+                    zk.join(number);
+                }
+                3..6 if step - 3 < line.len() => {
+                    truths.push((line.clone(), line[step - 3]));
+                    zk.leave(line.remove(step - 3));
+                }
+                _ => {
+                    for (row, (line, changed)) in zk.rows().iter().zip(truths.drain(..)) {
+                        prop_assert!(is_true(row, &line, changed), "{row}: w{changed} at {line:?}");
+                    }
+                }
+            }
+        }
+    }
+}
