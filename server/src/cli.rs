@@ -27,6 +27,7 @@ mod table;
 pub(crate) mod terminal;
 mod trees;
 mod views;
+mod watch;
 mod znodes;
 
 use std::io::{IsTerminal as _, Write as _};
@@ -64,6 +65,11 @@ pub(crate) enum Command {
     View(ViewCommand),
     /// Show the health of ZooKeeper's servers: role, lag, latency and load.
     Ensemble(EnsembleFlags),
+    /// Print the changes of a subtree as they happen.
+    ///
+    /// Each row has the local time, the kind of the change, the path, and the meaning if it is known: who gets a lock, which item was
+    /// taken, what changed in a value. It runs until Ctrl-C, and continues after an outage.
+    Watch(watch::WatchFlags),
     /// Create a znode, with its missing parents.
     ///
     /// It gets the ACL of its closest existing ancestor. Without DATA or --file, it is empty. Needs a running console.
@@ -372,6 +378,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         } => return items::requeue(&path, to, force, &flags).await,
         Command::DeadLetter { path, flags } => return items::dead_letter(&path, &flags).await,
         Command::Ensemble(flags) => return until_interrupted(ensemble::show(&flags)).await,
+        Command::Watch(flags) => return watch::run(&flags).await,
         Command::Export(flags) => return until_interrupted(trees::export(&flags)).await,
         Command::Diff(flags) => return until_interrupted(trees::diff(&flags)).await,
         Command::Create(flags) => return edits::create(&flags).await,

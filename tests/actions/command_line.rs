@@ -1,6 +1,7 @@
 //! `zooscope locks` and the other commands.
 
 mod terminal;
+mod watch;
 
 use harness::console::run_command_with_env;
 use harness::queue_fixture::{child_names, create_items};

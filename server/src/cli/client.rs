@@ -327,7 +327,7 @@ impl Client {
         self.read(&ClustersRequest {}).await
     }
 
-    async fn status(&self, name: &str) -> Result<ClusterBody, Failure> {
+    pub(super) async fn status(&self, name: &str) -> Result<ClusterBody, Failure> {
         let cluster = self
             .clusters()
             .await?

@@ -30,7 +30,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ),
     (
         "Read znodes",
-        &["ls", "tree", "get", "stat", "diff", "export"],
+        &["ls", "tree", "get", "stat", "watch", "diff", "export"],
     ),
     (
         "Make changes, through a running console",

@@ -74,6 +74,11 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
     ("stat", &[
         ("The versions, times and owner of a znode", "zooscope stat /app/config"),
     ]),
+    ("watch", &[
+        ("Follow a lock step by step, without a console", "zooscope watch /app/locks/billing --zookeeper zk1:2181"),
+        ("All changes, through the running console", "zooscope watch"),
+        ("Only deletions, for a script", "zooscope watch /app --json | jq -c 'select(.kind == \"deleted\")'"),
+    ]),
     ("diff", &[
         ("Two clusters", "zooscope diff /app /app --source-cluster staging --cluster prod"),
         ("ZooKeeper's files against the live cluster", "zooscope diff /app --from /var/lib/zookeeper --at 01:35"),
