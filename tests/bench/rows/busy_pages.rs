@@ -74,6 +74,24 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
+pub(super) async fn busy_tree() -> Result<Vec<Row>, Box<dyn Error>> {
+    let zookeeper = PrivateZooKeeper::start(seeded_zookeeper::server_options(1_024)).await?;
+    let connect = zookeeper.connect();
+    let console = Console::start_live(&connect).await;
+    let page = busy_pages::measure_tree(&connect, &console, measurement_time() / 2).await;
+
+    Ok(vec![Row::new(
+        format!("{LOAD}: main thread, the tree with its events"),
+        format!(
+            "{:.1} % at {:.0} changes a second",
+            page.share * 100.0,
+            page.changes_per_second
+        ),
+        "under 15 %",
+        page.changes_per_second >= MIN_CHANGES_PER_SECOND && page.share < MAX_MAIN_THREAD_SHARE,
+    )])
+}
+
 pub(super) async fn busy_lock() -> Result<Vec<Row>, Box<dyn Error>> {
     const MIN_HANDOVERS_PER_SECOND: f64 = 90.0;
 

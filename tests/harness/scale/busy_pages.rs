@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use super::browser_speed::open_screen;
-use super::many_browsers::{CommitTimes, ContendedLocks, lock_path};
+use super::many_browsers::{CommitTimes, ContendedLocks, ROOT, lock_path};
 use crate::Console;
 use crate::browser::{Browser, Frames};
 use crate::zookeeper::kazoo_contender;
@@ -47,6 +47,52 @@ pub struct BusyLockPage {
     pub handovers_per_second: f64,
     /// Of the main thread, from 0 to 1.
     pub share: f64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub struct BusyTreePage {
+    pub changes_per_second: f64,
+    /// Of the main thread, from 0 to 1.
+    pub share: f64,
+}
+
+/// The tree shows the locks and the members of the first one, beside the events of all locks.
+pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> BusyTreePage {
+    const NEWEST_EVENT: &str = "[data-testid=event-row] .c-when";
+
+    let mut locks = ContendedLocks::create_named(connect, LOCKS).await;
+    let committed = CommitTimes::default();
+    let browser = Browser::start().await;
+
+    let start = Instant::now();
+    let visit = async {
+        open_screen(&browser, console, &format!("tree?path={ROOT}")).await;
+        browser.expand_folder(ROOT).await;
+        browser.expand_folder(&lock_path(0)).await;
+        browser.find(NEWEST_EVENT).await;
+        tokio::time::sleep(WARM_UP).await;
+        let share = browser.main_thread_share(span).await;
+
+        // A list that stands still would cost nothing.
+        let newest = browser.text(NEWEST_EVENT).await;
+        browser
+            .wait_until_text(NEWEST_EVENT, "a newer event", |time| time != newest)
+            .await;
+        share
+    };
+    let share = tokio::select! {
+        _ = locks.hand_over_locks(CHANGES_PER_SECOND, Duration::MAX, &committed) => unreachable!("the load has no end"),
+        share = visit => share,
+    };
+
+    // A handover is two changes.
+    let changes = 2 * committed.lock().len();
+    let changes_per_second = changes as f64 / start.elapsed().as_secs_f64();
+    browser.close().await;
+    BusyTreePage {
+        changes_per_second,
+        share,
+    }
 }
 
 /// The lock is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long.

@@ -22,7 +22,7 @@ use crate::stream::StreamClient;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 use crate::{Console, TIMEOUT};
 
-const ROOT: &str = "/contended";
+pub(super) const ROOT: &str = "/contended";
 const LOCKS: usize = 100;
 const CONTENDERS_PER_LOCK: usize = 4;
 const SESSIONS: usize = 8;
