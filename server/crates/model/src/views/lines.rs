@@ -31,7 +31,7 @@ impl<'a> Line<'a> {
     pub(super) fn at(revision: &'a Revision, path: &'a ZnodePath) -> Option<Self> {
         let directory = revision.full().directory(path)?;
         let index = directory.member_index?;
-        let queue = queue_with_items_in(revision, path);
+        let queue = revision.queue_of_items(path).map(|(_, queue)| queue);
 
         let mut kinds = match queue {
             Some(queue) => vec![queue.item_kind],
@@ -130,9 +130,8 @@ fn contender_kinds(revision: &Revision, directory: &Directory<'_>) -> Option<Vec
 
 /// The marks of the children of a directory.
 pub(super) fn marks<'a>(revision: &'a Revision, directory: &ZnodePath) -> Marks<'a> {
-    let items = queue_with_items_in(revision, directory);
-    let members = match items {
-        Some(queue) => item_marks(revision, queue),
+    let members = match revision.queue_of_items(directory) {
+        Some((_, queue)) => item_marks(revision, queue),
         None => lock_with_contenders_in(revision, directory)
             .and_then(|(path, lock)| contender_marks(revision, path, lock)),
     };
@@ -229,15 +228,4 @@ fn lock_with_contenders_in<'a>(
         let directories = lock.rule.directories(path);
         directories.contains(directory).then_some((path, &**lock))
     })
-}
-
-fn queue_with_items_in<'a>(
-    revision: &'a Revision,
-    directory: &ZnodePath,
-) -> Option<&'a DetectedQueue> {
-    let paths = std::iter::once(directory.clone()).chain(directory.parent());
-
-    paths
-        .filter_map(|path| revision.queue(&path))
-        .find(|queue| queue.items == *directory)
 }
