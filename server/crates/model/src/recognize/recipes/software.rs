@@ -87,9 +87,12 @@ pub enum RecipeAction {
 
 /// The libraries, then the applications, each sorted by name.
 pub fn known_software() -> Vec<Software> {
+    // The first name of a layout may be that of a documented recipe instead of a library.
+    let is_listed = |name: &&str| LIBRARIES.iter().any(|(prefix, ..)| prefix == name);
     let names: BTreeSet<&str> = RECIPES
         .iter()
-        .filter_map(|recipe| prefixes(recipe).next())
+        .flat_map(|recipe| [prefixes(recipe).next(), prefixes(recipe).find(is_listed)])
+        .flatten()
         .collect();
     let mut all: Vec<Software> = names.into_iter().map(library).collect();
 
