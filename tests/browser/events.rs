@@ -19,7 +19,7 @@ const SKIPPED: &str = "[data-testid=events-skipped]";
 /// have told how a session ended.
 const READ_CHANGES: &str = r"
     return [...document.querySelectorAll('[data-testid=event-row][data-path]')].map(row => {
-        const [kind, path, summary, detail] = ['.event-kind', '.c-path .path', '.event-summary', '.event-detail']
+        const [kind, path, summary, detail] = ['.event-kind', '.c-path', '.event-summary', '.event-detail']
             .map(cell => row.querySelector(cell).textContent);
         return `${kind} ${path}${summary && `: ${summary}`}${detail && ` (${detail})`}`
             .replace(/[0-9a-f]{32}/, '').replace(/[\d.]+\ss\b/g, 'N s').replace(', which was closed', '');
@@ -325,7 +325,7 @@ async fn busy_list_is_paused_held_and_filtered() {
     open_screen(&browser, &fixture.console, "tree?path=/busy").await;
     wait_for_newest(&browser, "/busy/newest").await;
     browser
-        .wait_for_text(SKIPPED, "Showing the newest 1,000, and skipping 1")
+        .wait_for_text(SKIPPED, "Showing the newest 1,000 events; 1")
         .await;
 
     // Only the events below the selected znode are counted.

@@ -270,7 +270,7 @@ fn skipped_note(journal: &Journal) -> Option<String> {
             .has_dropped
             .then(|| text::OLDER_EVENTS_DROPPED.to_owned()),
         skipped => Some(format!(
-            "Showing the newest {}, and skipping {} older. The filter searches all events that the console still keeps.",
+            "Showing the newest {} events; {} older ones are skipped. The filter searches all that the console still keeps.",
             format_number(shown),
             format_number(skipped)
         )),

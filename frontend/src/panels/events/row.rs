@@ -6,7 +6,8 @@ use leptos::prelude::*;
 use zooscope_protocol::event::{Description, Emphasis};
 use zooscope_protocol::{Event, EventKind, ZnodePath};
 
-use crate::components::{Icon, icon, json_text, path_text, prose, time_of_day};
+use crate::components::{Icon, icon, json_text, name_text, path_text, prose, time_of_day};
+use crate::format::visible_name;
 use crate::panels::deadlocks::session_link;
 use crate::panels::list::{Column, cells, row_attributes};
 use crate::router::{MOMENT, Page, Route, Router};
@@ -24,7 +25,7 @@ pub(super) const COLUMNS: &[Column<Rc<EventCells>>] = &[
     Column::new("c-kind", "Event", |row| kind_pill(row.event.kind)),
     Column::new("c-path mono", "Znode", |row| {
         let path = row.event.path.as_ref();
-        path.map(|path| path_text(relative_path(path, &row.top)))
+        path.map(|path| znode(relative_path(path, &row.top)))
             .into_any()
     }),
     Column::new("c-note fill", "Meaning", |row| meaning(&row.event)),
@@ -34,6 +35,16 @@ fn relative_path<'a>(path: &'a ZnodePath, top: &ZnodePath) -> &'a str {
     let below = path.as_str().strip_prefix(top.as_str());
     let below = below.and_then(|rest| rest.strip_prefix('/'));
     below.unwrap_or(path.as_str())
+}
+
+/// The directory has a line of its own, because it names the lock or queue, and the names of members are long.
+fn znode(path: &str) -> AnyView {
+    let (directory, name) = match path.rfind('/') {
+        Some(slash) if slash > 0 => path.split_at(slash + 1),
+        _ => ("", path),
+    };
+
+    view! { <span class="event-directory">{visible_name(directory)}</span> {name_text(&visible_name(name))} }.into_any()
 }
 
 fn kind_pill(kind: EventKind) -> AnyView {
