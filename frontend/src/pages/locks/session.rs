@@ -461,7 +461,7 @@ pub(crate) fn data_sources(sources: &[SessionSource]) -> impl IntoView + use<> {
 
     view! {
         <div class="sources" data-testid="sources">
-            <p class="dots">{sources.iter().map(source_view).collect_view()}</p>
+            <p class="dots">"Servers asked: " {sources.iter().map(source_view).collect_view()}</p>
             {setting}
             {details}
         </div>
