@@ -37,7 +37,11 @@ async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Brows
 async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser.click_selector(RELEASE_BUTTON).await;
     browser.wait_for_text(PLAN_DIALOG, "second person").await;
-    browser.wait_for_text(PLAN_DIALOG, MARKERS).await;
+
+    // That note is in the folded details.
+    let has_note =
+        format!("return document.querySelector({PLAN_DIALOG:?}).textContent.includes({MARKERS:?})");
+    browser.wait_for_script(&has_note, true.into()).await;
     browser.fill("plan-reason", reason).await;
     browser.click("plan-option-force").await;
     browser.fill("plan-confirm", "lock").await;

@@ -67,7 +67,7 @@ const SCREENS: [(&str, &str); 25] = [
     ("tree?path=/app", "[data-testid=event-row]"),
     ("ensemble", "[data-testid=server]"),
     ("settings", ".catalogue"),
-    ("audit", ".exports"),
+    ("audit", "[data-testid=export-csv]"),
     // Last, because the orders become a family only after some seconds.
     ("family?pattern=/locks/order-*", "[data-testid=lock-row]"),
 ];

@@ -82,7 +82,9 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
 
 pub(crate) async fn submit_plan(browser: &Browser, reason: &str, confirmation: &str) {
     browser.fill("plan-reason", reason).await;
-    if browser.count(FORCE).await > 0 {
+
+    // A second click would clear the box.
+    if browser.count(&format!("{FORCE}:not(:checked)")).await > 0 {
         browser.click_selector(FORCE).await;
     }
     if needs_confirmation(browser).await {

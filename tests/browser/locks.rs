@@ -223,7 +223,9 @@ async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client
 
     // No read can see a znode that one transaction creates and deletes.
     let unseen = format!("{CROWD}/{}", zookeeper::kazoo_contender(2 * WAITERS));
-    eventually("a quick attempt is drawn", TIMEOUT, async || {
+
+    // A large timeline pauses five times as long as its last load took.
+    eventually("a quick attempt is drawn", 3 * TIMEOUT, async || {
         let mut writer = client.new_multi_writer();
         writer
             .add_create(&unseen, b"", &zookeeper::EPHEMERAL)
