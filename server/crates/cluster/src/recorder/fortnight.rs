@@ -124,7 +124,7 @@ impl Simulation {
         let retention = Arc::new(RetentionClock::simulated(folder, clock.clone()));
         let (_, mirror) = mirror::create(&options, clock);
         let recorder = Recorder::open(&options, &mirror, &retention, None);
-        let mut writer = RecordingThread::new(
+        let writer = RecordingThread::new(
             recorder.clone(),
             mirror.clone(),
             Demand::default(),

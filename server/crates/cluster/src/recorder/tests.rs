@@ -4,7 +4,6 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query;
 use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
-use zooscope_protocol::fact::Wording as _;
 use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap, TimeBounds};
 use zooscope_protocol::lock::LockSort;

@@ -83,10 +83,11 @@ fn matches(journal: &Journal, query: &str, reader: &dyn Reader) -> u64 {
 #[test]
 fn long_paths_are_limited_by_their_bytes() {
     let journal = journal(1_000);
-    let long = format!("/{}", "x".repeat(ZnodePath::MAX_BYTES - 1));
+    let long = path(&format!("/{}", "x".repeat(ZnodePath::MAX_BYTES - 1)));
     for _ in 0..100 {
-        list_creation(&journal, &long);
+        journal.record_change(EventKind::Created, long.clone(), None, Zxid::default());
     }
+    journal.list_all();
 
     let page = journal.page(0, None, 1_000, &Unrestricted);
     assert_eq!((page.events.len(), page.dropped), (64, 36));
