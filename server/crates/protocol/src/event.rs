@@ -33,7 +33,7 @@ pub struct Event {
     /// Details, such as the duration of a gap or the outcome of an action.
     // Boxed, because the journal has many events, and few of them have a note.
     pub note: Option<Box<Statement<EventNote>>>,
-    /// For a change of a znode. `null` if the mirror could not read it within a second.
+    /// For a change of a znode. `null` if the mirror could not read it in time.
     // Shared, because each browser has its own list of events.
     pub meaning: Option<Arc<Meaning>>,
 }

@@ -20,8 +20,8 @@ pub use self::feed::EventFeed;
 
 /// One path may have 1 MiB, so the number of events does not limit their memory.
 const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;
-/// If the mirror takes longer to read a change, its event is listed without a meaning.
-const MAX_PENDING_MS: u64 = 1_000;
+/// If the mirror takes longer to read a change, its event is listed without a meaning. A live mirror is faster.
+const MAX_PENDING_MS: u64 = 2_500;
 
 /// Events are numbered without gaps, so a reader notices what it missed.
 #[derive(Debug)]

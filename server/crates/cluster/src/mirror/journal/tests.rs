@@ -111,7 +111,7 @@ fn dropped_events_are_counted() {
 }
 
 #[test]
-fn unread_change_holds_back_the_list_for_a_second() {
+fn unread_change_holds_back_the_list_for_a_while() {
     static NOW: AtomicI64 = AtomicI64::new(0);
     let clock = Clock::new(|| Timestamp(NOW.load(Ordering::Relaxed)));
     let journal = Journal::new(10, true, clock);
@@ -123,8 +123,8 @@ fn unread_change_holds_back_the_list_for_a_second() {
         journal.list_overdue();
         numbers(&journal.page(0, None, 10, &Unrestricted).events)
     };
-    assert!(listed_at(999).is_empty());
-    assert_eq!(listed_at(1_000), [1, 2]);
+    assert!(listed_at(2_499).is_empty());
+    assert_eq!(listed_at(2_500), [1, 2]);
 }
 
 #[test]
