@@ -1,6 +1,8 @@
 //! The demo.
 
 use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+use std::sync::atomic::{AtomicUsize, Ordering};
 use std::time::Duration;
 
 use harness::console::CLUSTER;
@@ -12,11 +14,12 @@ use harness::peers::workload_options;
 use harness::zookeeper::options;
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_demo::workload::Workload;
-use zooscope_demo::{ClientEvent, ClientLog, Pace};
+use zooscope_demo::workload::{self, Workload};
+use zooscope_demo::{ClientEvent, ClientLog, Observer, Pace};
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::problem::{Fix, ProblemRow};
 use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::view::ApplicationList;
@@ -262,11 +265,16 @@ async fn demo_offers_only_fixes_that_work() {
     let thresholds = "[thresholds]\nwaiting_s = [10, 12, 60]\ntaken_s = 12\nreturns = 3\n";
     let Fixture { console, zookeeper } = Fixture::start_with(options(), thresholds).await;
     let log = ClientLog::to_file(&console.data_dir().join("clients.jsonl")).unwrap();
-    let workload = Workload::start(workload_options(&zookeeper.connect(), log)).await;
+    let seen_holds = Arc::new(SeenHolds::default());
+    let workload = Workload::start(workload::Options {
+        observer: Some(seen_holds.clone()),
+        ..workload_options(&zookeeper.connect(), log)
+    })
+    .await;
     assert_eq!(workload.missing_kazoo(), None);
 
     tokio::join!(
-        fix_stuck_lock(&console),
+        fix_stuck_lock(&console, &seen_holds),
         fix_deadlock(&console),
         fix_poison_item(&console),
         fix_stuck_item(&console),
@@ -274,7 +282,31 @@ async fn demo_offers_only_fixes_that_work() {
     workload.stop().await;
 }
 
-async fn fix_stuck_lock(console: &Console) {
+/// Delays the hang of the billing worker. A busy console misses holds, and then cannot tell the lock from an election.
+#[derive(Debug, Default)]
+struct SeenHolds(AtomicUsize);
+
+impl Observer for SeenHolds {
+    fn hold_count(&self, _: &str) -> usize {
+        self.0.load(Ordering::Relaxed)
+    }
+}
+
+async fn fix_stuck_lock(console: &Console, seen_holds: &SeenHolds) {
+    eventually("the lock has short holds", STORY_TIMEOUT, async || {
+        let evidence = console
+            .lock(BILLING)
+            .await
+            .map(|body| body.lock.kind_evidence);
+        let is_known = matches!(
+            evidence,
+            Some(KindEvidence::ShortHolds | KindEvidence::Handovers)
+        );
+        is_known.then_some(()).ok_or(evidence)
+    })
+    .await;
+    seen_holds.0.store(usize::MAX, Ordering::Relaxed);
+
     let fix = wait_for_fix(console, STUCK_LOCK).await;
 
     // The worker does not listen to requests to release.
