@@ -162,8 +162,8 @@ async fn text_and_json_escape_control_characters() {
     let name = "bob\x1b[2J\nforged";
     kazoo.create_client(name, "Lock", "/lock", json!({})).await;
     kazoo.start_acquiring(name).await;
-    text.row("next in line").await;
-    lines.row("next in line").await;
+    text.row("Next in line").await;
+    lines.row("Next in line").await;
 
     put(&client, "/binary", b"\x1b[2J\x07").await;
     put(&client, "/text", "one\u{202e}\r\nforged".as_bytes()).await;
