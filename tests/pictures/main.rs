@@ -33,7 +33,6 @@ async fn main() {
 
     wait_for_problem(&console, DEMO, STUCK_LOCK, is_critical).await;
     take("lock", &lock, "[data-testid=timeline] .past-hold").await;
-    take("locks", "locks", "[data-testid=lock-row] svg").await;
 
     wait_for_problem(&console, DEMO, POISON_ITEM, has_incident).await;
     take("overview", "overview", "[data-testid=contention-row] svg").await;
@@ -48,7 +47,23 @@ async fn main() {
     let arrow = "[data-testid=problem-cycle] .wait-edge";
     take("deadlock", &deadlock, arrow).await;
 
+    take_tree(&console, &browser).await;
     browser.close().await;
+}
+
+/// A healthy lock, opened beside its events.
+async fn take_tree(console: &Console, browser: &Browser) {
+    const LOCK: &str = "/app/locks/inventory";
+
+    let screen = format!("tree?path={LOCK}");
+    open_screen(console, browser, &screen, "[data-testid=event-row]").await;
+    browser.expand_folder(LOCK).await;
+
+    // After a handover, the tree still shows the znode of the former holder.
+    browser
+        .wait_for_texts(".t-tree", &["deleted", " holds", " waits"])
+        .await;
+    save_picture(browser, "tree").await;
 }
 
 /// Waits until nothing is loading any more.
