@@ -41,7 +41,7 @@ use crate::pages::tree::node::{export_dialog, node_panel};
 use crate::pages::tree::transfer::{TransferDraft, transfer_dialog};
 use crate::panels::selection::{SelectableRows, ZnodeSelection};
 use crate::router::{Page, Router, UrlOption};
-use crate::state::ClusterState;
+use crate::state::{ClusterState, Stream};
 
 const ORDERS: [UrlOption<ChildSort>; 7] = [
     UrlOption {
@@ -373,9 +373,17 @@ fn row_list(tree: TreeState, handle: ListHandle) -> AnyView {
         tree.directories.point_at(path);
     };
 
+    let stream = expect_context::<Stream>();
+    let is_busy = memo(move |_| {
+        // Ask again once a second.
+        stream.clock.present();
+        stream.is_busy()
+    });
+
     view! {
         <div
             class="tree-rows"
+            class:busy=is_busy
             on:focusin=move |event| cursor.note_focus(&event)
             on:keydown=move |event| cursor.handle_key(&event)
             on:pointerdown=move |_| cursor.stop()

@@ -33,16 +33,20 @@ struct EventList {
     view: ViewHandle<Journal>,
     handle: ListHandle,
     is_paused: RwSignal<bool>,
-    /// A copy of the content while the rows must not move. It keeps its events even if the server drops them.
-    held: Memo<Option<HeldContent>>,
+    /// Whether the rows must not move: the list is paused, pointed at or scrolled.
+    is_held: Memo<bool>,
+    shown: Memo<Option<ShownContent>>,
     keys: Memo<Vec<RowKey>>,
     selected: RwSignal<Option<Event>>,
 }
 
+/// A copy of the content. It keeps its events even if the server drops them.
 #[derive(Clone, PartialEq)]
-struct HeldContent {
+struct ShownContent {
     /// The cluster and the filter.
     source: Option<(String, zooscope_protocol::View)>,
+    /// The tick of the page's clock.
+    copied_at: Timestamp,
     journal: Arc<Journal>,
 }
 
@@ -58,29 +62,36 @@ impl EventList {
         });
         let handle = ListHandle::new();
         let is_paused = RwSignal::new(false);
+        let is_held =
+            memo(move |_| is_paused.get() || handle.is_paused() || handle.range.read().start > 0);
 
-        let is_in_use = memo(move |_| handle.is_paused() || handle.range.read().start > 0);
-        let held = memo(move |before: Option<&Option<HeldContent>>| {
-            if !is_paused.get() && !is_in_use.get() {
-                return None;
-            }
-
+        let stream = expect_context::<Stream>();
+        let shown = memo(move |before: Option<&Option<ShownContent>>| {
             let source = view.source();
-            if let Some(Some(held)) = before
-                && held.source == source
-            {
-                return Some(held.clone());
+            let before = before.and_then(Option::as_ref);
+
+            if let Some(before) = before.filter(|before| before.source == source) {
+                // Without rows there is nothing to point at, so only a pause holds them back.
+                let has_rows = !before.journal.events.is_empty();
+                let stands_still = is_paused.get() || (has_rows && is_held.get());
+
+                // On a busy page each update replaces all rows. More than one a second could not be read.
+                let is_recent = || stream.is_busy() && before.copied_at == stream.clock.present();
+                if stands_still || is_recent() {
+                    return Some(before.clone());
+                }
             }
 
-            // Without rows there is nothing to point at, so only a pause holds them back.
-            let journal = Arc::new(view.read(Journal::clone)?);
-            (is_paused.get() || !journal.events.is_empty())
-                .then_some(HeldContent { source, journal })
+            Some(ShownContent {
+                source,
+                copied_at: untrack(|| stream.clock.present()),
+                journal: Arc::new(view.read(Journal::clone)?),
+            })
         });
 
         let keys = memo(move |_| {
             let keys = |journal: &Journal| journal.events.iter().rev().map(row_key).collect();
-            read_shown(view, held, keys).unwrap_or_default()
+            read_shown(shown, keys).unwrap_or_default()
         });
 
         Self {
@@ -88,10 +99,16 @@ impl EventList {
             view,
             handle,
             is_paused,
-            held,
+            is_held,
+            shown,
             keys,
             selected: RwSignal::new(None),
         }
+    }
+
+    /// Reactive.
+    fn is_loaded(self) -> bool {
+        self.shown.read().is_some()
     }
 
     /// Reactive.
@@ -101,7 +118,7 @@ impl EventList {
 
     /// The matching events that have arrived while the list stands still. Reactive.
     fn new_count(self) -> Option<u64> {
-        let held = self.held.get()?.journal;
+        let held = self.shown.get().filter(|_| self.is_held.get())?.journal;
         let newest = held.events.last().map(row_key);
 
         self.view.read(|current| {
@@ -130,7 +147,7 @@ impl EventList {
                 Some(journal.events[position.ok()?].clone())
             };
 
-            match untrack(|| read_shown(self.view, self.held, find)).flatten() {
+            match untrack(|| read_shown(self.shown, find)).flatten() {
                 Some(event) => event_row(event, self.top, self.selected, index),
                 None => ().into_any(),
             }
@@ -175,15 +192,8 @@ fn row_key(event: &Event) -> RowKey {
 }
 
 /// Reactive.
-fn read_shown<T>(
-    view: ViewHandle<Journal>,
-    held: Memo<Option<HeldContent>>,
-    read: impl FnOnce(&Journal) -> T,
-) -> Option<T> {
-    match held.get() {
-        Some(held) => Some(read(&held.journal)),
-        None => view.read(read),
-    }
+fn read_shown<T>(shown: Memo<Option<ShownContent>>, read: impl FnOnce(&Journal) -> T) -> Option<T> {
+    shown.read().as_ref().map(|shown| read(&shown.journal))
 }
 
 /// The whole list, with its controls. It fills the height of a flex column.
@@ -192,7 +202,7 @@ pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
     let query = memo(move |_| router.query(EVENT_FILTER).trim().to_owned());
     let list = EventList::follow(top, MAX_ROWS, query.into());
 
-    let is_loaded = memo(move |_| list.view.read(|_| ()).is_some());
+    let is_loaded = memo(move |_| list.is_loaded());
     let is_empty = memo(move |_| list.is_empty());
     let absence = move || {
         if !is_loaded.get() {
@@ -206,7 +216,7 @@ pub(crate) fn watch_events(top: ZnodePath) -> AnyView {
         }
     };
 
-    let skipped = memo(move |_| read_shown(list.view, list.held, skipped_note).flatten());
+    let skipped = memo(move |_| read_shown(list.shown, skipped_note).flatten());
 
     view! {
         <div class="event-tools">
@@ -232,7 +242,7 @@ pub(crate) fn recent_events(top: ZnodePath, limit: u32) -> AnyView {
     let content = move || {
         let list = EventList::follow(top.clone(), limit, Signal::stored(String::new()));
         let count = memo(move |_| list.keys.read().len());
-        let has_none = move || list.view.read(|_| ()).is_some() && list.is_empty();
+        let has_none = move || list.is_loaded() && list.is_empty();
 
         let page = Page::Tree(Some(top.to_string()));
         let href = move || router.link(page.clone()).with("tab", "events").href();
