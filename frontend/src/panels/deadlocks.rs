@@ -1,13 +1,13 @@
 //! Lists deadlocks, with a button that resolves each.
 
 use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
 use zooscope_protocol::view::{Deadlock, DeadlockMember};
-use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::components::{
-    dynamic, election_buttons, level_mark, name_text, path_suffix, prose, release_at, with_age,
+    dynamic, election_buttons, level_mark, path_suffix, prose, release_at, session_link, with_age,
 };
-use crate::format::{Level, identity_name, short_session};
+use crate::format::Level;
 use crate::router::{Page, Router};
 use crate::text;
 
@@ -99,25 +99,4 @@ fn member_clause(member: &DeadlockMember, punctuation: &'static str) -> impl Int
         {lock(member.waits_for.to_string())}
         <span class="quiet">{punctuation}</span>
     }
-}
-
-pub(crate) fn session_link(session: SessionId, identity: Option<&str>) -> AnyView {
-    linked_session(session, session_name(session, identity).into_any())
-}
-
-/// Like [`session_link`], but a long name is truncated.
-pub(crate) fn session_cell(session: SessionId, identity: Option<&str>) -> AnyView {
-    let name = name_text(&session_name(session, identity));
-    linked_session(session, name.into_any())
-}
-
-fn session_name(session: SessionId, identity: Option<&str>) -> String {
-    identity_name(identity).unwrap_or_else(|| short_session(session))
-}
-
-fn linked_session(session: SessionId, name: AnyView) -> AnyView {
-    let router = expect_context::<Router>();
-    let id = session.to_string();
-    let href = router.live_href(Page::Session(id.clone()));
-    view! { <a class="link strong" href=href title=id>{name}</a> }.into_any()
 }

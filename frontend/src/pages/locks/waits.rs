@@ -6,12 +6,12 @@ use zooscope_protocol::view::{WaitEdge, WaitGraph};
 
 use crate::components::{
     Icon, Lines, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state,
-    path_text, rows_box,
+    path_text, rows_box, session_cell,
 };
 use crate::format::format_number;
 use crate::memo::memo;
 use crate::pages::locks::session::session_page;
-use crate::panels::deadlocks::{deadlock_list, session_cell};
+use crate::panels::deadlocks::deadlock_list;
 use crate::panels::graph;
 use crate::panels::list::{Table, grid, row_attributes, split_page};
 use crate::router::{Page, Router};

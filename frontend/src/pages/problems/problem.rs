@@ -23,11 +23,11 @@ use crate::browser::{find_element, set_focus};
 use crate::components::{
     CopyButton, Icon, LinkSubject, configured_links, dynamic, error_state, evidence_links,
     finding_list, finding_note, footnote, icon, level_class, level_mark, local_and_utc,
-    local_seconds, mute_pill, problem_level, prose, short_time, skeleton, watches_link, when,
+    local_seconds, mute_pill, problem_level, prose, session_link, short_time, skeleton,
+    watches_link, when,
 };
 use crate::format::{Level, UNKNOWN, format_preview, location_facts};
 use crate::memo::memo;
-use crate::panels::deadlocks::session_link;
 use crate::panels::events::action_line;
 use crate::panels::problem::headline::recap_or_headline;
 use crate::panels::problem::parts::{

@@ -6,9 +6,10 @@ use leptos::prelude::*;
 use zooscope_protocol::event::{Description, Emphasis};
 use zooscope_protocol::{Event, EventKind, ZnodePath};
 
-use crate::components::{Icon, icon, json_text, name_text, path_text, prose, time_of_day};
+use crate::components::{
+    Icon, icon, json_text, name_text, path_text, prose, session_link, time_of_day,
+};
 use crate::format::visible_name;
-use crate::panels::deadlocks::session_link;
 use crate::panels::list::{Column, cells, row_attributes};
 use crate::router::{MOMENT, Page, Route, Router};
 

@@ -423,7 +423,7 @@ pub(super) fn client_details(
         <div class="lane-details" data-testid="client-details">
             <span class="strong">{client_name(name)}</span>
             {dynamic(address_fact)}
-            {dynamic(move || session.get().map(session_link))}
+            {dynamic(move || session.get().map(session_fact))}
             {dynamic(move || watch.get().map(|watch| view! { <span class="soft">{watch}</span> }))}
             {dynamic(znode_link)}
             {dynamic(move || findings.read().iter().map(finding_word).collect_view())}
@@ -435,7 +435,7 @@ pub(super) fn client_details(
     .into_any()
 }
 
-pub(crate) fn session_link(session: SessionId) -> AnyView {
+pub(crate) fn session_fact(session: SessionId) -> AnyView {
     let session = session.to_string();
     let href = expect_context::<Router>().live_href(Page::Session(session.clone()));
 

@@ -12,7 +12,7 @@ use crate::components::{
 use crate::format::Level;
 use crate::memo::memo;
 use crate::panels::cells::places_beside_name;
-use crate::panels::lanes::{LockState, session_link};
+use crate::panels::lanes::{LockState, session_fact};
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::details_page;
 use crate::router::{Page, Router};
@@ -256,7 +256,7 @@ fn hold_facts(state: LockState) -> AnyView {
             {dynamic(usual_alone)}
             {dynamic(move || slots.get().map(|slots| view! { <span>{slots}</span> }))}
             {dynamic(place_facts)}
-            {dynamic(move || session.get().map(session_link))}
+            {dynamic(move || session.get().map(session_fact))}
             {configured_links(link_subject)}
         </p>
     }

@@ -13,7 +13,7 @@ use crate::components::{
 use crate::format::{Level, member_name};
 use crate::memo::memo;
 use crate::panels::cells::places_beside_name;
-use crate::panels::lanes::session_link;
+use crate::panels::lanes::session_fact;
 use crate::panels::problem::parts::{ProblemMemo, queue_fix};
 use crate::panels::problem::subject::details_page;
 use crate::panels::queue_timeline::QueuePicture;
@@ -218,7 +218,7 @@ pub(super) fn consumer_facts(claim: Memo<Option<Claim>>) -> AnyView {
 
     view! {
         {dynamic(place_fact)}
-        {dynamic(move || session.get().map(session_link))}
+        {dynamic(move || session.get().map(session_fact))}
         {configured_links(subject)}
     }
     .into_any()

@@ -9,7 +9,7 @@ use crate::browser::{closest_target, has_modifier};
 use crate::components::{
     Icon, Lines, ListHandle, ListState, absence_state, age, countdown, duration, dynamic,
     empty_state, item_button, latest, level_mark, level_of, live_data_text, loading_state,
-    local_and_utc, name_text, no_matches, path_suffix, requeue_button, text_of,
+    local_and_utc, name_text, no_matches, path_suffix, requeue_button, session_cell, text_of,
 };
 use crate::format::{Level, escape_invisible, format_preview, format_size, or_unknown};
 use crate::memo::memo;
@@ -18,7 +18,6 @@ use crate::pages::queues::queue::menu::menu_button;
 use crate::pages::queues::queue::selection_bar::{
     FILTER_KEY, filter_text, item_matches, selection_bar,
 };
-use crate::panels::deadlocks::session_cell;
 use crate::panels::list::{MAX_ROWS, RowCount, Table, grid, load_more_rows};
 use crate::router::Router;
 use crate::state::Stream;
