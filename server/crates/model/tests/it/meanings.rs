@@ -4,10 +4,10 @@ use proptest::prelude::*;
 use zooscope_model::{Meanings, Revision, diff};
 use zooscope_protocol::event::{Description, Step};
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::{Event, EventKind, MemberState, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterStatus, Event, EventKind, MemberState, ZnodePath, Zxid};
 
-use crate::support::at;
-use crate::test_tree::{TestTree, hex};
+use crate::support::{at, info};
+use crate::test_tree::{TestTree, guid, hex};
 
 const ITEM: &str = "/q/entries/entry-100-0000000000";
 const CLAIM: &str = "/q/taken/entry-100-0000000000";
@@ -193,6 +193,93 @@ fn reader_does_not_take_over_from_a_reader() {
     assert_eq!(rows[1], "w0 no longer holds the lock (Held for 2.0 s)");
 }
 
+/// kazoo's client waits in the inner lock, and leaves that once it has its lease.
+#[test]
+fn client_of_a_semaphore_waits_and_gets_a_lease() {
+    let inner = |number| format!("/s-__lock__/{}__lock__{number:010}", hex(number));
+    let lease = |number: u32| format!("/s/{}", hex(100 + number));
+    let mut zk = Watched::new(&["/s-__lock__"]);
+    zk.create("/s", 0, "1").rows();
+
+    assert_eq!(zk.create(&inner(0), 1, "w0").rows(), ["w0 joins the line"]);
+    assert_eq!(zk.create(&lease(0), 1, "w0").rows(), ["w0 holds a lease"]);
+    assert_eq!(zk.delete(&inner(0)).rows(), ["w0 leaves the line"]);
+    assert_eq!(zk.create(&inner(1), 2, "w1").rows(), ["w1 waits"]);
+    assert_eq!(
+        zk.delete(&lease(0)).rows(),
+        ["w0 no longer holds a lease (Held for 3.0 s)"]
+    );
+    assert_eq!(
+        zk.create(&lease(1), 2, "w1").delete(&inner(1)).rows(),
+        ["w1 holds a lease", "w1 leaves the line"]
+    );
+}
+
+/// Curator's client creates its lease first, and holds it once it has left the inner lock.
+#[test]
+fn pending_lease_is_not_held_yet() {
+    let inner = format!("/s/locks/_c_{}-lock-0000000000", guid(1));
+    let lease = format!("/s/leases/_c_{}-lease-0000000000", guid(2));
+    let mut zk = Watched::new(&["/s/locks", "/s/leases"]);
+    zk.create(&inner, 1, "w0").rows();
+
+    assert_eq!(zk.create(&lease, 1, "w0").rows(), ["w0 joins the line"]);
+    assert_eq!(
+        zk.delete(&inner).rows(),
+        ["w0 leaves the line; w0 holds a lease (w0 waited 1.0 s)"]
+    );
+}
+
+#[test]
+fn leadership_passes_to_the_standby() {
+    let candidate = |number| format!("/e/_c_{}-latch-{number:010}", guid(number));
+    let mut zk = Watched::new(&["/e"]);
+
+    assert_eq!(
+        zk.create(&candidate(0), 1, "w0").rows(),
+        ["w0 is the leader"]
+    );
+    assert_eq!(
+        zk.create(&candidate(1), 2, "w1").rows(),
+        ["w1 stands by (Next in line)"]
+    );
+    assert_eq!(
+        zk.delete(&candidate(0)).rows(),
+        ["The leadership passes from w0 to w1 (Held for 2.0 s; w1 waited 1.0 s)"]
+    );
+    assert_eq!(
+        zk.delete(&candidate(1)).rows(),
+        ["w1 is no longer the leader (Held for 1.0 s; no candidate is left)"]
+    );
+}
+
+#[test]
+fn member_of_a_group_holds_nothing() {
+    let member = format!("/p/{}__party__", hex(1));
+    let mut zk = Watched::new(&["/p"]);
+
+    assert_eq!(zk.create(&member, 1, "w0").rows(), ["w0 joins the group"]);
+    assert_eq!(zk.delete(&member).rows(), ["w0 leaves the group"]);
+}
+
+#[test]
+fn barrier_is_a_group_until_it_is_ready() {
+    let participant = |number| format!("/b/{}", guid(number));
+    let mut zk = Watched::new(&["/b"]);
+    zk.create(&participant(0), 1, "10.0.0.1").rows();
+
+    assert_eq!(
+        zk.create(&participant(1), 2, "10.0.0.2").rows(),
+        ["10.0.0.2 joins the group"]
+    );
+
+    zk.create("/b/ready", 0, "").rows();
+    assert_eq!(
+        zk.delete(&participant(0)).rows(),
+        ["10.0.0.1 leaves the barrier"]
+    );
+}
+
 #[test]
 fn item_is_not_credited_to_an_earlier_consumer() {
     let mut zk = Watched::new(&["/q/entries", "/q/taken"]);
@@ -308,6 +395,25 @@ fn changes_without_events_are_listed_only_if_none_can_come() {
             ..
         })
     ));
+}
+
+#[test]
+fn flood_of_changes_is_a_gap_only_if_events_are_missing() {
+    for has_private_znodes in [false, true] {
+        let mut zk = TestTree::default();
+        let before = zk.revision();
+        for number in 0..=10_000 {
+            zk.dir(&format!("/d/{number}"));
+        }
+
+        let mut live = info(ClusterStatus::Live);
+        live.has_private_znodes = has_private_znodes;
+        let after = before.next(zk.tree.clone(), live, zk.now());
+        let meanings = Meanings::between(&before, &after, &diff(&before.tree, &after.tree), &[]);
+
+        assert!(meanings.unannounced.is_empty());
+        assert_eq!(meanings.has_skipped, has_private_znodes);
+    }
 }
 
 struct Hides(ZnodePath);

@@ -171,10 +171,14 @@ impl<'a> Line<'a> {
         let may_have_waited = member.state == MemberState::Holding
             && lock.rule.shows_waiters()
             && self.deletions.is_some_and(|(_, last)| last > index);
+        // Each client of a semaphore queues, even if a lease is free.
+        let may_not_wait = member.state != MemberState::Holding
+            && contender.has_inner_lock()
+            && !(contender.is_full_in(self.before) && contender.is_full_in(self.after));
         let state = match ahead {
             Some(0) => Some(MemberState::Holding),
             Some(_) => Some(MemberState::Waiting),
-            None => Some(member.state).filter(|_| !may_have_waited),
+            None => Some(member.state).filter(|_| !may_have_waited && !may_not_wait),
         };
 
         Some(Step::Arrived {
@@ -198,13 +202,11 @@ impl<'a> Line<'a> {
 
         // A client of a semaphore also deletes the znode with which it has waited when it gets its lease.
         let is_lease = self.directory == path || self.directory.name() == "leases";
-        if lock.kind == LockKind::Semaphore && !is_lease && member.path != *path {
-            return None;
-        }
+        let may_have_lease = contender.has_inner_lock() && !is_lease;
 
         let is_first = first == index && (self.is_ordered || first == last);
         let is_waiter = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-        let state = Some(member.state).filter(|_| !is_waiter || is_first);
+        let state = Some(member.state).filter(|_| !may_have_lease && (!is_waiter || is_first));
 
         let since = match state {
             Some(MemberState::Holding) => {
@@ -331,6 +333,23 @@ impl<'a> Line<'a> {
             duration_ms: age_ms(change),
             is_returned,
         })
+    }
+}
+
+impl Contender<'_> {
+    fn has_inner_lock(&self) -> bool {
+        matches!(
+            self.lock.rule,
+            HolderRule::KazooSemaphore | HolderRule::CuratorSemaphore
+        )
+    }
+
+    /// False if the number of leases is unknown.
+    fn is_full_in(&self, revision: &Revision) -> bool {
+        let directory = revision.directory(&self.path);
+        let capacity = directory.and_then(|directory| self.lock.rule.capacity(&directory));
+        let held_by = revision.lock(&self.path).map(|lock| lock.counts.held_by);
+        capacity.is_some() && held_by >= capacity
     }
 }
 
