@@ -231,6 +231,21 @@ fn pending_lease_is_not_held_yet() {
 }
 
 #[test]
+fn lease_does_not_take_over_from_the_lock_that_guards_it() {
+    let holder = r#"{"version": 1, "holder": "w0", "end": "2099-01-01T00:00:00"}"#;
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+
+    assert_eq!(
+        zk.create("/l/lease_holder", 0, holder).leave(0).rows(),
+        [
+            "w0 holds a lease",
+            "w0 no longer holds the lock (Held for 2.0 s)"
+        ]
+    );
+}
+
+#[test]
 fn leadership_passes_to_the_standby() {
     let candidate = |number| format!("/e/_c_{}-latch-{number:010}", guid(number));
     let mut zk = Watched::new(&["/e"]);

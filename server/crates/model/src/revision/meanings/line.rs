@@ -256,10 +256,13 @@ impl<'a> Line<'a> {
         // A new reader may never have waited, and an unread contender may have been ahead of a new one.
         let is_last_deletion = self.deletions.is_some_and(|(_, last)| last == index);
         let have_waited = is_last_deletion && matches!(lock.rule, HolderRule::First { .. });
-        let arrivals = self.changes[..if have_waited { index } else { 0 }]
-            .iter()
-            .filter(|(change, _)| change.kind == EventKind::Created && change.new.is_some())
-            .map(|(change, _)| change.path.clone());
+        let arrival = |(change, part): &(&Change<'_>, Part<'_>)| {
+            // A new znode can change the recipe, as the holder of kazoo's `NonBlockingLease` does.
+            let is_same_line = matches!(part, Part::Contender(new) if new.lock.rule == lock.rule);
+            (change.kind == EventKind::Created && is_same_line).then(|| change.path.clone())
+        };
+        let earlier = &self.changes[..if have_waited { index } else { 0 }];
+        let arrivals = earlier.iter().filter_map(arrival);
 
         let at = self.changes[index].0.time();
         let successor = |path: ZnodePath| {
