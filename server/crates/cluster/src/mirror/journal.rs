@@ -99,8 +99,8 @@ impl Journal {
         differences: &[Difference],
         end_of: impl Fn(&ZnodePath) -> Option<ContenderEnd>,
     ) {
-        let pending = self.events.lock().pending();
-        let meanings = Meanings::between(before, after, differences, &pending);
+        let unlisted = self.events.lock().unlisted_changes();
+        let meanings = Meanings::between(before, after, differences, &unlisted);
 
         let attach = |event: &mut Event, mut meaning: Meaning| {
             if event.kind == EventKind::Deleted {
@@ -286,10 +286,10 @@ impl Events {
         self.queue.range(self.index_after(seq).min(end)..end)
     }
 
-    fn pending(&self) -> Vec<Event> {
+    fn unlisted_changes(&self) -> Vec<Event> {
         let unlisted = self.queue.range(self.index_after(self.listed)..);
-        let pending = unlisted.filter(|entry| entry.is_pending);
-        pending.map(|entry| entry.event.clone()).collect()
+        let changes = unlisted.filter(|entry| entry.is_pending || entry.event.meaning.is_some());
+        changes.map(|entry| entry.event.clone()).collect()
     }
 }
 

@@ -6,7 +6,7 @@
 mod line;
 mod value;
 
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 
 use zooscope_protocol::event::Meaning;
 use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Zxid};
@@ -50,13 +50,13 @@ struct Versions<'a> {
 }
 
 impl Meanings {
-    /// `pending` are the changes of znodes without a meaning so far, the oldest first. `differences` are those between the two trees.
-    /// Linear in both.
+    /// `events` are the changes of znodes from the first one without a meaning on, the oldest first. `differences` are those between
+    /// the two trees. Linear in both.
     pub fn between(
         before: &Revision,
         after: &Revision,
         differences: &[Difference],
-        pending: &[Event],
+        events: &[Event],
     ) -> Self {
         let is_live = |revision: &Revision| revision.info.status == ClusterStatus::Live;
         let is_following = is_live(before) && is_live(after);
@@ -69,17 +69,17 @@ impl Meanings {
             };
         }
 
-        let mut events: HashMap<&ZnodePath, Vec<&Event>> = HashMap::new();
-        for event in pending {
+        let mut pending: HashMap<&ZnodePath, Vec<&Event>> = HashMap::new();
+        for event in events.iter().filter(|event| event.meaning.is_none()) {
             if let Some(path) = &event.path {
-                events.entry(path).or_default().push(event);
+                pending.entry(path).or_default().push(event);
             }
         }
 
         let mut changes = Vec::new();
         for Difference { path, .. } in differences {
             let versions = || Versions::at(path, before, after);
-            match events.remove(path) {
+            match pending.remove(path) {
                 Some(events) => changes.extend(versions().shown_events(path, &events, after)),
                 None if is_following => changes.extend(versions().changes(path, before, after)),
                 None => {}
@@ -87,7 +87,7 @@ impl Meanings {
         }
 
         // A znode that has come and gone is in neither tree.
-        for (path, events) in events {
+        for (path, events) in pending {
             if events.iter().any(|event| event.kind == EventKind::Deleted) {
                 let versions = Versions::at(path, before, after);
                 changes.extend(versions.shown_events(path, &events, after));
@@ -95,14 +95,14 @@ impl Meanings {
         }
 
         changes.sort_by_key(Change::order);
-        Self::of_changes(&changes, before, after, pending)
+        Self::of_changes(&changes, before, after, events)
     }
 
     fn of_changes(
         changes: &[Change<'_>],
         before: &Revision,
         after: &Revision,
-        pending: &[Event],
+        events: &[Event],
     ) -> Self {
         let mut by_directory: BTreeMap<ZnodePath, Vec<&Change<'_>>> = BTreeMap::new();
         for change in changes {
@@ -110,15 +110,18 @@ impl Meanings {
             by_directory.entry(directory).or_default().push(change);
         }
 
-        let deletions = pending
+        let deletions = events
             .iter()
-            .filter(|event| event.kind == EventKind::Deleted);
+            .filter(|event| event.kind == EventKind::Deleted && event.meaning.is_none());
         let deletions = deletions.filter_map(|event| Some((event.path.as_ref()?, event.seq)));
         let deleted = deletions.rev().collect();
 
+        let out_of_turn = directories_out_of_turn(&by_directory, events);
+
         let mut found = Vec::with_capacity(changes.len());
         for (directory, changes) in &by_directory {
-            let line = Line::new(directory, changes, before, after, &deleted);
+            let is_out_of_turn = out_of_turn.contains(directory);
+            let line = Line::new(directory, changes, before, after, &deleted, is_out_of_turn);
             found.extend(changes.iter().zip(line.meanings()));
         }
         found.sort_by_key(|(change, _)| change.order());
@@ -135,6 +138,31 @@ impl Meanings {
         }
         meanings
     }
+}
+
+/// The directories in which a revision shows a change, but lacks an earlier one, or in which the revision before had a later one.
+/// That is common: the mirror applies a deletion at once, but has to read a new znode.
+fn directories_out_of_turn(
+    shown: &BTreeMap<ZnodePath, Vec<&Change<'_>>>,
+    events: &[Event],
+) -> HashSet<ZnodePath> {
+    let out_of_turn = |event: &Event| {
+        let directory = event.path.as_ref()?.parent()?;
+        let changes = shown.get(&directory)?;
+        let place = changes.binary_search_by_key(&Some(event.seq), |change| change.seq);
+
+        let earlier_changes = place.err()?;
+        let is_out_of_turn = match event.meaning {
+            None => earlier_changes < changes.len(),
+            Some(_) => earlier_changes > 0,
+        };
+        is_out_of_turn.then_some(directory)
+    };
+
+    let is_exchange =
+        |event: &&Event| matches!(event.kind, EventKind::Created | EventKind::Deleted);
+    let exchanges = events.iter().filter(is_exchange);
+    exchanges.filter_map(out_of_turn).collect()
 }
 
 impl Change<'_> {

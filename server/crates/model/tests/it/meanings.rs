@@ -1,5 +1,7 @@
 //! The meanings of watch events, also if the mirror reads several changes at once.
 
+use std::sync::Arc;
+
 use proptest::prelude::*;
 use zooscope_model::{Meanings, Revision, diff};
 use zooscope_protocol::event::{Description, Step};
@@ -80,27 +82,43 @@ impl Watched {
     }
 
     fn meanings(&mut self) -> Meanings {
-        let after = self.zk.after(&self.revision);
+        self.read_zxid = self.zk.zxid;
+        self.publish(self.zk.after(&self.revision))
+    }
+
+    /// The mirror has applied the deletions, and waits for its reads of the new znodes.
+    fn apply_deletions(&mut self) -> &mut Self {
+        let mut mirror = self.zk.clone();
+        mirror.tree = self.revision.tree.clone();
+        for event in self
+            .pending
+            .iter()
+            .filter(|event| event.kind == EventKind::Deleted)
+        {
+            mirror.tree.remove(event.path.as_ref().unwrap());
+        }
+
+        self.publish(mirror.after(&self.revision));
+        self
+    }
+
+    fn publish(&mut self, after: Revision) -> Meanings {
         let differences = diff(&self.revision.tree, &after.tree);
         let meanings = Meanings::between(&self.revision, &after, &differences, &self.pending);
-
         self.revision = after;
-        self.read_zxid = self.zk.zxid;
+
+        for (seq, meaning) in &meanings.of_events {
+            let event = self.pending.iter_mut().find(|event| event.seq == *seq);
+            let earlier = event.unwrap().meaning.replace(Arc::new(meaning.clone()));
+            assert_eq!(earlier, None);
+        }
         meanings
     }
 
     fn events(&mut self) -> Vec<Event> {
-        let meanings = self.meanings().of_events;
-        assert_eq!(meanings.len(), self.pending.len());
-
-        let explain = |(event, (seq, meaning)): (Event, (u64, _))| {
-            assert_eq!(event.seq, seq);
-            Event {
-                meaning: Some(std::sync::Arc::new(meaning)),
-                ..event
-            }
-        };
-        self.pending.drain(..).zip(meanings).map(explain).collect()
+        self.meanings();
+        assert!(self.pending.iter().all(|event| event.meaning.is_some()));
+        std::mem::take(&mut self.pending)
     }
 
     fn rows(&mut self) -> Vec<String> {
@@ -151,6 +169,20 @@ fn order_of_events_tells_a_handover_from_a_free_lock() {
         [
             "w1 no longer holds the lock (Held for 1.0 s; the lock is free)",
             "w2 holds the lock (It was free)"
+        ]
+    );
+}
+
+#[test]
+fn deletion_that_overtakes_a_creation_does_not_free_the_lock() {
+    let mut zk = Watched::new(&["/l"]);
+    zk.join(0).rows();
+
+    assert_eq!(
+        zk.join(1).leave(0).apply_deletions().rows(),
+        [
+            "w1 joins the line",
+            "w0 no longer holds the lock (Held for 2.0 s)"
         ]
     );
 }
@@ -498,9 +530,9 @@ fn is_true(row: &str, line: &[u32], changed: u32) -> bool {
 }
 
 proptest! {
-    /// A step is an arrival (0 to 2), the departure of one contender (3 to 5), or a read of the mirror.
+    /// A step is an arrival (0 to 2), the departure of one contender (3 to 5), a revision with only the deletions (6), or a read.
     #[test]
-    fn rows_are_true_wherever_the_mirror_reads(steps in prop::collection::vec(0..8_usize, 1..30)) {
+    fn rows_are_true_wherever_the_mirror_reads(steps in prop::collection::vec(0..9_usize, 1..30)) {
         let mut zk = Watched::new(&["/l"]);
         let mut line: Vec<u32> = Vec::new();
         let mut truths = Vec::new();
@@ -516,6 +548,7 @@ proptest! {
                     truths.push((line.clone(), line[step - 3]));
                     zk.leave(line.remove(step - 3));
                 }
+                6 => _ = zk.apply_deletions(),
                 _ => {
                     for (row, (line, changed)) in zk.rows().iter().zip(truths.drain(..)) {
                         prop_assert!(is_true(row, &line, changed), "{row}: w{changed} at {line:?}");

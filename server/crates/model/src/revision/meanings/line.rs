@@ -26,6 +26,8 @@ pub(super) struct Line<'a> {
     deleted: &'a HashMap<&'a ZnodePath, u64>,
     /// False if a change has no event.
     is_ordered: bool,
+    /// Whether one of the revisions shows a state of the directory that never existed.
+    is_out_of_turn: bool,
     /// The indexes of the first and the last deletion.
     deletions: Option<(usize, usize)>,
 }
@@ -54,6 +56,7 @@ impl<'a> Line<'a> {
         before: &'a Revision,
         after: &'a Revision,
         deleted: &'a HashMap<&'a ZnodePath, u64>,
+        is_out_of_turn: bool,
     ) -> Self {
         let part = |change: &Change<'_>| match change.kind {
             EventKind::DataChanged => Part::Other,
@@ -74,6 +77,7 @@ impl<'a> Line<'a> {
             after,
             deleted,
             is_ordered: changes.iter().all(|change| change.seq.is_some()),
+            is_out_of_turn,
             deletions: first_deletion.zip(changes.iter().rposition(is_deletion)),
         }
     }
@@ -108,7 +112,7 @@ impl<'a> Line<'a> {
 
         let is_gone = self.after.tree.get(self.directory).is_none();
         let last = self.length_in(self.after).or(is_gone.then_some(0));
-        if !self.is_ordered || last.map(i64::from) != Some(length) {
+        if !self.is_ordered || self.is_out_of_turn || last.map(i64::from) != Some(length) {
             lengths.fill(None);
         }
         lengths
@@ -170,7 +174,7 @@ impl<'a> Line<'a> {
         // A holder never becomes a waiter, and only a deletion makes a waiter the holder.
         let may_have_waited = member.state == MemberState::Holding
             && lock.rule.shows_waiters()
-            && self.deletions.is_some_and(|(_, last)| last > index);
+            && (self.is_out_of_turn || self.deletions.is_some_and(|(_, last)| last > index));
         // Each client of a semaphore queues, even if a lease is free.
         let may_not_wait = member.state != MemberState::Holding
             && contender.has_inner_lock()
