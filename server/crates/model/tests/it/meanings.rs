@@ -383,6 +383,7 @@ fn item_is_added_taken_and_finished() {
 fn write_shows_the_first_difference() {
     let long = "x".repeat(70);
     let cut = format!("a → {}… (Version 1)", &long[..60]);
+    let end = format!("…{}1 → 2 (Version 1)", &long[..31]);
 
     for (old, new, expected) in [
         (
@@ -401,6 +402,9 @@ fn write_shows_the_first_difference() {
         ("on", "on", "The same data again (Version 1)"),
         ("text", "\0\u{1}", "Version 1"),
         ("a", &long, &cut),
+        (&format!("{long}1"), &format!("{long}2"), &end),
+        ("12:30:01", "12:30:02", "12:30:01 → 12:30:02 (Version 1)"),
+        ("a b", "a\tb", r#"a" " → "\t" (Version 1)"#),
     ] {
         let mut zk = Watched::new(&[]);
         zk.create("/config", 0, old).rows();
@@ -419,6 +423,10 @@ fn writes_between_two_reads_are_counted() {
             "Replaced before the console could read it",
             "1 → 3 (Version 2; 1 version before it not read)"
         ]
+    );
+    assert_eq!(
+        zk.set("/config", b"4").set("/config", b"3").rows()[1],
+        "3 (Version 4; 1 version before it not read)"
     );
 }
 

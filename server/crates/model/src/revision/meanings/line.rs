@@ -416,9 +416,12 @@ fn written(change: &Change<'_>) -> Option<Step> {
 fn value(change: &Change<'_>, part: &Part<'_>) -> Option<Value> {
     let new = change.new.filter(|new| new.readable())?;
     let is_first_version = new.stat().version == 0;
+    let is_previous = |old: &Znode| old.stat().version.wrapping_add(1) == new.stat().version;
 
     match (change.kind, part) {
         (EventKind::DataChanged, _) => match change.old.filter(|old| old.readable()) {
+            // A version that the mirror has not read may have had other data.
+            Some(old) if old.data() == new.data() && !is_previous(old) => value::start(new.data()),
             Some(old) if old.has_whole_data() && new.has_whole_data() => {
                 value::difference(old.data(), new.data())
             }

@@ -43,25 +43,52 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     let ends = removed.iter().rev().zip(added.iter().rev());
     let suffix = ends.take_while(is_equal).count();
 
+    let mut common = old[..prefix].concat();
+    let removed = removed[..removed.len() - suffix].concat();
+    let added = added[..added.len() - suffix].concat();
+
+    // The start of a long word would hide the difference.
+    let pairs = removed.chars().zip(added.chars());
+    let start: String = pairs.map_while(|(a, b)| (a == b).then_some(a)).collect();
+    let is_long = start.chars().count() > MAX_CHARS / 2;
+    let cut = if is_long { start.len() } else { 0 };
+    common.push_str(&start[..cut]);
+
     Some(Value::Difference {
-        context: context(&old[..prefix].concat()),
-        removed: shortened(&removed[..removed.len() - suffix].concat()),
-        added: shortened(&added[..added.len() - suffix].concat()),
+        context: context(&common),
+        removed: changed_part(&removed[cut..]),
+        added: changed_part(&added[cut..]),
         others: saturating_u32(others),
     })
+}
+
+/// White space alone could not be seen, so it is quoted.
+fn changed_part(text: &str) -> String {
+    if !text.is_empty() && text.trim().is_empty() {
+        return format!("\"{}\"", shortened(&text.escape_debug().to_string()));
+    }
+    shortened(text)
 }
 
 fn is_binary(text: &str) -> bool {
     text.chars().any(|c| c.is_control() && !c.is_whitespace())
 }
 
-/// The values, and each character between them. So `10` → `100` is not shown as an added `0`.
+/// The values, and each character between them. So `10` → `100` is not shown as an added `0`. A time of day is one value.
 fn words(text: &str) -> Vec<&str> {
     let is_separator = |c: char| c.is_whitespace() || ",:=;{}[]<>".contains(c);
 
     let mut words = Vec::new();
     let mut start = 0;
     for (index, separator) in text.match_indices(is_separator) {
+        let is_digit = |c: char| c.is_ascii_digit();
+        if separator == ":"
+            && text[..index].ends_with(is_digit)
+            && text[index + 1..].starts_with(is_digit)
+        {
+            continue;
+        }
+
         words.extend([&text[start..index], separator]);
         start = index + separator.len();
     }
