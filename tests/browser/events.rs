@@ -239,7 +239,7 @@ async fn pass_items(page: &mut ShopPage<'_>, kazoo: &Peer) {
     .await;
 }
 
-/// The tree shows the end of a session only if it deletes znodes in two directories at once.
+/// The console asks for the end of a session only if it deletes znodes in two directories at once.
 async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     const LOCK: &str = "/shop/till";
 

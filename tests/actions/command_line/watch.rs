@@ -117,7 +117,20 @@ async fn rows_explain_a_lock_and_a_value_without_a_console() {
     assert_eq!(time.replace(char::is_numeric, "0"), "00:00:00.000");
     assert!(rest.starts_with("deleted     /app/lock/"), "{handover}");
 
-    // Two znodes that go in one transaction show the end of their session, without a report of the server.
+    // Znodes that go in one transaction suggest the end of their session, but a multi does that too.
+    put(&client, "/app/pair", b"").await;
+    let ephemerals = ["/app/one", "/app/pair/other"];
+    let mut multi = client.new_multi_writer();
+    for path in ephemerals {
+        client
+            .create(path, b"", &zookeeper::EPHEMERAL)
+            .await
+            .unwrap();
+        watch.row(&format!("created     {path}")).await;
+        multi.add_delete(path, None).unwrap();
+    }
+    multi.commit().await.unwrap();
+
     kazoo
         .create("bob", "second", "Lock", "/app/second", json!({}))
         .await;
@@ -126,6 +139,7 @@ async fn rows_explain_a_lock_and_a_value_without_a_console() {
     kazoo.command(json!({"do": "end", "client": "bob"})).await;
     let cause = watch.row("  cause  ").await;
     assert!(cause.contains("went with its session"), "{cause}");
+    assert!(cause.contains("__lock__"), "{cause}");
 
     put(&client, "/app/config", b"workers=10").await;
     watch.row("created     /app/config  workers=10").await;

@@ -1,7 +1,6 @@
 //! Finds out why the znodes of a live cluster were deleted. ZooKeeper's events do not tell.
 //!
-//! The tree tells if the session has other znodes. For a long or contended hold, the servers' reports from before and after its end
-//! tell more.
+//! The tree tells if the session has other znodes. The servers' reports tell whether it is gone, and for a long or contended hold, why.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -30,7 +29,7 @@ const MAX_AWAITED: usize = 10_000;
 pub(super) struct EndTracker {
     /// The znodes that were deleted in this second and in the one before.
     recent: [Vec<DeletedZnode>; 2],
-    /// The followed holds that wait for a report, each with the cause that the tree shows.
+    /// The deletions that wait for a report, each with the cause that the tree suggests.
     awaited: Vec<(DeletedZnode, Option<ContenderEnd>)>,
     sightings: HashMap<SessionId, Sighting>,
 }
@@ -58,7 +57,7 @@ struct DeletedZnode {
     session: Option<SessionId>,
     /// The last transaction that changed the children of its parent.
     pzxid: Option<Zxid>,
-    /// Whether the servers are asked about its end.
+    /// Whether its session was watched before its end.
     is_followed: bool,
 }
 
@@ -79,6 +78,8 @@ enum Verdict {
     /// The session is gone, and the hold ended before the session could expire.
     Closed,
     Expired,
+    /// The session is gone, for an unknown reason.
+    Gone,
     Unknown,
 }
 
@@ -157,7 +158,7 @@ impl EndTracker {
     }
 
     /// The causes that have become known. Call it once a second, so that the mirror has read all znodes that were deleted together.
-    /// A hold appears again if the servers tell more than the tree. `removed` returns the znodes that actions have deleted.
+    /// `removed` returns the znodes that actions have deleted.
     pub(super) fn take(
         &mut self,
         newest: &Revision,
@@ -175,10 +176,17 @@ impl EndTracker {
 
         let mut known = Vec::new();
         for (znode, cause) in deleted.into_iter().zip(causes) {
-            known.extend(cause.map(|cause| znode.end(cause)));
+            let needs_report = match cause {
+                None => znode.is_followed,
+                // A client that deletes its znodes in one multi looks the same in the tree.
+                Some(ContenderEnd::SessionEnded) => true,
+                Some(cause) => {
+                    known.push(znode.end(cause));
+                    false
+                }
+            };
 
-            let is_open = matches!(cause, None | Some(ContenderEnd::SessionEnded));
-            if is_open && znode.is_followed && self.awaited.len() < MAX_AWAITED {
+            if needs_report && self.awaited.len() < MAX_AWAITED {
                 self.awaited.push((znode, cause));
             }
         }
@@ -259,8 +267,9 @@ impl DeletedZnode {
         }
 
         let is_gone = report.lists_all_sessions && !report.clients.contains_key(&session);
+        let last = sighting.filter(|_| self.is_followed);
         (is_after_end(report.at) && is_gone)
-            .then(|| sighting.map_or(Verdict::Unknown, |last| last.verdict(ended)))
+            .then(|| last.map_or(Verdict::Gone, |last| last.verdict(ended)))
     }
 }
 
@@ -268,7 +277,7 @@ impl Sighting {
     /// For a session that is gone. It has expired only if its client was silent, and its hold ended when the expiry was due.
     fn verdict(&self, ended: Timestamp) -> Verdict {
         let Some(expires) = self.expires else {
-            return Verdict::Unknown;
+            return Verdict::Gone;
         };
 
         let after_expiry_ms = ended.0.saturating_sub(expires.0);
@@ -283,7 +292,7 @@ impl Sighting {
         } else if !self.is_silent && is_early {
             Verdict::Closed
         } else {
-            Verdict::Unknown
+            Verdict::Gone
         }
     }
 }
@@ -296,6 +305,7 @@ impl Verdict {
             (Self::Closed, None) => Some(ContenderEnd::ReleasedOrClosed),
             (Self::Closed, Some(_)) => Some(ContenderEnd::SessionClosed),
             (Self::Expired, _) => Some(ContenderEnd::Expired),
+            (Self::Gone, _) => in_tree,
             (Self::Unknown, _) => None,
         }
     }

@@ -73,8 +73,14 @@ impl Run {
     }
 
     fn end_hold(&mut self, at: i64) {
+        self.delete(&[contender(HOLDER.0)], at);
+    }
+
+    fn delete(&mut self, znodes: &[ZnodePath], at: i64) {
         let mut tree = self.now.tree.clone();
-        tree.remove(&contender(HOLDER.0));
+        for znode in znodes {
+            tree.remove(znode);
+        }
         let after = self.now.next(tree, self.now.info.clone(), second(at));
 
         for change in RecordedChanges::between(&self.now, &after).znodes {
@@ -145,6 +151,28 @@ fn connection_at_a_follower_does_not_hide_an_expiry() {
 
     run.report(27, None, false);
     assert_eq!(run.cause(27), Some(ContenderEnd::Expired));
+}
+
+#[test]
+fn znodes_that_go_together_end_no_session_that_is_listed() {
+    for (holder, expected) in [
+        (Some(connected(Some(50))), ContenderEnd::Released),
+        (None, ContenderEnd::SessionEnded),
+    ] {
+        let mut run = Run::with_waiters(0);
+        let mut tree = run.now.tree.clone();
+        let record = tree.get(&contender(1)).unwrap().record().clone();
+        let other = ZnodePath::parse(&contender(1).as_str().replace("/l/", "/m/")).unwrap();
+        tree.put(&other.parent().unwrap(), Record::default());
+        tree.put(&other, record);
+        run.now = run.now.next(tree, run.now.info.clone(), second(1));
+
+        run.delete(&[contender(1), other], 2);
+        assert_eq!(run.interval(4), Some(5));
+
+        run.report(5, holder, false);
+        assert_eq!(run.cause(5), Some(expected));
+    }
 }
 
 #[test]
