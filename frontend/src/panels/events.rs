@@ -23,6 +23,8 @@ use crate::state::{ClusterState, Stream, ViewHandle, capabilities, use_view, vie
 use crate::text;
 
 const MAX_ROWS: u32 = 1_000;
+/// So many new events replace all rows, even on a tall screen.
+const SCREEN_ROWS: u64 = 50;
 
 /// The numbers start again with the console's process, and a deletion may get its cause later.
 type RowKey = (u64, Timestamp, Option<ContenderEnd>);
@@ -47,7 +49,17 @@ struct ShownContent {
     source: Option<(String, zooscope_protocol::View)>,
     /// The tick of the page's clock.
     copied_at: Timestamp,
+    /// The number of events since the copy before.
+    new_count: u64,
     journal: Arc<Journal>,
+}
+
+impl ShownContent {
+    /// Whether it must stay on a busy page: until the next tick of the clock, or for two if it has replaced all rows.
+    fn is_recent(&self, now: Timestamp) -> bool {
+        let ticks = (now.0.abs_diff(self.copied_at.0) + 500) / 1_000;
+        ticks < if self.new_count > SCREEN_ROWS { 2 } else { 1 }
+    }
 }
 
 impl EventList {
@@ -69,23 +81,27 @@ impl EventList {
         let shown = memo(move |before: Option<&Option<ShownContent>>| {
             let source = view.source();
             let before = before.and_then(Option::as_ref);
+            let before = before.filter(|before| before.source == source);
 
-            if let Some(before) = before.filter(|before| before.source == source) {
+            if let Some(before) = before {
                 // Without rows there is nothing to point at, so only a pause holds them back.
                 let has_rows = !before.journal.events.is_empty();
                 let stands_still = is_paused.get() || (has_rows && is_held.get());
 
-                // On a busy page each update replaces all rows. More than one a second could not be read.
-                let is_recent = || stream.is_busy() && before.copied_at == stream.clock.present();
+                // Rows that change with each update of a busy page could not be read.
+                let is_recent = || stream.is_busy() && before.is_recent(stream.clock.present());
                 if stands_still || is_recent() {
                     return Some(before.clone());
                 }
             }
 
+            let journal = view.read(Journal::clone)?;
+            let earlier_total = before.map_or(journal.total, |before| before.journal.total);
             Some(ShownContent {
                 source,
                 copied_at: untrack(|| stream.clock.present()),
-                journal: Arc::new(view.read(Journal::clone)?),
+                new_count: journal.total.saturating_sub(earlier_total),
+                journal: Arc::new(journal),
             })
         });
 
