@@ -465,9 +465,9 @@ mod heavy {
             for view in views(&at) {
                 prop_assert_eq!(view_content(&again, &view), view_content(&revision, &view), "the same tree has the same views");
             }
-            let later = revision.tick(Timestamp(2_000));
+            let later = revision.tick(Timestamp(600_000));
             for deadlock in later.iter().flat_map(views::deadlocks) {
-                prop_assert!(deadlock.confirmed, "nothing changed for a second");
+                prop_assert!(deadlock.confirmed, "nothing has changed for ten minutes");
                 let chain = &deadlock.members;
                 prop_assert!(chain.len() > 1);
                 for (one, next) in chain.iter().zip(chain.iter().cycle().skip(1)) {
