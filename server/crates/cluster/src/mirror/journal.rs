@@ -14,7 +14,7 @@ use zooscope_model::{Difference, Meanings, Revision};
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::event::{ContenderEnd, EventNote, Meaning};
 use zooscope_protocol::redact::Reader;
-use zooscope_protocol::{Event, EventKind, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Zxid};
 
 pub use self::feed::EventFeed;
 
@@ -99,6 +99,11 @@ impl Journal {
         differences: &[Difference],
         end_of: impl Fn(&ZnodePath) -> Option<ContenderEnd>,
     ) {
+        // The first scan has no tree to compare with. Its events would wait, and then seem to be of znodes that it has not read.
+        if before.info.status == ClusterStatus::Scanning {
+            return self.list_all();
+        }
+
         let unlisted = self.events.lock().unlisted_changes();
         let meanings = Meanings::between(before, after, differences, &unlisted);
 

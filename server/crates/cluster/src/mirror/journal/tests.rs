@@ -4,7 +4,7 @@ use zooscope_model::{Record, Tree, diff};
 use zooscope_protocol::event::Description;
 use zooscope_protocol::redact::{Masks, Unrestricted};
 use zooscope_protocol::view::EventFilter;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, PathPattern, Stat, Timestamp};
+use zooscope_protocol::{ClusterInfo, PathPattern, Stat, Timestamp};
 
 use super::*;
 
@@ -125,6 +125,25 @@ fn unread_change_holds_back_the_list_for_a_while() {
     };
     assert!(listed_at(2_499).is_empty());
     assert_eq!(listed_at(2_500), [1, 2]);
+}
+
+#[test]
+fn change_during_a_scan_is_listed_without_a_meaning() {
+    let journal = journal(10);
+    let scanning = ClusterInfo {
+        status: ClusterStatus::Scanning,
+        ..ClusterInfo::default()
+    };
+    for kind in [EventKind::Created, EventKind::Deleted] {
+        journal.record_change(kind, path("/a"), None, Zxid(0));
+    }
+
+    let before = Revision::first(scanning, Timestamp(0));
+    explain(&journal, &before, &revision(None));
+
+    let events = journal.page(0, None, 10, &Unrestricted).events;
+    assert_eq!(numbers(&events), [1, 2]);
+    assert!(events.iter().all(|event| event.meaning.is_none()));
 }
 
 #[test]
