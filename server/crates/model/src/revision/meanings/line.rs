@@ -261,7 +261,7 @@ impl<'a> Line<'a> {
         let is_last_deletion = self.deletions.is_some_and(|(_, last)| last == index);
         let have_waited = is_last_deletion && matches!(lock.rule, HolderRule::First { .. });
         let arrival = |(change, part): &(&Change<'_>, Part<'_>)| {
-            // A new znode can change the recipe, as the holder of kazoo's `NonBlockingLease` does.
+            // kazoo's `NonBlockingLease` creates `lease_holder` in the lock's directory. That znode has never waited.
             let is_same_line = matches!(part, Part::Contender(new) if new.lock.rule == lock.rule);
             (change.kind == EventKind::Created && is_same_line).then(|| change.path.clone())
         };
