@@ -12,7 +12,7 @@ use tokio::sync::watch;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStats};
 use zooscope_host::secret::Secret;
-use zooscope_host::tasks::Tasks;
+use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_protocol::action::ExpectedZnode;
 use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::event::EventNote;
@@ -205,6 +205,12 @@ impl MirroredCluster {
     /// Stops the alerts of an incident until a time; `None` allows them again.
     pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
         self.unredacted.monitor().mute(incident, until);
+    }
+
+    /// Forgets the durations of an incident that has ended, so that they raise no limit.
+    pub async fn mark_as_fault(&self, incident: u64) {
+        let cluster = self.unredacted.clone();
+        run_blocking(move || cluster.monitor().mark_as_fault(incident)).await;
     }
 
     /// Notes an action in the open incidents of its znode. Call it after the outcome is in the audit log.

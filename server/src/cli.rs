@@ -11,13 +11,13 @@ mod ensemble;
 mod files;
 mod folder;
 pub(crate) mod help;
+mod incidents;
 pub(crate) mod invite;
 mod items;
 mod jobs;
 mod lock_argument;
 pub(crate) mod log;
 mod moment;
-mod mute;
 mod plans;
 mod problems;
 pub(crate) mod second_start;
@@ -49,8 +49,8 @@ use self::edits::{CreateFlags, RemoveFlags, SetFlags};
 use self::ensemble::EnsembleFlags;
 pub(crate) use self::files::warn_of_shortages;
 use self::files::{FilesFlags, Lookback};
+use self::incidents::IncidentFlags;
 use self::lock_argument::LockArgument;
-use self::mute::MuteFlags;
 use self::source::Source;
 use self::terminal::{Stream, one_line};
 use self::trees::{CopyFlags, DiffFlags, ExportFlags, ImportFlags};
@@ -143,15 +143,20 @@ pub(crate) enum Command {
     /// New alerts and escalations wait until the mute ends. An open alert still gets its ending. Needs a running console.
     Mute {
         /// How long, 1m to 7d.
-        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = mute::parse_minutes)]
+        #[arg(long = "for", value_name = "TIME", default_value = "1h", value_parser = incidents::parse_minutes)]
         minutes: u32,
         #[command(flatten)]
-        flags: MuteFlags,
+        flags: IncidentFlags,
     },
     /// End the mute of a problem.
     ///
     /// Needs a running console.
-    Unmute(MuteFlags),
+    Unmute(IncidentFlags),
+    /// Say that an incident was a fault, so that it raises no limit.
+    ///
+    /// The console learns from long holds, claims and pauses that end by themselves. This makes it forget those of one incident, by
+    /// default the newest of its problem. Needs a running console.
+    MarkFault(IncidentFlags),
     /// List, set or remove the settings of paths.
     ///
     /// A setting says what a path is, and how long its work may take. Needs a running console.
@@ -386,9 +391,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         Command::Rm(flags) => return edits::remove(&flags).await,
         Command::Import(flags) => return trees::import(&flags).await,
         Command::Copy(flags) => return trees::copy(&flags).await,
-        Command::Mute { minutes, flags } => return mute::run(&flags, minutes).await,
+        Command::Mute { minutes, flags } => return incidents::mute(&flags, minutes).await,
         Command::Settings(flags) => return settings::run(&flags).await,
-        Command::Unmute(flags) => return mute::run(&flags, 0).await,
+        Command::Unmute(flags) => return incidents::mute(&flags, 0).await,
+        Command::MarkFault(flags) => return incidents::mark_as_fault(&flags).await,
         Command::Undo {
             audit_id,
             job,

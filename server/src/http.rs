@@ -232,6 +232,11 @@ fn history_routes() -> Routes {
             incidents::mute,
             "Mute an incident",
         )
+        .post(
+            "/clusters/{cluster}/incidents/{id}/fault",
+            incidents::mark_as_fault,
+            "Mark an incident as a fault",
+        )
         .read::<request::RecordedPeriodRequest>("Get the recorded period")
         .read::<request::HistoryStepRequest>("Find the nearest change")
         .read::<request::LockTimelineRequest>("Get the timeline of a lock or queue")

@@ -30,6 +30,11 @@ mod heavy {
     fn weeks() {
         super::run_folder("weeks");
     }
+
+    #[test]
+    fn outages() {
+        super::run_folder("outages");
+    }
 }
 
 /// `SCENARIO` selects the files whose path contains it.

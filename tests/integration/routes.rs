@@ -148,6 +148,10 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
             (operator, json!({"minutes": 1})),
         ),
         (
+            ("POST", "/api/v1/clusters/{cluster}/incidents/{id}/fault"),
+            (operator, json!({})),
+        ),
+        (
             ("POST", "/api/v1/clusters/{cluster}/problems/dismiss"),
             (operator, json!({"path": "/none"})),
         ),

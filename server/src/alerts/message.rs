@@ -4,6 +4,7 @@ use serde::{Deserialize, Serialize};
 use zooscope_cluster::Alert;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::finding::Explanation;
+use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::link::{Link, LinkClient, LinkTemplate, Period, links};
 use zooscope_protocol::problem::{Blocker, ENDED_BY_SETTING, ProblemClient, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
@@ -53,6 +54,7 @@ pub(super) struct Notification {
     /// `None` while the incident is open.
     pub(super) until: Option<Timestamp>,
     ended_after: Option<Timestamp>,
+    lesson: Option<Lesson>,
     /// Its durations are those of this time, however late it is delivered.
     pub(super) raised_at: Timestamp,
 }
@@ -96,6 +98,9 @@ pub(super) struct Message<'a> {
     /// Set if it ended in a gap: between this time and `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_after: Option<Timestamp>,
+    /// Set in an ending if the incident raises a limit.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    lesson: Option<Lesson>,
     pub(super) url: String,
     pub(super) links: Vec<Link>,
 }
@@ -128,6 +133,7 @@ impl Notification {
             since: incident.since,
             until: incident.until,
             ended_after: incident.ended_after(),
+            lesson: incident.lesson,
             raised_at: now,
         };
         notification.redacted(reader)
@@ -154,6 +160,7 @@ impl Notification {
             since: now,
             until: Some(now),
             ended_after: None,
+            lesson: None,
             raised_at: now,
         }
     }
@@ -178,6 +185,7 @@ impl Notification {
             self.clients.clear();
             self.holder = None;
             self.severity_reason = None;
+            self.lesson = None;
         }
 
         self
@@ -213,12 +221,16 @@ impl Notification {
 
     fn resolution(&self, finding: &Finding) -> String {
         let sentence = finding.past_sentence_with(self.holder.as_ref());
-        match self.ended_after.zip(self.until) {
-            Some((after, until)) => format!(
-                "{sentence} It ended between {after:#} and {until:#}, while the console had no live data."
-            ),
-            None => sentence,
-        }
+        let gap = self.ended_after.zip(self.until).map(|(after, until)| {
+            format!("It ended between {after:#} and {until:#}, while the console had no live data.")
+        });
+        let lesson = self.lesson.as_ref().map(Lesson::sentence);
+
+        let sentences: Vec<String> = [Some(sentence), gap, lesson]
+            .into_iter()
+            .flatten()
+            .collect();
+        sentences.join(" ")
     }
 
     pub(super) fn message(&self, addresses: &Addresses) -> Message<'_> {
@@ -263,6 +275,7 @@ impl Notification {
             since: self.since,
             until: self.until,
             ended_after: self.ended_after,
+            lesson: self.lesson,
             title,
         }
     }
@@ -290,6 +303,7 @@ impl<'a> Message<'a> {
             since: clock::now(),
             until: None,
             ended_after: None,
+            lesson: None,
         }
     }
 

@@ -23,6 +23,7 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         add_open_alerts,
         merge_types,
         add_optional_fields,
+        add_optional_fields,
     ],
 };
 /// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.

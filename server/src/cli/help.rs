@@ -46,6 +46,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "undo",
             "mute",
             "unmute",
+            "mark-fault",
             "settings",
         ],
     ),

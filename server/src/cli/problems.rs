@@ -3,6 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::limit::LessonState;
 use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Finding, Severity, Timestamp, ZnodePath};
@@ -116,6 +117,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         problem
             .muted_until
             .map(|until| format!("Muted until {until:#}")),
+        lesson(problem),
         clients(problem, false),
         clients(problem, true),
         blocked(problem),
@@ -158,6 +160,17 @@ fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String
 fn severity_reason(problem: &ProblemRow) -> Option<String> {
     let reason = problem.finding.severity_reason(&problem.symptoms)?;
     Some(reason.statement.to_string())
+}
+
+fn lesson(problem: &ProblemRow) -> Option<String> {
+    let lesson = problem.lesson?;
+    Some(match (lesson.state, problem.incident) {
+        (LessonState::Forgotten, _) | (_, None) => lesson.sentence(),
+        (_, Some(id)) => format!(
+            "{} If this was a fault, run `zooscope mark-fault {id}`.",
+            lesson.sentence()
+        ),
+    })
 }
 
 fn queue_state(problem: &ProblemRow) -> Option<String> {

@@ -1,4 +1,4 @@
-//! One incident as JSON or as a report, and the muting of its alerts.
+//! One incident as JSON or as a report, the muting of its alerts, and the answer that it was a fault.
 
 use axum::Json;
 use axum::http::HeaderMap;
@@ -84,5 +84,42 @@ pub(super) async fn mute(
         .record_cluster_event(principal, AuditKind::Mute, cluster, path, detail)
         .await?;
     context.cluster.mute_incident(*number, until);
+    Ok(Json(context.read(request).await?))
+}
+
+/// Makes the console forget the durations of an incident, so that they raise no limit. This is authorized and audited like a setting.
+pub(super) async fn mark_as_fault(
+    context: ClusterContext,
+    Query(request): Query<IncidentRequest>,
+) -> Result<Json<Incident>, HttpError> {
+    let ClusterContext { app, principal, .. } = &context;
+    let cluster = context.name();
+    let record = find(&context, &request.id);
+
+    // A deadlock has several locks.
+    let subjects: Vec<_> = record.iter().flat_map(|record| record.subjects()).collect();
+    let path = subjects.first().copied();
+    let others = subjects.iter().skip(1).copied().map(Some);
+    let allowed = std::iter::once(path).chain(others).try_for_each(|path| {
+        app.authorizer
+            .check_at(principal, Permission::SetLimits, path, cluster)
+    });
+    app.audit
+        .record_if_denied(principal, AuditKind::Recipe, Some(cluster), path, allowed)
+        .await?;
+
+    let record = record.as_deref().ok_or(ReadRefusal::NoSuchIncident)?;
+    if record.until.is_none() || record.stalls().is_none() {
+        return Err(RequestRefusal::NothingToForget.into());
+    }
+
+    let detail = AuditDetail::MarkedAsFault {
+        incident: record.id,
+        finding: Verbatim::new(record.finding.code().to_string()),
+    };
+    app.audit
+        .record_cluster_event(principal, AuditKind::Recipe, cluster, path, detail)
+        .await?;
+    context.cluster.mark_as_fault(record.id).await;
     Ok(Json(context.read(request).await?))
 }

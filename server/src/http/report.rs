@@ -97,6 +97,7 @@ fn facts(problem: &ProblemRow, cluster: &str, now: Timestamp) -> Vec<String> {
         ),
         (problem.client_heading(false), suspects(problem)),
         (problem.client_heading(true), waiters(problem)),
+        ("Limit", problem.lesson.map(|lesson| lesson.sentence())),
         (
             "Note",
             note.and_then(|note| note.text.as_deref()).map(escape),

@@ -1,6 +1,6 @@
 //! Threads that take turns at locks and queues. They write the znodes of kazoo 2.11, Curator 5.7 and aiozk 0.32.
 
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, VecDeque};
 
 use zooscope_protocol::{ZnodePath, Zxid};
 
@@ -9,10 +9,13 @@ use super::server::Server;
 
 const NEVER: i64 = i64::MAX;
 const RESTART_TIME: i64 = 3 * SECOND;
+const SESSION_TIMEOUT: i64 = 30 * SECOND;
 
 #[derive(Debug)]
 pub(super) struct Clients {
     threads: Vec<Thread>,
+    /// The znodes of killed processes, the one that expires first at the front.
+    orphans: VecDeque<Orphan>,
     pub(super) shared: Shared,
 }
 
@@ -25,6 +28,14 @@ pub(super) struct Shared {
     /// The groups or processes whose next hold does not end.
     next_hangs: Vec<String>,
     turn_count: u64,
+}
+
+#[derive(Debug)]
+struct Orphan {
+    znode: ZnodePath,
+    expires: i64,
+    /// Whether the servers tell the console of the expiry.
+    is_reported: bool,
 }
 
 #[derive(Debug)]
@@ -69,6 +80,7 @@ impl Clients {
 
         Self {
             threads: threads.collect(),
+            orphans: VecDeque::new(),
             shared: Shared {
                 server: Server::default(),
                 random: fastrand::Rng::with_seed(script.seed),
@@ -83,6 +95,7 @@ impl Clients {
         self.threads
             .iter()
             .map(|thread| thread.until)
+            .chain(self.orphans.front().map(|orphan| orphan.expires))
             .min()
             .unwrap_or(NEVER)
     }
@@ -93,14 +106,27 @@ impl Clients {
             .all(|thread| thread.state == State::Idle)
     }
 
-    /// Does everything that is due, and what follows from it.
-    pub(super) fn advance(&mut self, now: i64) {
-        self.shared.server.now = now;
+    /// Does everything that is due, and what follows from it. Returns the czxids of the znodes whose expiry the servers report.
+    pub(super) fn advance(&mut self, now: i64) -> Vec<Zxid> {
+        let server = &mut self.shared.server;
+        server.now = now;
+
+        let mut reported = Vec::new();
+        while let Some(orphan) = self.orphans.pop_front_if(|orphan| orphan.expires <= now) {
+            let znode = server
+                .tree
+                .get(&orphan.znode)
+                .filter(|_| orphan.is_reported);
+            reported.extend(znode.map(|znode| znode.stat().czxid));
+            server.delete(&orphan.znode);
+        }
+
         while self
             .threads
             .iter_mut()
             .any(|thread| thread.step(&mut self.shared))
         {}
+        reported
     }
 
     /// Returns the znodes that an operator has deleted.
@@ -126,7 +152,7 @@ impl Clients {
             .collect();
         match verb {
             Verb::Hang => shared.next_hangs.push(name.to_owned()),
-            Verb::Restart if !hung.is_empty() => {
+            Verb::Restart | Verb::Kill if !hung.is_empty() => {
                 threads.retain(|thread| hung.contains(&thread.process));
             }
             Verb::Resume | Verb::Release => threads.retain(|thread| thread.is_hung()),
@@ -141,6 +167,15 @@ impl Clients {
                 Verb::Hang => {}
                 Verb::Resume | Verb::Start | Verb::Redeploy => thread.until = own_time,
                 Verb::Restart => thread.exit(shared, own_time + RESTART_TIME),
+                Verb::Kill => {
+                    self.orphans
+                        .extend(thread.znodes.drain(..).map(|znode| Orphan {
+                            znode,
+                            expires: now + SESSION_TIMEOUT,
+                            is_reported: options == ["reported"],
+                        }));
+                    thread.exit(shared, own_time + RESTART_TIME);
+                }
                 Verb::Stop => thread.exit(shared, NEVER),
                 Verb::Set => options.iter().for_each(|option| thread.group.set(option)),
                 Verb::Release => {

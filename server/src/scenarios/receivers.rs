@@ -10,6 +10,7 @@ use futures::FutureExt as _;
 use reqwest::StatusCode;
 use serde_json::Value;
 use zooscope_host::secret::Secret;
+use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::{PathPattern, Role, Severity, Timestamp};
 
 use super::server::timestamp;
@@ -48,6 +49,7 @@ pub(super) struct Delivery {
     pub(super) event: String,
     pub(super) severity: Severity,
     pub(super) problem: String,
+    pub(super) lesson: Option<Lesson>,
 }
 
 impl Receivers {
@@ -242,6 +244,7 @@ impl Endpoint {
             event,
             severity,
             problem,
+            ..
         } = Delivery::parse(body);
         assert!(!self.ended.contains(&id), "after the ending: {body}");
 
@@ -290,7 +293,11 @@ impl Endpoint {
 impl Delivery {
     fn parse(body: &Value) -> Self {
         let text = |field: &str| body[field].as_str().unwrap();
+        let lesson: Option<Lesson> = serde_json::from_value(body["lesson"].clone()).unwrap();
+        assert!(lesson.is_none_or(|lesson| text("sentence").ends_with(&lesson.sentence())));
+
         Self {
+            lesson,
             event: text("event").to_owned(),
             severity: parse_severity(text("severity")),
             problem: text("problem").to_owned(),

@@ -1,6 +1,6 @@
 //! The clock of a scenario. It moves from one event to the next, and notes what the problems and the webhook say.
 
-use std::collections::{BTreeMap, VecDeque};
+use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
 use std::sync::atomic::{AtomicI64, Ordering};
 
@@ -9,10 +9,11 @@ use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
+use zooscope_protocol::limit::{Lesson, LessonState, TimeLimit};
 use zooscope_protocol::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, Severity, Timestamp};
+use zooscope_protocol::{FindingCode, Severity, Timestamp, ZnodePath};
 
 use super::clients::Clients;
 use super::receivers::{Delivery, Receivers};
@@ -148,7 +149,10 @@ impl Run {
     }
 
     fn move_clients(&mut self) {
-        self.clients.advance(self.now);
+        let expired = self.clients.advance(self.now);
+        if let Some(console) = self.console.as_ref().filter(|_| !expired.is_empty()) {
+            console.cluster.mirror.record_forced_ends(expired);
+        }
 
         let tree = &self.clients.shared.server.tree;
         let is_behind = |console: &Console| !console.cluster.mirror.current().tree.is_same(tree);
@@ -200,8 +204,9 @@ impl Run {
         self.check_life_cycle(&incidents, &metric, &deliveries);
         self.note_verdicts(&incidents);
         for delivery in deliveries {
-            self.lines
-                .push((self.now, format!("alert {}", delivery.summary())));
+            let lesson = delivery.lesson.as_ref().map(describe_lesson);
+            let line = format!("alert {}{}", delivery.summary(), lesson.unwrap_or_default());
+            self.lines.push((self.now, line));
             self.deliveries.push((self.now, delivery));
         }
 
@@ -244,15 +249,22 @@ impl Run {
                     );
                 }
                 (Some(until), Some(_)) => {
+                    let limits = self
+                        .limits()
+                        .into_iter()
+                        .map(|(_, limit)| limit.warn_ms as i64);
+                    let limit = limits.max().unwrap_or(0);
+
                     let mut earlier = incidents.iter().filter(|earlier| earlier.id < incident.id);
-                    let has_returned = earlier.any(|earlier| {
-                        earlier
-                            .until
-                            .is_some_and(|until| is_recent(until, incident.since))
-                    });
-                    // A returning problem needs ten seconds to become an incident.
+                    let has_returned = incident.has_recurred
+                        || earlier.any(|earlier| {
+                            earlier.until.is_some_and(|until| {
+                                is_recent(until, Timestamp(incident.since.0 - limit))
+                            })
+                        });
+                    // A returning problem must reach its limit, and then needs ten seconds to become an incident.
                     let is_cooling =
-                        has_returned && is_recent(until, timestamp(self.now - 15 * SECOND));
+                        has_returned && is_recent(until, timestamp(self.now - limit - 15 * SECOND));
                     assert!(is_cooling, "its alert has not ended: {incident:?}");
                 }
                 _ => {}
@@ -312,6 +324,29 @@ impl Run {
         rows
     }
 
+    /// The limits that the pages of the script's locks and queues show, each with its path and what it measures.
+    fn limits(&self) -> Vec<(String, TimeLimit)> {
+        let revision = self.cluster().mirror.current();
+        let paths = self.script.groups.iter().flat_map(|group| &group.paths);
+
+        let mut limits = Vec::new();
+        for text in paths.collect::<BTreeSet<_>>() {
+            let minute = (self.now / MINUTE).to_string();
+            let path = ZnodePath::parse(&text.replace("{}", &minute)).unwrap();
+            let lock = views::lock(&revision, &path, 0);
+            let queue = views::queue(&revision, &path);
+
+            for (measure, limit) in [
+                ("hold", lock.and_then(|lock| lock.hold_limit)),
+                ("claim", queue.as_ref().and_then(|queue| queue.claim_limit)),
+                ("pause", queue.and_then(|queue| queue.pause_limit)),
+            ] {
+                limits.extend(limit.map(|limit| (format!("{path} {measure}"), limit)));
+            }
+        }
+        limits
+    }
+
     fn obey(&mut self, command: &Command) {
         match command {
             Command::Clients {
@@ -362,13 +397,23 @@ impl Run {
                 }
             }
             Command::Look => {
+                self.tick();
                 let rows: Vec<String> = self.problems().iter().map(describe).collect();
                 let shown = if rows.is_empty() {
                     "no problem".to_owned()
                 } else {
                     rows.join("; ")
                 };
-                self.lines.push((self.now, format!("shows {shown}")));
+                let limits = self.limits().into_iter().map(|(name, limit)| {
+                    format!("; limit of {name} {}", format_time(limit.warn_ms as i64))
+                });
+                let limits: String = limits.collect();
+                self.lines
+                    .push((self.now, format!("shows {shown}{limits}")));
+            }
+            Command::MarkFault => {
+                let monitor = &self.cluster().monitor;
+                monitor.mark_as_fault(monitor.incidents()[0].id);
             }
         }
     }
@@ -389,6 +434,24 @@ fn describe(row: &ProblemRow) -> String {
         row.muted_until.map(|_| "muted".to_owned()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn describe_lesson(lesson: &Lesson) -> String {
+    let verb = match lesson.state {
+        LessonState::Unconfirmed => "may raise",
+        LessonState::Pending => "will raise",
+        LessonState::Learned => "raises",
+        LessonState::Forgotten => "no longer raises",
+    };
+    let when = if lesson.is_scheduled {
+        " when the job is due"
+    } else {
+        ""
+    };
+    format!(
+        ", {verb} the limit to {}{when}",
+        format_time(lesson.warn_ms as i64)
+    )
 }
 
 /// The next multiple of the interval.

@@ -75,6 +75,8 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
+    /// An operator says that the newest incident was a fault.
+    MarkFault,
     /// Replaces the only setting.
     Setting(Box<Declaration>),
 }
@@ -85,6 +87,7 @@ pub(super) enum Verb {
     Hang,
     Resume,
     Restart,
+    Kill,
     Release,
     Stop,
     Start,
@@ -101,6 +104,7 @@ impl Script {
             end: 0,
         };
 
+        let mut repeated = Vec::new();
         for line in text.lines() {
             let words = line
                 .split_whitespace()
@@ -108,6 +112,9 @@ impl Script {
             match words.collect::<Vec<_>>()[..] {
                 [] => {}
                 ["at", at, "end"] => script.end = parse_time(at),
+                ["at", at, "every", interval, ref words @ ..] => {
+                    repeated.push((parse_time(at), parse_time(interval), words.to_vec()));
+                }
                 ["at", at, ref words @ ..] => script.add_step(parse_time(at), words),
                 [name, form, paths, ref options @ ..] => {
                     let mut group = Group::new(name, form.parse().expect(line), paths);
@@ -115,6 +122,16 @@ impl Script {
                     script.groups.push(group);
                 }
                 _ => panic!("cannot read the line: {line}"),
+            }
+        }
+
+        for (first, interval, words) in repeated {
+            let (until, words) = match words[..] {
+                ["until", until, ref words @ ..] => (parse_time(until), words),
+                ref words => (script.end, words),
+            };
+            for at in (first..until).step_by(interval as usize) {
+                script.add_step(at, words);
             }
         }
 
@@ -147,6 +164,7 @@ impl Script {
                 Command::Setting(toml::from_str(&table).expect(&table))
             }
             ["look"] => Command::Look,
+            ["mark-fault"] => Command::MarkFault,
             [receiver, "answers", status] => Command::Answer {
                 receiver: receiver.to_owned(),
                 status: status.parse().expect(status),

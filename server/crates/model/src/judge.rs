@@ -2,5 +2,6 @@
 
 pub(crate) mod findings;
 pub(crate) mod holds;
+pub(crate) mod lessons;
 pub(crate) mod stall;
 pub(crate) mod wait_graph;

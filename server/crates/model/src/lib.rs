@@ -10,6 +10,7 @@ mod tree;
 pub mod views;
 
 pub use judge::findings::left_over_locks;
+pub use judge::lessons::{RunningStall, StallPeriod};
 pub use learn::lessons::{Lessons, PathLessons};
 pub use learn::released_holders::ReleasedHolder;
 pub use plan::{

@@ -7,12 +7,14 @@ use std::sync::{Arc, OnceLock};
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
+use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, LockKind, Member, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
 use crate::judge::findings::Findings;
+use crate::judge::lessons::StallPeriod;
 use crate::judge::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
 use crate::learn::Change;
 use crate::learn::lessons::Lessons;
@@ -215,6 +217,9 @@ impl Revision {
     /// The next revision one second later without a change of the tree. `None` if no finding depends on the time: for example, nobody waits or
     /// tries, and there is no queue, no semaphore and no faulty application.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
+        /// The page of a free lock shows its limit, which changes when a job becomes due or an example expires.
+        const MAX_LIMIT_AGE_MS: u64 = 60_000;
+
         if self.info.status != ClusterStatus::Live {
             return None;
         }
@@ -239,7 +244,8 @@ impl Revision {
                     || lock.may_have_unseen_waiters()
                     || lock.rule == HolderRule::KazooSemaphore
                     || self.lease_ends_by(path, lock, at)
-            });
+            })
+            || self.at.millis_until(at) >= MAX_LIMIT_AGE_MS && self.lessons().have_examples();
         if !depends_on_time && !has_symptoms {
             return None;
         }
@@ -337,6 +343,25 @@ impl Revision {
                 .endings
                 .force(czxid, &mut observations.lessons, at);
         }
+        next
+    }
+
+    /// The next revision, which no longer takes the durations of an incident for examples. With the incident's `lesson`, it also forgets
+    /// the later durations that only the raised limit has excused.
+    pub fn without_examples(
+        &self,
+        stalls: &StallPeriod<'_>,
+        lesson: Option<Lesson>,
+        at: Timestamp,
+    ) -> Self {
+        let excused_ms = lesson.map_or(0..0, |lesson| lesson.earlier_warn_ms..lesson.warn_ms);
+
+        let mut next = self.successor(at);
+        for (key, ..) in stalls.baselines(self) {
+            let lessons = &mut next.state.observations.lessons;
+            lessons.forget(&key, &stalls.period, &excused_ms);
+        }
+        next.wait_analysis.take();
         next
     }
 

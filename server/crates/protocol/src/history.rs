@@ -7,6 +7,7 @@ use crate::ensemble::EnsembleMark;
 use crate::event::{ContenderEnd, EventNote};
 use crate::fact::Statement;
 use crate::gap::{GapCause, KeptHolds};
+use crate::limit::Lesson;
 use crate::location::Location;
 use crate::redact::{Reader, Redact};
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
@@ -473,6 +474,8 @@ pub struct Incident {
     pub actions_incomplete: bool,
     /// Its alerts are muted until this time.
     pub muted_until: Option<Timestamp>,
+    /// The limit that it has raised.
+    pub lesson: Option<Lesson>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]

@@ -23,14 +23,43 @@ pub enum LimitBasis {
     Default,
     /// The lowest limit, because the ordinary durations are short.
     Minimum,
-    /// Twice the second-longest duration of the last 28 days that ended by itself.
+    /// Twice the second-longest duration that ended by itself in the last three days of use. An incident counts once.
     Ordinary,
-    /// The same, but such durations occur only around this time of day.
+    /// The same for the runs of a scheduled job that is due now.
     TimeOfDay,
     /// Twice the mean hold by the counters of the lock's directory.
     Estimate,
     /// A setting for its path.
     Stated,
+}
+
+/// A limit that an incident has raised, because its durations ended by themselves as earlier ones did.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct Lesson {
+    /// `hold`, `claim` or `pause`.
+    pub limit: Limit,
+    /// The time until a warning without this incident.
+    pub earlier_warn_ms: u64,
+    /// The time until a warning with it.
+    pub warn_ms: u64,
+    /// Whether the new limit applies only while a scheduled job is due.
+    pub is_scheduled: bool,
+    pub state: LessonState,
+}
+
+/// Whether the limit of a lesson has taken effect.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum LessonState {
+    /// The limit rises only if the holder takes another turn, or if the consumers catch up.
+    Unconfirmed,
+    /// The limit rises when the incident is over: after a usual duration, and up to ten minutes without an overdue one.
+    Pending,
+    Learned,
+    /// An operator has said that the incident was a fault.
+    Forgotten,
 }
 
 /// A number that a setting can state. Times are in seconds.
@@ -116,6 +145,42 @@ impl Limit {
     }
 }
 
+impl Lesson {
+    /// One sentence with the new limit and the old one.
+    pub fn sentence(&self) -> String {
+        let subject = match self.limit {
+            Limit::Claim => "a claim",
+            Limit::Pause => "a pause",
+            Limit::Hold | Limit::Depth | Limit::Wait => "a hold",
+        };
+        let new = format_duration(self.warn_ms);
+        let old = format_duration(self.earlier_warn_ms);
+        let when = match self.is_scheduled {
+            true => " whenever this job is due",
+            false => "",
+        };
+        let change = format!("from {old} to {new}{when}");
+
+        match (self.state, self.limit) {
+            (LessonState::Unconfirmed, Limit::Pause) => format!(
+                "If the consumers catch up, the console will learn from this incident, and raise the limit for {subject} {change}."
+            ),
+            (LessonState::Unconfirmed, _) => format!(
+                "If the holder takes another turn, the console will learn from this incident, and raise the limit for {subject} {change}."
+            ),
+            (LessonState::Pending, _) => format!(
+                "Once work goes on as usual, the console will learn from this incident, and raise the limit for {subject} {change}."
+            ),
+            (LessonState::Learned, _) => format!(
+                "The console has learned from this incident, and raised the limit for {subject} {change}."
+            ),
+            (LessonState::Forgotten, _) => format!(
+                "This incident was marked as a fault, so it no longer raises the limit for {subject} {change}."
+            ),
+        }
+    }
+}
+
 impl TimeLimit {
     /// Two sentences. `subject` begins the first, as in `A claim`.
     pub fn explanation(&self, subject: &str) -> String {
@@ -134,11 +199,11 @@ impl TimeLimit {
                 "That is the minimum, because they are ordinarily much shorter.".to_owned()
             }
             LimitBasis::Ordinary => {
-                format!("In the last 28 days, two took {ordinary} or more and ended by themselves.")
+                format!("On two recent occasions, one took {ordinary} or more and ended by itself.")
             }
-            LimitBasis::TimeOfDay => format!(
-                "Around this time of day, two took {ordinary} or more and ended by themselves."
-            ),
+            LimitBasis::TimeOfDay => {
+                format!("A scheduled job is due around this time, and it takes up to {ordinary}.")
+            }
             LimitBasis::Stated => "A setting says so.".to_owned(),
             LimitBasis::Estimate => {
                 format!("By the counters of its directory, one takes up to {ordinary} on average.")

@@ -12,6 +12,7 @@ use crate::finding::deadlocks::DeadlockWait;
 use crate::finding::holds::{HoldStart, LongHold};
 use crate::finding::{Evidence, Explanation, FindingRole, FixKind, Harm, HarmLevel};
 use crate::history::Incident;
+use crate::limit::Lesson;
 use crate::location::Location;
 use crate::redact::{Reader, Redact, nothing_to_redact};
 use crate::summary::{Phrase, Summary};
@@ -181,7 +182,8 @@ pub struct DismissRequest {
 #[strum(serialize_all = "snake_case")]
 pub enum ProblemState {
     Open,
-    /// It is not detected now, but its end is not certain: it has just ended, or the console has just started.
+    /// It is not detected now, but its end is not certain: it has just ended, the next hold may be overdue too, or the
+    /// console has just started.
     Unconfirmed,
     /// The console can no longer see it, so it may still exist.
     Unwatched,
@@ -254,6 +256,8 @@ pub struct ProblemRow {
     pub muted_until: Option<Timestamp>,
     /// When a user last acted on the znodes of its newest incident.
     pub acted_at: Option<Timestamp>,
+    /// The limit that its newest incident has raised. `None` while the problem is open.
+    pub lesson: Option<Lesson>,
 }
 
 /// Answer to `GET /clusters/C/problems`.

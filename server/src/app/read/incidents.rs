@@ -203,6 +203,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
         actions,
         actions_incomplete,
         muted_until: record.muted_until,
+        lesson: record.lesson,
     }
 }
 

@@ -134,6 +134,10 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("By its lock", "zooscope unmute /locks/billing"),
         ("By the key in its alert", "zooscope unmute low_disk_space"),
     ]),
+    ("mark-fault", &[
+        ("The last incident of a lock, which was an outage", "zooscope mark-fault /locks/billing"),
+        ("By the number in its alert", "zooscope mark-fault 17"),
+    ]),
     ("settings", &[
         ("All of them", "zooscope settings"),
         ("A lock that a batch holds for long", "zooscope settings set /locks/export --hold 20m"),

@@ -10,12 +10,13 @@ use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
     Declarations, Difference, DifferenceKind, Lessons, Record, ReleasedHolder, Revision,
-    SessionReport, Tree, Znode, diff,
+    SessionReport, StallPeriod, Tree, Znode, diff,
 };
 use zooscope_protocol::connection_test::ConnectCause;
 use zooscope_protocol::event::EventNote;
 use zooscope_protocol::fact::{Statement, Verbatim};
 use zooscope_protocol::files::{Opening, OpeningStage};
+use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::mirror_error::{MirrorError, MirrorErrorCode};
@@ -480,6 +481,11 @@ impl Mirror {
     /// Notes that the znodes with these czxids did not end by themselves, so that their durations do not become ordinary.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
         self.publish(|newest| Some(newest.with_forced_ends(czxids, self.clock().now())));
+    }
+
+    /// See [`Revision::without_examples`].
+    pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
+        self.publish(|newest| Some(newest.without_examples(stalls, lesson, self.clock().now())));
     }
 
     /// Names these sessions by their pods or hosts from now on. `None` removes a location.

@@ -4,17 +4,21 @@ use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
+use zooscope_model::ClusterState;
+use zooscope_protocol::limit::LessonState;
 use zooscope_protocol::problem::{Cause, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
 use zooscope_protocol::{Finding, Severity, Timestamp};
 
-use super::incident_record::{IncidentRecord, is_same_kind};
+use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, is_same_kind};
 use super::incidents::Incidents;
 
-/// A problem that returns within this time flaps. Its alert ends only after it has been gone for as long.
-const FLAP_WINDOW_MS: u64 = 10 * 60_000;
 /// Prometheus repeats a resolved alert for as long.
 const KEEP_ENDED_MS: u64 = 15 * 60_000;
+/// The finding of an overdue hold, claim or pause may need a few samples to appear.
+const DETECTION_DELAY_MS: u64 = 10_000;
+/// An alert does not wait for a hold, claim or pause whose limit is higher, because that may be ordinary work of hours.
+const MAX_AWAITED_LIMIT_MS: u64 = 60 * 60_000;
 const MAX_FINDINGS: usize = 2 * Cause::MAX_SYMPTOMS;
 
 /// An alert as it is saved. It covers one incident, or several of a problem that flaps.
@@ -29,7 +33,7 @@ pub struct AlertRecord {
     /// It never falls, and does not rise during a mute.
     pub severity: Severity,
     pub state: AlertState,
-    /// Whether it began within ten minutes of an earlier alert of the same problem.
+    /// Whether it began within ten minutes of an earlier alert of the same problem, or has covered several stalls.
     pub is_flapping: bool,
 }
 
@@ -137,12 +141,36 @@ impl Alert {
         has_changed
     }
 
-    fn next_state(&self, incidents: &Incidents, now: Timestamp) -> AlertState {
-        let may_return = || !self.has_been_quiet(now) || incidents.is_pending(&self.incident.key());
+    /// Whether a hold, claim or pause began soon after its incident, and has yet to reach its limit. That limit may be above the window.
+    fn awaits_stall(&self, state: &ClusterState, now: Timestamp) -> bool {
+        let lesson = self.incident.lesson;
+        let is_ordinary_now = lesson.is_some_and(|lesson| lesson.state == LessonState::Learned);
+        let stalls = self.incident.stalls().filter(|_| !is_ordinary_now);
+        let running = stalls.and_then(|stalls| stalls.running_stall(state));
+
+        running.is_some_and(|stall| {
+            !self.has_been_quiet(stall.since)
+                && stall.warn_ms <= MAX_AWAITED_LIMIT_MS
+                && stall.since.millis_until(now) < stall.warn_ms + DETECTION_DELAY_MS
+        })
+    }
+
+    fn next_state(
+        &self,
+        incidents: &Incidents,
+        state: Option<&ClusterState>,
+        now: Timestamp,
+    ) -> AlertState {
+        let flaps = self.record.is_flapping || self.incident.has_recurred;
 
         if self.incident.until.is_none() {
             AlertState::Firing
-        } else if self.record.is_flapping && self.incident.is_resolved() && may_return() {
+        } else if flaps
+            && self.incident.is_resolved()
+            && (!self.has_been_quiet(now)
+                || incidents.is_pending(&self.incident.key())
+                || state.is_some_and(|state| self.awaits_stall(state, now)))
+        {
             AlertState::Cooling
         } else {
             AlertState::Ended { at: now }
@@ -173,8 +201,13 @@ impl Alerts {
         self.by_id.insert(alert.record.id, alert);
     }
 
-    /// Follows the incidents after their sample at `now`.
-    pub(super) fn update(&mut self, incidents: &Incidents, now: Timestamp) {
+    /// Follows the incidents after their sample at `now`. `state` is `None` without live data.
+    pub(super) fn update(
+        &mut self,
+        incidents: &Incidents,
+        state: Option<&ClusterState>,
+        now: Timestamp,
+    ) {
         let mut by_incident = HashMap::new();
         for (id, alert) in &mut self.by_id {
             alert.may_page = false;
@@ -195,7 +228,7 @@ impl Alerts {
             }
         }
 
-        self.set_states(|alert| alert.next_state(incidents, now));
+        self.set_states(|alert| alert.next_state(incidents, state, now));
     }
 
     /// Gives a new incident the alert of its problem that receivers still consider open: one that is cooling, or that of a
@@ -256,7 +289,9 @@ impl Alerts {
         {
             let state = next(alert);
             if state != alert.record.state {
-                Arc::make_mut(&mut alert.record).state = state;
+                let record = Arc::make_mut(&mut alert.record);
+                record.state = state;
+                record.is_flapping |= state == AlertState::Cooling;
                 self.unsaved.insert(alert.record.id);
             }
         }

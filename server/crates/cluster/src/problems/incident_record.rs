@@ -3,13 +3,16 @@
 use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
-use zooscope_model::PathRules;
+use zooscope_model::{PathRules, StallPeriod};
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
+use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
 use zooscope_protocol::redact::{Reader, Redact as _};
-use zooscope_protocol::{Finding, SessionId, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 const MAX_BLOCKERS: usize = 16;
+/// A problem that returns within this time flaps. Its alert ends only after it has been gone for as long.
+pub(super) const FLAP_WINDOW_MS: u64 = 10 * 60_000;
 /// What has changed after a longer time without a sample has no exact time.
 pub(super) const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 
@@ -23,6 +26,11 @@ pub struct IncidentRecord {
     pub until: Option<Timestamp>,
     /// When the console last saw its cause. After a crash, it may be a minute too early.
     pub seen_at: Option<Timestamp>,
+    /// When its last overdue hold, claim or pause ended, while it stays open in case another follows.
+    pub gone_at: Option<Timestamp>,
+    /// One of its overdue holds, claims or pauses has closely followed another. Its alert then ends like that of a problem that flaps.
+    #[serde(default)]
+    pub has_recurred: bool,
     /// It has ended only because the console can no longer see its fault.
     #[serde(default)]
     pub is_unwatched: bool,
@@ -48,6 +56,8 @@ pub struct IncidentRecord {
     /// While it is open, the finding from the time of its worst blocker.
     pub worst_phase: Option<Finding>,
     pub item: Option<ProblemItem>,
+    /// The limit that it has raised. `None` while it is open.
+    pub lesson: Option<Lesson>,
 }
 
 impl IncidentRecord {
@@ -59,6 +69,8 @@ impl IncidentRecord {
             since,
             until: None,
             seen_at: None,
+            gone_at: None,
+            has_recurred: false,
             is_unwatched: false,
             is_ended_by_setting: false,
             rules: None,
@@ -72,6 +84,7 @@ impl IncidentRecord {
             blockers: Vec::new(),
             worst_phase: None,
             item: None,
+            lesson: None,
         };
 
         record.observe(cause);
@@ -98,6 +111,12 @@ impl IncidentRecord {
     /// The finding, then its symptoms.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         std::iter::once(&self.finding).chain(&self.symptoms)
+    }
+
+    /// `None` unless its own lock or queue had holds, claims or pauses from which the console may learn.
+    pub fn stalls(&self) -> Option<StallPeriod<'_>> {
+        let own = self.findings().filter(|it| it.about == self.finding.about);
+        StallPeriod::new(own, self.since..=self.seen_at.unwrap_or(self.since))
     }
 
     /// The name of the client, item or server that causes it. For a wait, that is its [holder](Self::holder).
@@ -159,6 +178,7 @@ impl IncidentRecord {
             record.blockers.clear();
             record.severity_reason = None;
             record.worst_phase = None;
+            record.lesson = None;
             record.harm = Harm {
                 level: HarmLevel::of(&record.finding),
                 blocked: 0,
@@ -182,7 +202,10 @@ impl IncidentRecord {
             self.add_symptom(finding);
         }
 
-        let mut has_news = is_worse || self.symptoms.len() != symptom_count;
+        let was_gone = self.gone_at.take().is_some();
+        self.has_recurred |= was_gone && cause.finding.began() > Some(self.since);
+
+        let mut has_news = is_worse || was_gone || self.symptoms.len() != symptom_count;
         for client in &cause.clients {
             // Those that get the lock after the fix are not to blame.
             let is_successor =
@@ -254,6 +277,7 @@ impl IncidentRecord {
     /// Ends it. The waits after the fix are only consequences, so the finding of its worst phase returns.
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
+        self.gone_at = None;
         for blocker in &mut self.blockers {
             blocker.end.get_or_insert(HoldEnd::NotSeen);
         }
@@ -332,6 +356,17 @@ fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
         known.location.clone_from(&now.location);
     }
     is_better
+}
+
+/// Whether a finding is about one overdue hold, claim or pause. Its end does not show that the next one will be in time.
+pub(super) fn is_stall(finding: &Finding) -> bool {
+    matches!(
+        finding.code(),
+        FindingCode::HeldLong
+            | FindingCode::HeldLongOrElection
+            | FindingCode::TakenLong
+            | FindingCode::NoConsumer
+    )
 }
 
 /// Whether two findings have the same code and scope.

@@ -5,16 +5,17 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_model::{Declarations, Thresholds};
+use zooscope_model::{ClusterState, Declarations, Thresholds};
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::finding::holds::Demand;
+use zooscope_protocol::limit::LessonState;
 use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid,
 };
 
-use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
+use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, MAX_SAMPLE_GAP_MS, is_stall};
 use crate::recorder::EndedHold;
 use crate::recorder::summary_database::KEEP_MS;
 
@@ -26,6 +27,12 @@ const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
 /// How long the two reports of the servers take that some findings need.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
+/// How long an incident waits at most for the next overdue hold, claim or pause. Its alert then ends within two minutes of the last one.
+const MAX_STALL_GAP: Duration = Duration::from_secs(110);
+/// For so long after the end of an incident, the servers may still report that a holder's session has expired.
+const LESSON_DELAY_MS: u64 = 300_000;
+/// The examples of one incident in the model are at most a day apart.
+const MAX_SHARED_LESSON_MS: u64 = 86_400_000;
 /// How often an incident is saved only to note that it lasts.
 const SAVE_INTERVAL_MS: i64 = 60_000;
 const MAX_OPEN: usize = 1_000;
@@ -37,6 +44,10 @@ pub(super) struct Incidents {
     /// The causes that have not lasted long enough to be incidents.
     pending: HashMap<ProblemKey, PendingCause>,
     open: BTreeMap<u64, OpenIncident>,
+    /// The ended incidents whose lesson may still change.
+    learning: BTreeSet<u64>,
+    /// Overdue holds, claims or pauses that are closer than this are one incident.
+    stall_gap: Duration,
     /// Incidents that were changed or removed since the last save.
     pub(super) unsaved: BTreeSet<u64>,
     /// Grows whenever an incident may have changed.
@@ -45,7 +56,12 @@ pub(super) struct Incidents {
 
 #[derive(Debug)]
 struct PendingCause {
-    since: ClockReading,
+    since: Timestamp,
+    /// When it last appeared.
+    appeared: Instant,
+    /// For how long it had been there before that. Only successive stalls add up.
+    earlier: Duration,
+    is_stall: bool,
     /// It stays a little after its end, because the mirror shows a release before its outcome is known.
     gone_since: Option<Instant>,
     /// The last time that it had a blocker, which a user may release.
@@ -57,6 +73,8 @@ struct OpenIncident {
     /// `None` while its cause is there.
     gone_since: Option<ClockReading>,
     relearning: Option<Relearning>,
+    /// Whether a user has acted on it or changed its setting since its present stall was found. It then waits for no further one.
+    is_handled: bool,
 }
 
 /// The incident rests on changes that the restarted console has not seen again yet.
@@ -89,21 +107,36 @@ impl Incidents {
         thresholds: &Thresholds,
         now: ClockReading,
     ) -> Self {
-        let mut incidents = Self::default();
+        // The next stall is overdue only after the lowest limit, and a crashed client needs time to come back.
+        let stall_gap = Duration::from_secs(thresholds.waiting.warn.saturating_mul(4));
+        let mut incidents = Self {
+            stall_gap: stall_gap.saturating_sub(MIN_DURATION).min(MAX_STALL_GAP),
+            ..Self::default()
+        };
+
         for mut record in records {
+            if is_lesson_pending(&record) {
+                incidents.learning.insert(record.id);
+            }
+
             if record.until.is_none() {
                 record.seen_at.get_or_insert(record.since);
 
                 let is_about_ensemble = record.finding.is_about_ensemble();
+                let time_to_detect =
+                    time_to_detect(&record, thresholds).filter(|_| record.gone_at.is_none());
                 let open = OpenIncident {
-                    gone_since: is_about_ensemble
-                        .then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION)),
-                    relearning: time_to_detect(&record, thresholds).map(|time_to_detect| {
-                        Relearning {
-                            restarted: now.time,
-                            time_to_detect,
-                            deadline: None,
+                    gone_since: match record.gone_at {
+                        Some(time) => Some(ClockReading { time, ..now }),
+                        None => {
+                            is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION))
                         }
+                    },
+                    is_handled: false,
+                    relearning: time_to_detect.map(|time_to_detect| Relearning {
+                        restarted: now.time,
+                        time_to_detect,
+                        deadline: None,
                     }),
                 };
                 incidents.open.insert(record.id, open);
@@ -124,6 +157,7 @@ impl Incidents {
             OpenIncident {
                 gone_since,
                 relearning,
+                ..
             },
         ) in &mut self.open
         {
@@ -224,7 +258,8 @@ impl Incidents {
 
         earlier.retain(|_, pending| {
             let gone_since = *pending.gone_since.get_or_insert(now.instant);
-            now.instant.duration_since(gone_since) < MIN_DURATION
+            let gone = now.instant.duration_since(gone_since);
+            gone < MIN_DURATION || pending.is_stall && gone < self.stall_gap
         });
         self.pending.extend(earlier);
         self.mark_seen(&present, now.time);
@@ -270,6 +305,8 @@ impl Incidents {
                 && !has_recovered
                 && (has_kind || !is_out_of_sight(record));
 
+            open.is_handled |= record.rules.is_some();
+
             let record = Arc::make_mut(record);
             record.rules = Some(rules);
             self.unsaved.insert(*id);
@@ -287,22 +324,36 @@ impl Incidents {
         earlier: Option<PendingCause>,
         now: ClockReading,
     ) -> Option<u64> {
-        let unbroken = earlier
-            .as_ref()
-            .filter(|earlier| earlier.gone_since.is_none());
-        let since = unbroken.map_or(now, |earlier| earlier.since);
+        let mut pending = PendingCause {
+            since: now.time,
+            appeared: now.instant,
+            earlier: Duration::ZERO,
+            is_stall: is_stall(&cause.finding),
+            gone_since: None,
+            with_blocker: (!cause.blockers.is_empty()).then(|| cause.clone()),
+        };
 
-        let age = now.instant.duration_since(since.instant);
-        if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
-            return Some(self.open(cause, since.time, now.time));
+        if let Some(earlier) = earlier {
+            match earlier.gone_since {
+                None => {
+                    pending.since = earlier.since;
+                    pending.appeared = earlier.appeared;
+                    pending.earlier = earlier.earlier;
+                }
+                Some(gone) if earlier.is_stall && pending.is_stall => {
+                    pending.since = earlier.since;
+                    pending.earlier = earlier.earlier + gone.duration_since(earlier.appeared);
+                }
+                Some(_) => {}
+            }
+            pending.with_blocker = pending.with_blocker.or(earlier.with_blocker);
         }
 
-        let with_blocker = (!cause.blockers.is_empty()).then(|| cause.clone());
-        let pending = PendingCause {
-            since,
-            gone_since: None,
-            with_blocker: with_blocker.or_else(|| earlier?.with_blocker),
-        };
+        let age = pending.earlier + now.instant.duration_since(pending.appeared);
+        if age >= min_duration(&cause.finding) && self.open.len() < MAX_OPEN {
+            return Some(self.open(cause, pending.since, now.time));
+        }
+
         self.pending.insert(cause.key(), pending);
         None
     }
@@ -369,14 +420,17 @@ impl Incidents {
                 || finding.long_hold().is_some())
                 && finding.severity >= Severity::Warn
         };
-        if cause.findings().any(is_seen_again)
-            && let Some(open) = self.open.get_mut(&id)
-        {
+        let Some((open, record)) = self.open.get_mut(&id).zip(self.records.get_mut(&id)) else {
+            return;
+        };
+
+        if cause.findings().any(is_seen_again) {
             open.relearning = None;
         }
-
-        let record = self.records.get_mut(&id);
-        if record.is_some_and(|record| Arc::make_mut(record).observe(cause)) {
+        if record.gone_at.is_some() {
+            open.is_handled = false;
+        }
+        if Arc::make_mut(record).observe(cause) {
             self.unsaved.insert(id);
         }
     }
@@ -400,11 +454,28 @@ impl Incidents {
         let id = newest.map_or(1, |newest| newest + 1);
         let mut record = IncidentRecord::new(id, cause, since);
         record.muted_until = self.inherited_mute(cause, now);
+        record.has_recurred = self.follows_stall(cause);
 
         self.records.insert(id, Arc::new(record));
         self.open.insert(id, OpenIncident::default());
         self.unsaved.insert(id);
         id
+    }
+
+    /// Whether an overdue hold, claim or pause began soon after the last incident of its problem. With a high limit, the two incidents
+    /// may still be far apart.
+    fn follows_stall(&self, cause: &Cause) -> bool {
+        let began = cause.finding.began().filter(|_| is_stall(&cause.finding));
+        let key = cause.key();
+        let previous = self.records.values().rfind(|record| record.key() == key);
+
+        began.zip(previous).is_some_and(|(began, previous)| {
+            is_stall(&previous.finding)
+                && began > previous.since
+                && previous
+                    .until
+                    .is_some_and(|until| until.millis_until(began) < FLAP_WINDOW_MS)
+        })
     }
 
     fn close_old(
@@ -434,14 +505,26 @@ impl Incidents {
             {
                 since.instant = since.instant.max(now.instant);
             }
-            if now.instant.saturating_duration_since(since.instant) < min_duration(&record.finding)
-            {
+            let may_recur = is_stall(&record.finding) && !open.is_handled;
+            if is_stall(&record.finding) && record.gone_at.is_none() && open.relearning.is_none() {
+                Arc::make_mut(record).gone_at = Some(since.time);
+                self.unsaved.insert(*id);
+            }
+
+            let gone = now.instant.saturating_duration_since(since.instant);
+            if gone < min_duration(&record.finding) {
+                return true;
+            }
+            let is_unwatched = is_out_of_sight(record);
+            if may_recur && !is_unwatched && gone < self.stall_gap {
                 return true;
             }
 
             let record = Arc::make_mut(record);
             record.close(since.time);
-            record.is_unwatched = is_out_of_sight(record);
+            record.is_unwatched = is_unwatched;
+            record.has_recurred &= may_recur;
+            self.learning.insert(*id);
             self.unsaved.insert(*id);
             false
         });
@@ -573,7 +656,7 @@ impl Incidents {
             let cause = pending
                 .with_blocker
                 .take_if(|cause| cause.blockers.iter().any(is_released))?;
-            Some((cause, pending.since.time))
+            Some((cause, pending.since))
         });
         for (cause, since) in pending.collect::<Vec<_>>() {
             let key = cause.key();
@@ -612,13 +695,61 @@ impl Incidents {
             paths.any(|own| path.is_within(own))
         };
 
-        for id in self.open.keys() {
+        for (id, open) in &mut self.open {
             if let Some(record) = self.records.get_mut(id).filter(is_affected) {
+                open.is_handled = true;
                 Arc::make_mut(record).acted_at = Some(now);
                 self.unsaved.insert(*id);
                 self.version += 1;
             }
         }
+    }
+
+    /// Notes in the incidents that have lately ended what the model has learned from them. Call it after each update with live data.
+    pub(super) fn follow_lessons(&mut self, state: &ClusterState, now: Timestamp) {
+        self.learning.retain(|id| {
+            let Some(record) = self.records.get_mut(id) else {
+                return false;
+            };
+            let Some(stalls) = record.stalls() else {
+                return false;
+            };
+
+            // A hold outlasts its incident if its waiters have given up.
+            let running = stalls.running_stall(state);
+            let is_running = running.is_some_and(|stall| Some(stall.since) < record.seen_at);
+            let lesson = stalls.lesson(state, now);
+            if record.lesson != lesson {
+                Arc::make_mut(record).lesson = lesson;
+                self.unsaved.insert(*id);
+            }
+
+            let age_ms = record.until.map_or(0, |until| until.millis_until(now));
+            is_running || is_lesson_pending(record) || age_ms < LESSON_DELAY_MS
+        });
+    }
+
+    /// Call it after the model has forgotten the incident. Other lessons of its problem may have rested on the same examples.
+    pub(super) fn mark_as_fault(&mut self, id: u64) {
+        let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
+            return;
+        };
+        if let Some(lesson) = &mut record.lesson {
+            lesson.state = LessonState::Forgotten;
+        }
+        let (key, since) = (record.key(), record.since);
+
+        let affected = self.records.values().filter(|other| {
+            other
+                .lesson
+                .is_some_and(|it| it.state != LessonState::Forgotten)
+                && other.since.millis_until(since) < MAX_SHARED_LESSON_MS
+                && other.key() == key
+        });
+        self.learning.extend(affected.map(|other| other.id));
+        self.learning.remove(&id);
+        self.unsaved.insert(id);
+        self.version += 1;
     }
 
     pub(super) fn version(&self) -> u64 {
@@ -646,6 +777,11 @@ impl Incidents {
     pub(super) fn save_all_again(&mut self) {
         self.unsaved.extend(self.records.keys());
     }
+}
+
+fn is_lesson_pending(record: &IncidentRecord) -> bool {
+    let state = record.lesson.map(|lesson| lesson.state);
+    matches!(state, Some(LessonState::Unconfirmed | LessonState::Pending))
 }
 
 fn min_duration(finding: &Finding) -> Duration {
@@ -753,7 +889,7 @@ mod tests {
                 }
                 let before = self.alert_states();
                 self.incidents.update(&causes, self.is_live, |_| false, now);
-                self.alerts.update(&self.incidents, now.time);
+                self.alerts.update(&self.incidents, None, now.time);
 
                 for (_, sign, severity) in self.alert_states().difference(&before) {
                     alerts.push(format!("{}{sign}{severity:?}", self.second));

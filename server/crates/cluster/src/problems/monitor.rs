@@ -15,6 +15,7 @@ use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
 use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::limit::LessonState;
 use zooscope_protocol::problem::{Blocker, Cause};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
@@ -286,8 +287,10 @@ impl Monitor {
         incidents.update(&causes, revision.is_some(), is_unwatched, now);
         if let Some(revision) = revision {
             incidents.follow_settings(revision.declarations(), is_unwatched, now.time);
+            incidents.follow_lessons(revision, now.time);
         }
-        self.alerts.lock().update(&incidents, now.time);
+        let state = revision.map(|revision| &**revision);
+        self.alerts.lock().update(&incidents, state, now.time);
         drop(incidents);
 
         self.notify(now.time);
@@ -305,7 +308,7 @@ impl Monitor {
         let mut alerts = self.alerts.lock();
 
         incidents.stop_watching(&is_affected, now);
-        alerts.update(&incidents, now);
+        alerts.update(&incidents, None, now);
         alerts.stop_watching(&is_affected, now);
         drop((incidents, alerts));
 
@@ -382,6 +385,27 @@ impl Monitor {
     /// Delays the opening and the escalation of an incident's alert until a time. `None` ends the mute.
     pub fn mute(&self, incident: u64, until: Option<Timestamp>) {
         self.incidents.lock().mute(incident, until);
+    }
+
+    /// Makes the model forget the durations of an incident that has ended, and saves that. Does nothing for other incidents. Blocks.
+    pub fn mark_as_fault(&self, incident: u64) {
+        let record = self.incidents.lock().get(incident).cloned();
+        let Some(record) = record.filter(|record| record.until.is_some()) else {
+            return;
+        };
+        let Some(stalls) = record.stalls() else {
+            return;
+        };
+
+        // A second answer must not forget what has been learned since the first.
+        let lesson = record
+            .lesson
+            .filter(|it| it.state != LessonState::Forgotten);
+        self.mirror.forget_examples(&stalls, lesson);
+        self.incidents.lock().mark_as_fault(incident);
+
+        self.summary.save_lessons_now();
+        self.save();
     }
 
     /// Notes an action of a user in the open incidents of its znode. Call it after the outcome is in the audit log.

@@ -219,6 +219,7 @@ fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<I
     let was_open = |record: &&mut Arc<IncidentRecord>| record.until.is_none_or(|until| until > at);
     for record in records.iter_mut().filter(was_open).map(Arc::make_mut) {
         record.until = None;
+        record.lesson = None;
         record.blockers.retain(|blocker| blocker.since <= at);
         for blocker in record
             .blockers
@@ -348,6 +349,7 @@ fn row(
         has_returned: false,
         muted_until: newest.and_then(|record| record.remaining_mute(moment.time)),
         acted_at: newest.and_then(|record| record.acted_at),
+        lesson: current.and_then(|record| record.lesson),
     }
 }
 

@@ -68,6 +68,6 @@ mod tests {
         assert_eq!(lock["hold"]["recent_ms"], json!([10, 123_456]));
         assert_eq!(lock["hold"]["known_since"], json!(Timestamp(500)));
         assert_eq!(queue["role"]["queue"]["is_confirmed"], true);
-        assert_eq!(queue["pause"]["peaks"][2]["ms"], 600_000);
+        assert_eq!(queue["pause"]["examples"][2]["ms"], 600_000);
     }
 }

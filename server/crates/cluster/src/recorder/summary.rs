@@ -158,6 +158,11 @@ impl Summary {
         }
     }
 
+    pub(crate) fn save_lessons_now(&self) {
+        let mut saved = self.saved.lock();
+        self.save_lessons(&self.mirror.current(), &mut saved);
+    }
+
     fn save_lessons(&self, revision: &Revision, saved: &mut Saved) {
         let lessons = revision.lessons();
         if lessons.changes_since(&saved.lessons).next().is_none() {

@@ -34,6 +34,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         ALERTS,
         LESSONS,
         SETTINGS,
+        EXAMPLES,
     ],
 };
 
@@ -173,6 +174,10 @@ DROP TABLE hold;
 
 /// Incidents gain the optional fields `rules` and `is_ended_by_setting`.
 const SETTINGS: &str = "";
+
+/// The peaks of a lesson become its examples, which the model joins to incidents when it reads them. Incidents gain the optional fields
+/// `gone_at`, `has_recurred` and `lesson`.
+const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;

@@ -5,7 +5,7 @@ use zooscope_protocol::limit::{Limit, LimitBasis, TimeLimit};
 use zooscope_protocol::{Member, Severity, Timestamp, ZnodePath};
 
 use super::stall::{Past, Stall, Victims};
-use crate::learn::baseline::Measure;
+use crate::learn::baseline::BaselineKey;
 use crate::learn::{MIN_WAIT_MS, Tenure};
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
@@ -60,10 +60,12 @@ impl<'a> JudgedLock<'a> {
     pub(super) fn stall(self, tenure: Option<&Tenure>, victims: Victims) -> Stall {
         let Self { state, path, lock } = self;
         let since = tenure.map_or(state.at, |tenure| self.held_since(tenure));
-        let family =
-            tenure.map_or_else(|| family_pattern(path), |tenure| tenure.family(path, lock));
+        let key = match tenure {
+            Some(tenure) => tenure.baseline_key(path, lock),
+            None => BaselineKey::of_lock(path),
+        };
 
-        let mut past = Past::of(state, &family, Measure::Hold, since);
+        let mut past = Past::of(state, &key, since);
         let estimate = state
             .usual_hold(path, lock)
             .filter(|usual| usual.is_estimate);

@@ -3,12 +3,11 @@
 use zooscope_protocol::limit::{LimitBasis, TimeLimit};
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
-use crate::learn::baseline::Measure;
+use crate::learn::baseline::{Baseline, BaselineKey, Measure, OrdinaryTime, WARN_FACTOR};
 use crate::state::ClusterState;
 use crate::tree::thresholds::Thresholds;
 
-/// Multiples of the ordinary time.
-const WARN_FACTOR: u64 = 2;
+/// A duration can be critical at this multiple of the ordinary time.
 const CRITICAL_FACTOR: u64 = 3;
 
 /// A hold, a claim or a pause that still lasts.
@@ -26,7 +25,7 @@ pub(crate) struct Stall {
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Victims {
+pub(crate) enum Victims {
     /// Clients have waited for so many milliseconds.
     Waiting(u64),
     /// Clients have tried and given up at once for so many milliseconds. Some applications elect their leader this way.
@@ -58,21 +57,31 @@ pub(super) struct Verdict {
 }
 
 impl Past {
-    pub(super) fn of(
-        state: &ClusterState,
-        key: &ZnodePath,
-        measure: Measure,
-        since: Timestamp,
-    ) -> Self {
-        let baseline = |measure| state.lessons().baseline(key, measure);
-        let ordinary = |measure| baseline(measure)?.ordinary(measure, since, state.at);
+    /// Returns the past for a duration that begins at `since`.
+    pub(super) fn of(state: &ClusterState, key: &BaselineKey, since: Timestamp) -> Self {
+        Self::with_time(state, key, since, ordinary_time(state, key, since))
+    }
 
+    /// Like [`Self::of`], but with the given ordinary time in place of the one that the baseline has.
+    pub(super) fn with_time(
+        state: &ClusterState,
+        key: &BaselineKey,
+        since: Timestamp,
+        own: Option<OrdinaryTime>,
+    ) -> Self {
         // No item leaves while the consumers work on long ones.
-        let of_claims = (measure == Measure::Pause).then(|| ordinary(Measure::Claim));
-        let ordinary = ordinary(measure).max(of_claims.flatten());
+        let claims = (key.measure == Measure::Pause)
+            .then(|| BaselineKey::of_queue(&key.path, Measure::Claim));
+        let ordinary = own.max(claims.and_then(|claims| ordinary_time(state, &claims, since)));
+
+        // If the durations are usually overdue but none is an example, they do not justify the lowest limit.
+        let baseline = state.lessons().baseline(&key.path, key.measure);
+        let is_known = baseline.and_then(Baseline::median_ms).is_some_and(|ms| {
+            ordinary.is_some() || u64::from(ms) < state.thresholds.min_overdue_ms()
+        });
 
         Self {
-            is_known: baseline(measure).is_some_and(|baseline| baseline.median_ms().is_some()),
+            is_known,
             ordinary: ordinary.map(|time| match time.is_scheduled {
                 true => (time.ms, LimitBasis::TimeOfDay),
                 false => (time.ms, LimitBasis::Ordinary),
@@ -163,6 +172,15 @@ impl Stall {
             ordinary_ms: is_ordinary.then(|| self.past.times(1)),
         })
     }
+}
+
+fn ordinary_time(
+    state: &ClusterState,
+    key: &BaselineKey,
+    since: Timestamp,
+) -> Option<OrdinaryTime> {
+    let baseline = state.lessons().baseline(&key.path, key.measure)?;
+    baseline.ordinary(key, since, state.at)
 }
 
 fn severity(time: u64, (warn, critical): (u64, Option<u64>)) -> Option<Severity> {

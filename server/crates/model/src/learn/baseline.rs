@@ -1,27 +1,45 @@
-//! What is ordinary for the holds, the claims or the pauses at one path: a duration that has twice ended by itself.
+//! What is ordinary for the holds, the claims or the pauses at one path: a duration that has ended by itself on two separate occasions.
+//!
+//! A baseline has the last durations, whose median is the *usual* time, and the long ones as *examples*. A duration that breaks the
+//! usual time and all examples begins an *incident*, and those that follow it belong to the same one. An incident is one example, counts
+//! only after it is over, and does not change the usual time.
 
-use std::cmp::Reverse;
+mod examples;
+mod schedule;
+#[cfg(test)]
+mod tests;
+
+use std::ops::{Range, RangeInclusive};
+use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::{SessionId, Timestamp, Zxid};
+use sha2::{Digest as _, Sha256};
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
+pub(super) use self::examples::Example;
+pub(crate) use self::examples::OrdinaryTime;
+use self::examples::{LIFETIME_MS, applicable, ordinary_time};
+use self::schedule::Slot;
+use crate::recognize::family_patterns::family_pattern;
 use crate::tree::thresholds::Thresholds;
 
-const HOUR_MS: u64 = 3_600_000;
+pub(super) const HOUR_MS: u64 = 3_600_000;
 pub(super) const DAY_MS: u64 = 24 * HOUR_MS;
-pub(super) const MEMORY_MS: u64 = 28 * DAY_MS;
-/// How far the start of a daily job may vary.
-const TIME_OF_DAY_MS: u64 = 2 * HOUR_MS;
+pub(super) const MEMORY_MS: u64 = schedule::MAX_DAYS as u64 * DAY_MS;
+/// Overdue durations that are closer than this are one incident, even with usual ones between them.
+const INCIDENT_GAP_MS: u64 = 600_000;
 /// Times that are closer than this may have the same cause.
 const SAME_MOMENT_MS: u64 = 2_000;
 
+/// A duration is overdue at this multiple of the ordinary time.
+pub(crate) const WARN_FACTOR: u64 = 2;
+
 const MAX_RECENT: usize = 15;
-/// Fewer durations do not justify a limit below the default.
-const MIN_RECENT: usize = 5;
+/// Fewer durations give no usual time.
+pub(super) const MIN_RECENT: usize = 5;
 /// An election has a few short terms now and then, for example while its candidates start.
 const MIN_SHORT_HOLDS: usize = 10;
-/// For each power of two of their length. So frequent peaks never displace rare and longer ones.
-const MAX_PEAKS_ALIKE: usize = 8;
+const MAX_SIBLINGS_WITH_PAST: usize = 1_000;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Measure {
@@ -32,74 +50,109 @@ pub(crate) enum Measure {
     Pause,
 }
 
+/// Stands for one lock of a family. It is a hash of the path, so it takes little room and reveals no name.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
+pub(crate) struct Sibling(u32);
+
+/// Selects the baseline for the holds of one lock, or for the claims or the pauses of one queue.
+#[derive(Debug, Clone, PartialEq, Eq)]
+pub(crate) struct BaselineKey {
+    /// The queue, or the pattern of the lock's family.
+    pub(crate) path: ZnodePath,
+    pub(crate) measure: Measure,
+    /// `None` unless a lock belongs to a family.
+    pub(super) sibling: Option<Sibling>,
+}
+
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(default)]
 pub(crate) struct Baseline {
-    /// The last durations, however they ended. The oldest is first.
+    /// The last durations outside incidents, however they ended. The oldest is first.
     recent_ms: Vec<u32>,
     /// When the newest of them ended.
     pub(super) at: Timestamp,
     /// When enough holds were known to tell a lock from an election.
     pub(crate) known_since: Option<Timestamp>,
+    /// When any duration last ended, to within an hour. Earlier versions did not save this.
+    used_at: Option<Timestamp>,
+    deferred: Option<Deferred>,
+    /// The newest incident, which may be over.
+    incident: Option<Incident>,
     /// The longest is first.
-    peaks: Vec<Peak>,
+    examples: Arc<Vec<Example>>,
+    /// The locks of the family that have had several holds outside incidents. The one that was added last is last.
+    siblings_with_past: Arc<Vec<Sibling>>,
 }
 
-/// A duration that is long enough to raise a limit.
+/// The long durations since the last usual one. They become the recent ones only if that lasts for a day.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+struct Deferred {
+    since: Timestamp,
+    durations_ms: Vec<u32>,
+}
+
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
-pub(super) struct Peak {
-    pub(super) since: Timestamp,
-    pub(super) ms: u64,
-    /// Of the holder, the claim or the first item. The console may learn only later that it was removed by force.
-    #[serde(default)]
-    pub(super) czxid: Zxid,
-    /// It counts only when this session takes another turn. Otherwise an operator may have restarted a hung worker.
-    pub(super) awaits: Option<SessionId>,
+struct Incident {
+    since: Timestamp,
+    /// The incident is not over before this time.
+    until: Timestamp,
+    /// Whether a usual duration has followed its last one.
+    has_recovered: bool,
 }
 
-#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
-pub(crate) struct OrdinaryTime {
-    pub(crate) ms: u64,
-    /// Whether it applies only around one time of day.
-    pub(crate) is_scheduled: bool,
+/// What a duration may teach, apart from showing whether an incident goes on.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Uses {
+    pub(super) as_recent: bool,
+    pub(super) as_example: bool,
 }
 
-impl Peak {
-    /// `None` if it is too short to matter.
-    pub(super) fn new(
-        ms: u64,
-        until: Timestamp,
-        czxid: Zxid,
-        thresholds: &Thresholds,
-    ) -> Option<Self> {
-        (ms >= thresholds.long_pause_ms().max(1)).then_some(Self {
-            since: Timestamp(until.0.saturating_sub_unsigned(ms)),
-            ms,
-            czxid,
-            awaits: None,
-        })
+/// What the examples of one period do to the ordinary time.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Effect {
+    pub(crate) without: Option<OrdinaryTime>,
+    pub(crate) present: Option<OrdinaryTime>,
+    /// The time once the incident is over.
+    pub(crate) when_over: Option<OrdinaryTime>,
+    /// The time if its holders also return, or its consumers catch up.
+    pub(crate) if_confirmed: Option<OrdinaryTime>,
+}
+
+impl Uses {
+    pub(super) const ALL: Self = Self {
+        as_recent: true,
+        as_example: true,
+    };
+}
+
+impl BaselineKey {
+    pub(crate) fn of_lock(lock: &ZnodePath) -> Self {
+        let path = family_pattern(lock);
+        let sibling = (path != *lock).then(|| {
+            let hash = Sha256::digest(lock.as_str());
+            Sibling(u32::from_be_bytes([hash[0], hash[1], hash[2], hash[3]]))
+        });
+
+        Self {
+            path,
+            measure: Measure::Hold,
+            sibling,
+        }
     }
 
-    fn until(&self) -> Timestamp {
-        Timestamp(self.since.0.saturating_add_unsigned(self.ms))
+    pub(crate) fn of_queue(queue: &ZnodePath, measure: Measure) -> Self {
+        Self {
+            path: queue.clone(),
+            measure,
+            sibling: None,
+        }
     }
+}
 
-    /// One slow moment delays many holds. Successive ones overlap only by the lag of the mirror.
-    fn overlaps(&self, other: &Self) -> bool {
-        let shared_ms = self
-            .since
-            .max(other.since)
-            .millis_until(self.until().min(other.until()));
-        shared_ms > self.ms.min(other.ms) / 10
-    }
-
-    fn has_time_of_day(&self, time: Timestamp) -> bool {
-        let offset_ms = self.since.0.abs_diff(time.0) % DAY_MS;
-        offset_ms.min(DAY_MS - offset_ms) <= TIME_OF_DAY_MS
-    }
-
-    fn is_same_day(&self, other: &Self) -> bool {
-        self.since.0.abs_diff(other.since.0) < DAY_MS / 2
+impl Incident {
+    /// Whether a duration that begins at this time would continue the incident.
+    fn lasts_at(&self, since: Timestamp) -> bool {
+        !self.has_recovered || since < self.until
     }
 }
 
@@ -108,21 +161,23 @@ impl Baseline {
         self.recent_ms.len()
     }
 
-    pub(super) fn has_peaks(&self) -> bool {
-        !self.peaks.is_empty()
+    pub(super) fn example_count(&self) -> usize {
+        self.examples.len()
     }
 
-    /// `None` while too few are known.
+    /// `None` while too few durations are known.
     pub(crate) fn median_ms(&self) -> Option<u32> {
         let mut durations = self.recent_ms.clone();
         durations.sort_unstable();
         (durations.len() >= MIN_RECENT).then(|| durations[durations.len() / 2])
     }
 
-    /// Of those that it remembers, however they ended.
+    /// Returns the longest remembered duration, including those that an operator ended.
     pub(crate) fn longest_ms(&self) -> Option<u64> {
-        let recent = self.recent_ms.iter().copied().map(u64::from);
-        recent.chain(self.peaks.first().map(|peak| peak.ms)).max()
+        let deferred = self.deferred.iter().flat_map(|it| &it.durations_ms);
+        let recent = self.recent_ms.iter().chain(deferred).copied();
+        let longest_example = self.examples.first().map(|example| example.ms);
+        recent.map(u64::from).chain(longest_example).max()
     }
 
     /// Whether most of the last durations were shorter than a limit.
@@ -134,207 +189,365 @@ impl Baseline {
         short.count() >= MIN_SHORT_HOLDS
     }
 
-    /// For a duration that begins at `since`: the second-longest of the 28 days before `now`. `None` if that is short.
+    /// Returns the ordinary time for a duration that begins at `since`, or `None` if that time is short. In Rewind, `now` is in the past.
     pub(crate) fn ordinary(
         &self,
-        measure: Measure,
+        key: &BaselineKey,
         since: Timestamp,
         now: Timestamp,
     ) -> Option<OrdinaryTime> {
-        // In Rewind, `now` is in the past.
-        let counts = |peak: &&Peak| {
-            peak.awaits.is_none()
-                && peak.until() <= now
-                && peak.until().millis_until(now) < MEMORY_MS
-        };
-        let peaks: Vec<&Peak> = self.peaks.iter().filter(counts).collect();
+        let mut examples = self.examples_for(key, since);
+        examples.retain(|example| example.until() <= now);
 
-        let mut longest = peaks.iter().filter_map(|peak| {
-            let is_scheduled = is_scheduled(peak, &peaks);
-            (!is_scheduled || peak.has_time_of_day(since)).then_some(OrdinaryTime {
-                ms: peak.ms,
-                is_scheduled,
-            })
+        // The examples of earlier incidents tell which of them still lasted at a time in the past.
+        let unfinished = self.examples.iter().filter(|it| it.until() > since);
+        let present = self.incident.filter(|incident| incident.lasts_at(since));
+        let open: Vec<Timestamp> = unfinished
+            .filter_map(|example| example.incident)
+            .chain(present.map(|incident| incident.since))
+            .collect();
+        examples.retain(|example| example.incident.is_none_or(|start| !open.contains(&start)));
+
+        self.time_by(&examples, key, Slot::Next(since))
+    }
+
+    /// Copies the examples, as they stand for one lock or queue at a time.
+    fn examples_for(&self, key: &BaselineKey, at: Timestamp) -> Vec<Example> {
+        let idle_ms = self.idle_ms(at);
+        let is_newcomer = !self.examples.is_empty() && !self.has_past(key.sibling);
+
+        let mut examples = self.examples.to_vec();
+        for example in &mut examples {
+            example.idle_ms = example.idle_ms.saturating_add(idle_ms);
+
+            // A new lock whose siblings work as usual has no outage. Its holds are long from the start.
+            if is_newcomer && example.sibling == key.sibling && self.at > example.since {
+                example.incident = None;
+            }
+        }
+        examples
+    }
+
+    /// A lock with a past of its own takes over a time from its family only if at least two of its siblings have shown that time.
+    fn time_by(&self, examples: &[Example], key: &BaselineKey, slot: Slot) -> Option<OrdinaryTime> {
+        let shared = ordinary_time(examples, key.measure, slot)?;
+        if key.sibling.is_none() || !self.has_past(key.sibling) {
+            return Some(shared);
+        }
+
+        let is_own = |example: &Example| example.sibling.is_none_or(|it| Some(it) == key.sibling);
+        let own: Vec<Example> = examples.iter().copied().filter(is_own).collect();
+
+        let mut others = applicable(examples, slot).filter(|(example, _)| !is_own(example));
+        let of_several = others.next().and_then(|(first, _)| {
+            let (_, time) = others.find(|(example, _)| example.sibling != first.sibling)?;
+            Some(time.min(shared))
         });
+        ordinary_time(&own, key.measure, slot).max(of_several)
+    }
 
-        // Two outages must not hide the next for hours. A repaired consumer looks like one that has come back by itself.
-        let max_by_two_ms = if measure == Measure::Pause {
-            HOUR_MS / 12
-        } else {
-            HOUR_MS
+    fn has_past(&self, sibling: Option<Sibling>) -> bool {
+        sibling.is_none_or(|sibling| self.siblings_with_past.contains(&sibling))
+    }
+
+    pub(super) fn note_past(&mut self, sibling: Sibling) {
+        if !self.has_past(Some(sibling)) {
+            let siblings = Arc::make_mut(&mut self.siblings_with_past);
+            siblings.push(sibling);
+            keep_last(siblings, MAX_SIBLINGS_WITH_PAST);
+        }
+    }
+
+    /// A pause in the use of the path counts as half a day, if it lasts a day or more.
+    fn idle_ms(&self, until: Timestamp) -> u64 {
+        match self.used_at.map_or(0, |at| at.millis_until(until)) {
+            ms @ DAY_MS.. => ms - DAY_MS / 2,
+            _ => 0,
+        }
+    }
+
+    /// Learns from a duration that has ended, and returns whether it belongs to an incident.
+    ///
+    /// The duration is first judged by what was known before it. That decides whether it begins, continues or ends an incident. Only
+    /// then does it become a recent duration and an example, so that no incident can justify itself.
+    pub(super) fn add(
+        &mut self,
+        key: &BaselineKey,
+        mut ended: Example,
+        uses: Uses,
+        thresholds: &Thresholds,
+    ) -> bool {
+        let is_long = ended.ms >= thresholds.long_pause_ms().max(1);
+        let breaks_usual_time = is_long
+            && self
+                .median_ms()
+                .is_some_and(|median_ms| ended.ms >= WARN_FACTOR * u64::from(median_ms));
+        let exceeded_ms = breaks_usual_time
+            .then(|| self.ordinary(key, ended.since, ended.until()))
+            .map(|ordinary| ordinary.map_or(0, |time| time.ms))
+            .filter(|ordinary_ms| ended.ms > *ordinary_ms);
+
+        self.note_use(&ended);
+        match exceeded_ms {
+            Some(ordinary_ms) => {
+                let limit_ms = ordinary_ms.saturating_mul(WARN_FACTOR);
+                let is_overdue = ended.ms >= limit_ms.max(thresholds.min_overdue_ms());
+                ended.incident = self.continue_incident(&ended, is_overdue);
+            }
+            None => self.note_recovery(ended.until()),
+        }
+
+        // Long holds must not turn a lock into a possible election, even if they are ordinary.
+        let short_hold_ms = thresholds.short_hold_ms();
+        let would_hide_lock = key.measure == Measure::Hold
+            && ended.ms >= short_hold_ms
+            && self.are_short(short_hold_ms);
+        if uses.as_recent {
+            self.add_recent(&ended, exceeded_ms.is_some() || would_hide_lock);
+        }
+
+        if uses.as_example && is_long {
+            ended.sibling = key.sibling;
+            examples::insert(Arc::make_mut(&mut self.examples), ended);
+        }
+        exceeded_ms.is_some()
+    }
+
+    fn note_use(&mut self, ended: &Example) {
+        let idle_ms = self.idle_ms(ended.since);
+        self.change_examples(
+            |_| idle_ms > 0,
+            |example| example.idle_ms = example.idle_ms.saturating_add(idle_ms),
+        );
+
+        let until = ended.until();
+        if self
+            .used_at
+            .is_none_or(|at| at.millis_until(until) >= HOUR_MS)
+        {
+            self.used_at = Some(until);
+        }
+    }
+
+    /// Returns the start of the duration's incident. `None` if that has lasted a whole day, so that its durations are now ordinary.
+    fn continue_incident(&mut self, ended: &Example, is_overdue: bool) -> Option<Timestamp> {
+        let earlier = self.incident.take().filter(|it| it.lasts_at(ended.since));
+        let since = earlier.map_or(ended.since, |incident| incident.since);
+        if since.millis_until(ended.since) >= DAY_MS {
+            self.change_examples(
+                |example| example.incident == Some(since),
+                |example| example.incident = None,
+            );
+            return None;
+        }
+
+        // Frequent long durations may be part of a path's normal work. The gap therefore grows during its first day.
+        let known_ms = self.known_since.map_or(0, |at| at.millis_until(since));
+        let gap_ms = match is_overdue {
+            true => known_ms.min(DAY_MS) * INCIDENT_GAP_MS / DAY_MS,
+            false => 0,
         };
-        longest
-            .nth(1)
-            .filter(|second| second.ms <= max_by_two_ms)
-            .or_else(|| longest.next())
+        let until = Timestamp(ended.until().0.saturating_add_unsigned(gap_ms));
+
+        self.incident = Some(Incident {
+            since,
+            until: earlier.map_or(until, |incident| incident.until.max(until)),
+            has_recovered: false,
+        });
+        Some(since)
+    }
+
+    /// A queue has not recovered before its consumers have caught up.
+    fn note_recovery(&mut self, at: Timestamp) {
+        let Some(incident) = self.incident.as_mut().filter(|it| !it.has_recovered) else {
+            return;
+        };
+
+        let is_behind = self.examples.iter().any(|example| {
+            example.incident == Some(incident.since) && example.awaits_backlog.is_some()
+        });
+        if !is_behind {
+            incident.has_recovered = true;
+            incident.until = incident.until.max(at);
+        }
     }
 
     /// Holds of siblings that overlap and end together count as one: a process that leads many shards ends all its terms when it stops.
-    pub(super) fn add(&mut self, duration_ms: u64, at: Timestamp) {
-        if !self.recent_ms.is_empty() && self.at.millis_until(at) < duration_ms.min(SAME_MOMENT_MS)
-        {
+    fn add_recent(&mut self, ended: &Example, is_deferred: bool) {
+        let at = ended.until();
+        if !self.recent_ms.is_empty() && self.at.millis_until(at) < ended.ms.min(SAME_MOMENT_MS) {
             return;
         }
 
+        let earlier = self.deferred.take().filter(|_| is_deferred);
+        let mut new = earlier.unwrap_or(Deferred {
+            since: ended.since,
+            durations_ms: Vec::new(),
+        });
+        new.durations_ms
+            .push(u32::try_from(ended.ms).unwrap_or(u32::MAX));
+        keep_last(&mut new.durations_ms, MAX_RECENT);
+
+        if is_deferred && new.since.millis_until(ended.since) < DAY_MS {
+            self.deferred = Some(new);
+            return;
+        }
+
+        let was_known = self.count() >= MIN_SHORT_HOLDS;
         self.at = at;
-        if self.recent_ms.len() + 1 == MIN_SHORT_HOLDS {
+        self.recent_ms.extend(new.durations_ms);
+        keep_last(&mut self.recent_ms, MAX_RECENT);
+        if !was_known && self.count() >= MIN_SHORT_HOLDS {
             self.known_since = Some(at);
         }
-        self.recent_ms
-            .drain(..self.recent_ms.len().saturating_sub(MAX_RECENT - 1));
-        self.recent_ms
-            .push(u32::try_from(duration_ms).unwrap_or(u32::MAX));
     }
 
-    /// Of peaks that overlap, only the longest stays.
-    pub(super) fn add_peak(&mut self, peak: Peak) {
-        if self
-            .peaks
-            .iter()
-            .any(|old| old.overlaps(&peak) && old.ms >= peak.ms)
-        {
-            return;
+    /// The examples are copied only if one of them matches.
+    fn change_examples(
+        &mut self,
+        matches: impl Fn(&Example) -> bool,
+        change: impl Fn(&mut Example),
+    ) {
+        if self.examples.iter().any(&matches) {
+            let examples = Arc::make_mut(&mut self.examples).iter_mut();
+            examples.filter(|example| matches(example)).for_each(change);
         }
-        self.peaks
-            .retain(|old| !old.overlaps(&peak) && old.until().millis_until(peak.since) < MEMORY_MS);
-
-        if let Some(spare) = self.spare_peak(peak.ms) {
-            self.peaks.retain(|old| *old != spare);
-        }
-        self.peaks.push(peak);
-        self.peaks.sort_by_key(|peak| Reverse(peak.ms));
     }
 
-    /// If there is no room for another peak of this length: the one that says least about the times at which they occur.
-    fn spare_peak(&self, ms: u64) -> Option<Peak> {
-        let alike = || {
-            self.peaks
-                .iter()
-                .filter(|peak| peak.ms.checked_ilog2() == ms.checked_ilog2())
-        };
-        let redundancy = |peak: &&Peak| {
-            let neighbours = alike().filter(|other| other.has_time_of_day(peak.since));
-            let same_day = neighbours.clone().filter(|other| other.is_same_day(peak));
-            (
-                peak.awaits.is_some(),
-                neighbours.count(),
-                same_day.count(),
-                Reverse(peak.since),
-            )
-        };
-
-        alike().nth(MAX_PEAKS_ALIKE - 1)?;
-        alike().max_by_key(redundancy).copied()
-    }
-
-    pub(super) fn remove_peak(&mut self, czxid: Zxid) {
-        self.peaks.retain(|peak| peak.czxid != czxid);
+    pub(super) fn remove_example(&mut self, czxid: Zxid) {
+        Arc::make_mut(&mut self.examples).retain(|example| example.czxid != czxid);
     }
 
     pub(super) fn awaits(&self, session: SessionId) -> bool {
-        self.peaks.iter().any(|peak| peak.awaits == Some(session))
+        let mut examples = self.examples.iter();
+        examples.any(|example| example.awaits == Some(session))
     }
 
     /// A znode from before the end of a hold belongs to another thread, and may vanish with the same session a moment later.
     pub(super) fn note_return(&mut self, session: SessionId, queued: Timestamp) {
-        for peak in &mut self.peaks {
-            let is_later = queued.millis_until(peak.until()) <= SAME_MOMENT_MS;
-            peak.awaits
-                .take_if(|awaited| *awaited == session && is_later);
-        }
+        self.change_examples(
+            |example| {
+                example.awaits == Some(session)
+                    && queued.millis_until(example.until()) <= SAME_MOMENT_MS
+            },
+            |example| example.awaits = None,
+        );
     }
-}
 
-/// Whether peaks of at least half its length began around its time of day on three days, and at most one of them follows no such schedule.
-fn is_scheduled(peak: &Peak, peaks: &[&Peak]) -> bool {
-    let long = || {
-        peaks
-            .iter()
-            .copied()
-            .filter(|other| other.ms >= peak.ms / 2)
-    };
-    let recurs = |peak: &Peak| {
-        let mut near: Vec<&Peak> = long()
-            .filter(|other| other.has_time_of_day(peak.since))
+    /// Confirms the pauses after which the consumers have now caught up.
+    pub(super) fn note_backlog(&mut self, backlog: u32) {
+        self.change_examples(
+            |example| example.awaits_backlog >= Some(backlog),
+            |example| example.awaits_backlog = None,
+        );
+    }
+
+    /// The examples that lasted during a period, and the others of their incidents.
+    fn examples_during(
+        &self,
+        key: &BaselineKey,
+        period: &RangeInclusive<Timestamp>,
+    ) -> Vec<Example> {
+        let is_within = |example: &Example| {
+            example.sibling == key.sibling
+                && example.since < *period.end()
+                && example.until() >= *period.start()
+        };
+        let within: Vec<&Example> = self.examples.iter().filter(|it| is_within(it)).collect();
+
+        let all = self.examples.iter().copied();
+        all.filter(|it| is_within(it) || within.iter().any(|own| own.shares_incident(it)))
+            .collect()
+    }
+
+    /// Compares the ordinary time at the end of a period with and without its examples. `None` if it has left none.
+    pub(crate) fn effect(
+        &self,
+        key: &BaselineKey,
+        period: &RangeInclusive<Timestamp>,
+        now: Timestamp,
+    ) -> Option<Effect> {
+        let own = self.examples_during(key, period);
+        let since = own.iter().map(|example| example.since).min()?;
+        let until = own.iter().map(Example::until).max()?;
+        let is_own = |example: &Example| {
+            own.iter()
+                .any(|it| (it.since, it.czxid) == (example.since, example.czxid))
+        };
+
+        // The period may also have completed a schedule, whose time applies at the job's next run.
+        let time_by = |examples: &[Example]| {
+            let scheduled = self.time_by(examples, key, Slot::Last(since));
+            self.time_by(examples, key, Slot::Next(until))
+                .max(scheduled.filter(|time| time.is_scheduled))
+        };
+
+        let mut all = self.examples_for(key, until);
+        all.retain(|example| is_own(example) || example.until() <= until);
+        let open = self.incident.filter(|incident| incident.lasts_at(now));
+        let is_open = |example: &Example| open.is_some_and(|it| example.incident == Some(it.since));
+
+        let others: Vec<Example> = all.iter().copied().filter(|it| !is_own(it)).collect();
+        let finished: Vec<Example> = all.iter().copied().filter(|it| !is_open(it)).collect();
+        let mut confirmed = all.clone();
+        for example in confirmed.iter_mut().filter(|example| is_own(example)) {
+            example.awaits = None;
+            example.awaits_backlog = None;
+        }
+
+        let may_still_count = |_: &OrdinaryTime| until.millis_until(now) < LIFETIME_MS;
+        Some(Effect {
+            without: time_by(&others),
+            present: time_by(&finished),
+            when_over: time_by(&all).filter(may_still_count),
+            if_confirmed: time_by(&confirmed).filter(may_still_count),
+        })
+    }
+
+    /// Forgets the examples of a period. Later examples go too if their length is among the `excused_ms`, which passed only because
+    /// of that period.
+    pub(super) fn forget(
+        &mut self,
+        key: &BaselineKey,
+        period: &RangeInclusive<Timestamp>,
+        excused_ms: &Range<u64>,
+    ) {
+        let own = self.examples_during(key, period);
+        Arc::make_mut(&mut self.examples).retain(|example| {
+            let is_excused = example.since >= *period.end() && excused_ms.contains(&example.ms);
+            !is_excused && !own.contains(example)
+        });
+    }
+
+    /// Applies this version's rule to a baseline that an earlier one has saved: its successive long durations become one incident.
+    pub(super) fn upgrade(&mut self) {
+        let Some(newest) = self.examples.iter().map(Example::until).max() else {
+            return;
+        };
+        if self.used_at.is_some() {
+            return;
+        }
+        self.used_at = Some(self.at.max(newest));
+
+        let unusual_ms = self.median_ms().map(|ms| WARN_FACTOR * u64::from(ms));
+        let mut unusual: Vec<&mut Example> = Arc::make_mut(&mut self.examples)
+            .iter_mut()
+            .filter(|example| unusual_ms.is_some_and(|ms| example.ms >= ms))
             .collect();
-        near.sort_by_key(|peak| peak.since);
-        near.dedup_by(|later, earlier| later.is_same_day(earlier));
-        near.len() >= 3
-    };
+        unusual.sort_by_key(|example| example.since);
 
-    let mut strays = long().filter(|other| !other.has_time_of_day(peak.since) && !recurs(other));
-    recurs(peak) && strays.nth(1).is_none()
+        // Earlier versions kept only eight examples of one length, so a hold may be missing between two of them.
+        let mut previous: Option<Example> = None;
+        for example in unusual {
+            let continued = previous.filter(|previous| {
+                previous.until().millis_until(example.since) < INCIDENT_GAP_MS + example.ms
+            });
+            example.incident = continued.map_or(Some(example.since), |it| it.incident);
+            previous = Some(*example);
+        }
+    }
 }
 
-#[cfg(test)]
-mod tests {
-    use super::*;
-
-    /// Each peak is its start in hours and its length in minutes.
-    fn baseline(peaks: impl IntoIterator<Item = (i64, u64)>) -> Baseline {
-        let mut baseline = Baseline::default();
-        for (hours, minutes) in peaks {
-            baseline.add_peak(Peak {
-                since: hour(hours),
-                ms: minutes * 60_000,
-                czxid: Zxid(0),
-                awaits: None,
-            });
-        }
-        baseline
-    }
-
-    fn hour(hours: i64) -> Timestamp {
-        Timestamp(hours * 3_600_000)
-    }
-
-    fn minutes_at(baseline: &Baseline, hours: i64) -> Option<u64> {
-        Some(
-            baseline
-                .ordinary(Measure::Hold, hour(hours), hour(hours))?
-                .ms
-                / 60_000,
-        )
-    }
-
-    #[test]
-    fn second_longest_is_ordinary() {
-        for (peaks, now, expected) in [
-            (&[(0, 20)][..], 9, None),
-            (&[(0, 20), (1, 30), (2, 5)], 9, Some(20)),
-            (&[(0, 20), (0, 21), (0, 22)], 9, None),
-            (&[(0, 90), (3, 90)], 9, None),
-            (&[(0, 90), (3, 90), (6, 80)], 9, Some(80)),
-            (&[(0, 20), (5, 20)], 4, None),
-            (&[(0, 20), (5, 20)], 28 * 24 + 1, None),
-        ] {
-            assert_eq!(
-                minutes_at(&baseline(peaks.iter().copied()), now),
-                expected,
-                "{peaks:?}"
-            );
-        }
-    }
-
-    #[test]
-    fn nightly_peaks_count_only_at_night_until_two_stray() {
-        for (strays, at_noon) in [(&[][..], Some(2)), (&[36], Some(2)), (&[36, 61], Some(20))] {
-            let is_long = |hours: i64| hours % 24 == 23 || strays.contains(&hours);
-            let baseline =
-                baseline((0..480).map(|hours| (hours, if is_long(hours) { 20 } else { 2 })));
-
-            assert_eq!(minutes_at(&baseline, 480), Some(20));
-            assert_eq!(minutes_at(&baseline, 492), at_noon, "{strays:?}");
-            assert_eq!(baseline.peaks.len(), 2 * MAX_PEAKS_ALIKE);
-        }
-    }
-
-    #[test]
-    fn two_nightly_jobs_each_keep_their_time() {
-        let starts = (0..240).filter(|hours| [3, 22].contains(&(hours % 24)));
-        let baseline = baseline(starts.map(|hours| (hours, 20)));
-
-        let minutes = [243, 252, 262].map(|hours| minutes_at(&baseline, hours));
-        assert_eq!(minutes, [Some(20), None, Some(20)]);
-    }
+fn keep_last<T>(list: &mut Vec<T>, count: usize) {
+    list.drain(..list.len().saturating_sub(count));
 }

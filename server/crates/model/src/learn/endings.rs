@@ -4,15 +4,18 @@ use std::sync::Arc;
 
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
-use super::baseline::{Measure, Peak};
+use super::baseline::{BaselineKey, Example, HOUR_MS, MIN_RECENT, Sibling, Uses};
 use super::lessons::Lessons;
 use super::recent::RecentMap;
 use crate::tree::Tree;
+use crate::tree::thresholds::Thresholds;
 
 const MAX_CYCLES: usize = 64;
 /// A job may take its lock briefly just before its real work, and then exit. A regular worker has had more turns, or earlier ones.
 const REGULAR_TURNS: u8 = 3;
 const REGULAR_AGE_MS: u64 = 10_000;
+/// A session whose first turn is older is a worker, and no job with several steps.
+const MAX_JOB_AGE_MS: u64 = HOUR_MS;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
@@ -21,6 +24,8 @@ pub(crate) struct Endings {
     by_czxid: RecentMap<Zxid, Ending, 2_000>,
     /// The sessions that have finished a hold, each with its family of locks: when the first ended, and how many there were.
     regulars: RecentMap<(SessionId, ZnodePath), (Timestamp, u8), 5_000>,
+    /// How many holds each lock of a family has had outside incidents, modulo the number that gives it a past.
+    usual_holds: RecentMap<Sibling, usize, 5_000>,
     /// The last deadlocks, each with whether it still stands.
     cycles: Arc<Vec<(Cycle, bool)>>,
 }
@@ -28,7 +33,7 @@ pub(crate) struct Endings {
 #[derive(Debug, Clone)]
 enum Ending {
     Forced,
-    Learned(ZnodePath, Measure),
+    Learned(BaselineKey),
 }
 
 /// The znodes of a deadlock.
@@ -39,36 +44,56 @@ pub(crate) struct Cycle {
 }
 
 impl Endings {
-    /// Notes a finished hold, and returns whether its session was a regular worker of this family when it queued.
+    /// Notes a finished hold. If its session was a regular worker of this family when it queued, the hold must await its return.
     pub(super) fn note_turn(
         &mut self,
         session: SessionId,
         family: &ZnodePath,
         queued: Timestamp,
-        at: Timestamp,
-    ) -> bool {
+        hold: &mut Example,
+    ) {
         let key = (session, family.clone());
-        let (since, turns) = self.regulars.get(&key).copied().unwrap_or((at, 0));
+        let known = self.regulars.get(&key).copied();
+        let (since, turns) = known.unwrap_or((hold.until(), 0));
         self.regulars
             .renew(key, (since, REGULAR_TURNS.min(turns + 1)));
 
-        turns == REGULAR_TURNS || since.millis_until(queued) >= REGULAR_AGE_MS
+        let age_ms = since.millis_until(queued);
+        if turns == REGULAR_TURNS || age_ms >= REGULAR_AGE_MS {
+            hold.awaits = Some(session);
+            hold.may_be_job = age_ms < MAX_JOB_AGE_MS;
+        }
     }
 
+    /// Adds a duration to its baseline. One that was ended by force continues its incident, but is no example.
     pub(super) fn learn(
         &mut self,
-        key: &ZnodePath,
-        measure: Measure,
-        peak: Peak,
+        key: &BaselineKey,
+        ended: Example,
+        mut uses: Uses,
+        thresholds: &Thresholds,
         lessons: &mut Lessons,
     ) {
-        if !matches!(self.by_czxid.get(&peak.czxid), Some(Ending::Forced)) {
-            self.by_czxid
-                .insert(peak.czxid, Ending::Learned(key.clone(), measure));
-            lessons.update(key, peak.since, |lessons| {
-                lessons.baseline_mut(measure).add_peak(peak);
-            });
+        if uses.as_example && ended.ms >= thresholds.long_pause_ms() {
+            uses.as_example = !matches!(self.by_czxid.get(&ended.czxid), Some(Ending::Forced));
+            if uses.as_example {
+                self.by_czxid
+                    .insert(ended.czxid, Ending::Learned(key.clone()));
+            }
         }
+
+        lessons.update_baseline(key, ended.until(), |baseline| {
+            let is_in_incident = baseline.add(key, ended, uses, thresholds);
+            let Some(sibling) = key.sibling.filter(|_| !is_in_incident) else {
+                return;
+            };
+
+            let count = self.usual_holds.get(&sibling).map_or(1, |count| count + 1);
+            self.usual_holds.insert(sibling, count % MIN_RECENT);
+            if count == MIN_RECENT {
+                baseline.note_past(sibling);
+            }
+        });
     }
 
     /// An action or an expiry has ended a znode. The other holds of its deadlock did not end by themselves either.
@@ -85,10 +110,8 @@ impl Endings {
 
         // All private znodes have the czxid 0.
         for czxid in forced.into_iter().filter(|czxid| *czxid != Zxid(0)) {
-            if let Some(Ending::Learned(key, measure)) = self.by_czxid.get(&czxid) {
-                lessons.update(key, at, |lessons| {
-                    lessons.baseline_mut(*measure).remove_peak(czxid);
-                });
+            if let Some(Ending::Learned(key)) = self.by_czxid.get(&czxid) {
+                lessons.update_baseline(key, at, |baseline| baseline.remove_example(czxid));
             }
             self.by_czxid.insert(czxid, Ending::Forced);
         }

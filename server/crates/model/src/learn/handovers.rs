@@ -7,7 +7,7 @@ use std::collections::BTreeMap;
 use zooscope_protocol::{LockKind, LockMode, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::Change;
-use super::baseline::{Baseline, Peak};
+use super::baseline::{Baseline, BaselineKey, Example, Uses};
 use super::recent::RecentMap;
 use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::Catalog;
@@ -162,9 +162,8 @@ impl Handovers {
             ..Candidate::default()
         });
 
-        let peak = Peak::new(duration_ms, change.at, turn.holder.czxid, change.thresholds);
-        let is_pause =
-            |median_ms| peak.is_some() && duration_ms > PAUSE_FACTOR * u64::from(median_ms);
+        let is_long = duration_ms >= change.thresholds.long_pause_ms().max(1);
+        let is_pause = |median_ms| is_long && duration_ms > PAUSE_FACTOR * u64::from(median_ms);
         if !is_confirmed && candidate.holds.median_ms().is_some_and(is_pause) {
             self.families.insert(
                 family,
@@ -176,10 +175,11 @@ impl Handovers {
             return;
         }
 
-        candidate.holds.add(duration_ms, change.at);
-        if let Some(peak) = peak {
-            candidate.holds.add_peak(peak);
-        }
+        let hold = Example::new(duration_ms, change.at, turn.holder.czxid);
+        let key = BaselineKey::of_lock(path);
+        candidate
+            .holds
+            .add(&key, hold, Uses::ALL, change.thresholds);
 
         let last_turn = session.and_then(|session| {
             let key = (session, family.clone());

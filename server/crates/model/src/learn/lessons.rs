@@ -2,6 +2,7 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -9,7 +10,7 @@ use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-use super::baseline::{Baseline, DAY_MS, MEMORY_MS, Measure};
+use super::baseline::{Baseline, BaselineKey, DAY_MS, MEMORY_MS, Measure};
 use crate::recognize::family_patterns::{family_pattern, without_ids};
 use crate::recognize::roles::{Role, Roles};
 use crate::set_entry;
@@ -40,7 +41,7 @@ pub struct PathLessons {
 }
 
 impl PathLessons {
-    pub(super) fn baseline_mut(&mut self, measure: Measure) -> &mut Baseline {
+    fn baseline_mut(&mut self, measure: Measure) -> &mut Baseline {
         match measure {
             Measure::Hold => &mut self.hold,
             Measure::Claim => &mut self.claim,
@@ -48,17 +49,37 @@ impl PathLessons {
         }
     }
 
+    fn baselines(&self) -> impl Iterator<Item = &Baseline> {
+        [&self.hold, &self.claim, &self.pause].into_iter()
+    }
+
+    fn has_examples(&self) -> bool {
+        self.baselines().any(|it| it.example_count() > 0)
+    }
+
     /// Higher for those that take longer to learn again.
     fn worth(&self) -> impl Ord + use<> {
-        let baselines = [&self.hold, &self.claim, &self.pause];
-        let has_peaks = baselines.into_iter().any(Baseline::has_peaks);
-        let count = baselines.into_iter().map(Baseline::count).max();
-        (has_peaks, self.role.is_some(), count, self.used_at)
+        let count = self.baselines().map(Baseline::count).max();
+        (
+            !self.is_one_off(),
+            self.has_examples(),
+            self.role.is_some(),
+            count,
+            self.used_at,
+        )
+    }
+
+    /// Whether the path has been used too little to have a limit or a kind of its own.
+    fn is_one_off(&self) -> bool {
+        self.role.is_none()
+            && self
+                .baselines()
+                .all(|it| it.median_ms().is_none() && it.example_count() < 2)
     }
 }
 
 impl Lessons {
-    /// Beyond this number, half of them are forgotten.
+    /// Beyond this number, the paths that are worth least are forgotten.
     pub const MAX_PATHS: usize = 10_000;
     /// For how many milliseconds after [`PathLessons::used_at`] they are worth saving.
     pub const KEEP_MS: u64 = MEMORY_MS + DAY_MS;
@@ -80,6 +101,11 @@ impl Lessons {
     /// Those of a lock and its siblings.
     pub(crate) fn holds(&self, lock: &ZnodePath) -> Option<&Baseline> {
         self.baseline(&family_pattern(lock), Measure::Hold)
+    }
+
+    /// Whether a limit may change with the time alone. Linear in the number of paths.
+    pub(crate) fn have_examples(&self) -> bool {
+        self.by_path.values().any(|lessons| lessons.has_examples())
     }
 
     pub(crate) fn roles(&self) -> &Roles {
@@ -121,17 +147,29 @@ impl Lessons {
         }
     }
 
-    /// Notes a duration that does not raise the limit.
-    pub(super) fn add(
+    pub(super) fn update_baseline(
         &mut self,
-        key: &ZnodePath,
-        measure: Measure,
-        duration_ms: u64,
+        key: &BaselineKey,
         at: Timestamp,
+        change: impl FnOnce(&mut Baseline),
     ) {
-        self.update(key, at, |lessons| {
-            lessons.baseline_mut(measure).add(duration_ms, at);
+        self.update(&key.path, at, |lessons| {
+            change(lessons.baseline_mut(key.measure));
         });
+    }
+
+    /// See [`Baseline::forget`].
+    pub(crate) fn forget(
+        &mut self,
+        key: &BaselineKey,
+        period: &RangeInclusive<Timestamp>,
+        excused_ms: &Range<u64>,
+    ) {
+        if self.get(&key.path).is_some() {
+            self.update_baseline(key, *period.end(), |baseline| {
+                baseline.forget(key, period, excused_ms);
+            });
+        }
     }
 
     /// The paths that differ from an earlier state. `None` stands for a forgotten one. Linear in the size of the difference.
@@ -159,12 +197,15 @@ impl Lessons {
 
         self.by_path.insert(key, Arc::new(lessons));
         if self.by_path.len() > Self::MAX_PATHS {
-            self.forget_half();
+            self.forget_some();
         }
     }
 
-    /// Short-lived paths differ only in their ids, or share a parent. Such crowds lose their members first.
-    fn forget_half(&mut self) {
+    /// Short-lived paths differ only in their ids, or share a parent. Such crowds lose their one-off members first, and others only if
+    /// that makes too little room.
+    fn forget_some(&mut self) {
+        const MIN_CROWD: usize = 100;
+
         let mut all: Vec<_> = std::mem::take(&mut self.by_path).into_iter().collect();
         all.sort_by_cached_key(|(_, lessons)| Reverse(lessons.worth()));
 
@@ -175,18 +216,21 @@ impl Lessons {
                 .and_modify(|count| *count += 1)
                 .or_default()
         };
-        let rank = |entry: (ZnodePath, _)| {
+        let rank = |entry: (ZnodePath, Arc<PathLessons>)| {
             let pattern = without_ids(entry.0.as_str());
             let rank = match rank_in(&pattern) {
                 0 => rank_in(pattern.trim_end_matches(|c| c != '/')),
                 rank => rank,
             };
-            (rank, entry)
+            let is_spare = rank >= MIN_CROWD && entry.1.is_one_off();
+            ((is_spare, rank), entry)
         };
         let mut ranked: Vec<_> = all.into_iter().map(rank).collect();
         ranked.sort_by_key(|(rank, _)| *rank);
 
-        for (_, (forgotten, _)) in ranked.split_off(Self::MAX_PATHS / 2) {
+        let valuable = ranked.partition_point(|((is_spare, _), _)| !is_spare);
+        let kept = valuable.clamp(Self::MAX_PATHS / 2, Self::MAX_PATHS / 10 * 9);
+        for (_, (forgotten, _)) in ranked.split_off(kept) {
             set_entry(&mut self.roles, &forgotten, None);
         }
         self.by_path = ranked.into_iter().map(|(_, entry)| entry).collect();
@@ -197,7 +241,10 @@ impl Lessons {
 impl FromIterator<(ZnodePath, PathLessons)> for Lessons {
     fn from_iter<I: IntoIterator<Item = (ZnodePath, PathLessons)>>(paths: I) -> Self {
         let mut all = Self::default();
-        for (key, lessons) in paths {
+        for (key, mut lessons) in paths {
+            for measure in [Measure::Hold, Measure::Claim, Measure::Pause] {
+                lessons.baseline_mut(measure).upgrade();
+            }
             all.insert(key, lessons);
         }
         all
@@ -206,13 +253,41 @@ impl FromIterator<(ZnodePath, PathLessons)> for Lessons {
 
 #[cfg(test)]
 mod tests {
+    use zooscope_protocol::Zxid;
+
     use super::*;
+    use crate::Thresholds;
+    use crate::learn::baseline::{Example, Uses};
+
+    fn hold(lessons: &mut Lessons, lock: &ZnodePath) {
+        let key = BaselineKey::of_lock(lock);
+        lessons.update_baseline(&key, Timestamp(0), |baseline| {
+            let ended = Example::new(0, Timestamp(0), Zxid(0));
+            baseline.add(&key, ended, Uses::ALL, &Thresholds::default());
+        });
+    }
+
+    #[test]
+    fn one_off_locks_displace_no_lessons() {
+        let lock =
+            |kind: &str, number| ZnodePath::parse(&format!("/{kind}/{number}/lock")).unwrap();
+        let mut lessons = Lessons::default();
+        for number in 0..6_000 {
+            (0..5).for_each(|_| hold(&mut lessons, &lock("tenants", number)));
+        }
+        for number in 0..Lessons::MAX_PATHS {
+            hold(&mut lessons, &lock("orders", number));
+        }
+
+        assert!((0..6_000).all(|number| lessons.count(&lock("tenants", number)) == 5));
+        assert!(lessons.by_path.len() <= Lessons::MAX_PATHS);
+    }
 
     #[test]
     fn short_lived_queues_do_not_displace_an_idle_lock() {
         let lock = ZnodePath::parse("/app/ledger").unwrap();
         let mut lessons = Lessons::default();
-        lessons.add(&lock, Measure::Hold, 100, Timestamp(0));
+        hold(&mut lessons, &lock);
 
         for number in 0..=Lessons::MAX_PATHS {
             let queue = ZnodePath::parse(&format!("/app/replies-{number}")).unwrap();

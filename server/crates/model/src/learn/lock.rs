@@ -10,8 +10,8 @@ use zooscope_protocol::{
 use self::acquisitions::LockMeter;
 use self::downgrades::possible_downgrades;
 pub(crate) use self::labels::Labels;
+use super::baseline::BaselineKey;
 use super::{Change, FailedAttempts, Observations};
-use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
@@ -116,11 +116,8 @@ impl Tenure {
         }
     }
 
-    /// The path under which its holds are learned. Each resource of a shared directory has its own.
-    pub(crate) fn family(&self, path: &ZnodePath, lock: &DetectedLock) -> ZnodePath {
-        let resource = Some(lock.rule.resource(&self.holder)).filter(|label| !label.is_empty());
-        let resource = resource.and_then(|label| path.child(label).ok());
-        family_pattern(resource.as_ref().unwrap_or(path))
+    pub(crate) fn baseline_key(&self, path: &ZnodePath, lock: &DetectedLock) -> BaselineKey {
+        hold_key(path, lock, &self.holder)
     }
 
     fn is_of(&self, holder: &Member) -> bool {
@@ -291,6 +288,13 @@ impl Observations {
         self.unusual_locks()
             .filter_map(|(path, track)| Some((path, track.attempts.as_deref()?)))
     }
+}
+
+/// Selects the baseline for the hold of a znode. Each resource of a shared directory has its own.
+pub(crate) fn hold_key(path: &ZnodePath, lock: &DetectedLock, holder: &ZnodePath) -> BaselineKey {
+    let resource = Some(lock.rule.resource(holder)).filter(|label| !label.is_empty());
+    let resource = resource.and_then(|label| path.child(label).ok());
+    BaselineKey::of_lock(resource.as_ref().unwrap_or(path))
 }
 
 fn stalled_waiter(

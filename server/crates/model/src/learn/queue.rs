@@ -7,7 +7,6 @@ use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, SessionId, Timestamp,
 
 use self::growth::QueueGrowth;
 use self::rhythm::{QueueRhythm, QueueTick};
-use super::baseline::Measure;
 use super::{Change, Observations, ReturningItems};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::queue_items::QueueItems;
@@ -79,7 +78,7 @@ struct HeadItem {
 }
 
 /// The counters of a directory at a time.
-#[derive(Debug, Clone, Copy, PartialEq)]
+#[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct Sample {
     pub(crate) at: Timestamp,
     pub(crate) created: u32,
@@ -364,11 +363,10 @@ impl Observations {
                 due_since,
                 head: flow.head.map(|head| head.id.0).unwrap_or_default(),
                 departures,
+                sample: flow.samples.back().copied().unwrap_or_default(),
             };
-            if let Some(peak) = flow.rhythm.update(&tick, &mut self.lessons) {
-                self.endings
-                    .learn(path, Measure::Pause, peak, &mut self.lessons);
-            }
+            flow.rhythm
+                .update(&tick, &mut self.endings, &mut self.lessons);
         }
     }
 }

@@ -94,7 +94,7 @@ impl Survey<'_> {
             .iter()
             .filter(|tenure| reader.can_see(&tenure.holder))
         {
-            let earlier = self.earlier(&tenure.family(path, lock), Measure::Hold);
+            let earlier = self.earlier(&tenure.baseline_key(path, lock).path, Measure::Hold);
             self.note(
                 Limit::Hold,
                 Some(self.age(judged.held_since(tenure))),

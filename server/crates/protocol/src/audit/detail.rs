@@ -93,6 +93,11 @@ fact!(
             incident: u64,
             finding: Verbatim,
         },
+        /// An operator has said that an incident was a fault, so its durations raise no limit.
+        MarkedAsFault {
+            incident: u64,
+            finding: Verbatim,
+        },
         /// The notes about the released holders of a lock.
         Dismissed {
             lock: FactPath,

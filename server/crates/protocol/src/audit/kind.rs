@@ -41,7 +41,7 @@ pub enum AuditKind {
     Mute,
     /// Znodes were exported.
     Export,
-    /// The setting of a path was saved or removed.
+    /// The setting of a path was saved or removed, or an incident was marked as a fault.
     Recipe,
     /// A cluster was tested, added, changed or removed.
     Cluster,

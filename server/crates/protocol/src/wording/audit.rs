@@ -103,6 +103,12 @@ impl Wording for AuditDetail {
             Self::Unmuted { incident, finding } => {
                 format!("unmute incident {incident} ({})", problem_name(finding))
             }
+            Self::MarkedAsFault { incident, finding } => {
+                format!(
+                    "mark incident {incident} ({}) as a fault",
+                    problem_name(finding)
+                )
+            }
             Self::Dismissed { lock } => format!(
                 "dismiss the problem about the previous holders of {}",
                 lock.text()

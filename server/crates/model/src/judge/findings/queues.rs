@@ -17,8 +17,8 @@ use zooscope_protocol::{
 
 use super::Check;
 use crate::judge::stall::{Past, Stall, Victims};
-use crate::learn::baseline::Measure;
-use crate::learn::{QueueFlow, ReturningItem};
+use crate::learn::baseline::{BaselineKey, Measure, WARN_FACTOR};
+use crate::learn::{Crawl, QueueFlow, ReturningItem};
 use crate::recognize::catalog::list_bytes;
 use crate::recognize::members::MemberKind;
 use crate::recognize::recipes::{DetectedQueue, TakenItems, counterparts};
@@ -105,7 +105,12 @@ fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
     // The entries of a purged log also leave in order, but without a rhythm.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
-        && Past::of(state, path, Measure::Pause, state.at).is_known;
+        && Past::of(
+            state,
+            &BaselineKey::of_queue(path, Measure::Pause),
+            state.at,
+        )
+        .is_known;
 
     match hands_off(queue) {
         // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
@@ -208,7 +213,7 @@ pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &Detect
         blocker: None,
         lasted_ms: rhythm.map_or(0, |rhythm| rhythm.pause_ms()),
         victims: Victims::DueItems,
-        past: Past::of(state, path, Measure::Pause, since),
+        past: Past::of(state, &BaselineKey::of_queue(path, Measure::Pause), since),
         stated_s,
         ceiling: ceiling(state, path, queue).max(lowest),
     }
@@ -224,7 +229,7 @@ fn claim_stall(
         blocker: None,
         lasted_ms: since.millis_until(state.at),
         victims: Victims::Backlog,
-        past: Past::of(state, path, Measure::Claim, since),
+        past: Past::of(state, &BaselineKey::of_queue(path, Measure::Claim), since),
         stated_s: state.declarations().limit(path, Limit::Claim),
         ceiling: ceiling(state, path, queue).max(Severity::Warn),
     }
@@ -252,9 +257,22 @@ pub(crate) fn claim_limit(
     has_claims.then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
 }
 
+/// Returns the crawl of a queue whose consumers are far too slow, unless the present pause shows that they have now stopped.
+fn crawl(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Option<Crawl> {
+    let flow = state.observations.flow(path);
+    let rhythm = &flow.filter(|flow| !flow.counts_claims)?.rhythm;
+    let limit = pause_stall(state, path, queue).limit(&state.thresholds);
+    let crawl = rhythm.crawl(limit.warn_ms)?;
+
+    let max_ms = WARN_FACTOR * crawl.pauses_ms[0].max(crawl.pauses_ms[1]);
+    let max_ms = max_ms.min(limit.critical_ms.unwrap_or(u64::MAX));
+    (rhythm.pause_ms() < max_ms).then_some(crawl)
+}
+
 fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        let Some(since) = stopped_since(state, path, queue) else {
+        let since = stopped_since(state, path, queue);
+        let Some(since) = since.filter(|_| crawl(state, path, queue).is_none()) else {
             continue;
         };
         let Some(item) = state.items(queue).and_then(|items| items.first()) else {
@@ -313,7 +331,9 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        let Some((first, last)) = flow.growth.steady() else {
+        // A queue that crawls need not grow for the whole threshold first, because its pauses are overdue already.
+        let crawl = crawl(state, path, queue).map(|crawl| (crawl.first, crawl.last));
+        let Some((first, last)) = crawl.or(flow.growth.steady()) else {
             continue;
         };
 
@@ -322,7 +342,8 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
         }
 
         // A stalled queue has findings of its own, and items that are not due yet are no backlog.
-        let is_stalled = pause_stall(state, path, queue).is_overdue(&state.thresholds);
+        let is_stalled =
+            crawl.is_none() && pause_stall(state, path, queue).is_overdue(&state.thresholds);
         if (is_stalled && !has_left_out_claims(state, queue)) || first_due(state, queue).is_none() {
             continue;
         }

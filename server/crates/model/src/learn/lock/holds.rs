@@ -5,8 +5,7 @@ use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
 
 use super::LockStep;
 use super::{Change, Observations, Tenure};
-use crate::learn::baseline::{Measure, Peak};
-use crate::recognize::family_patterns::family_pattern;
+use crate::learn::baseline::{BaselineKey, Example, Uses};
 use crate::tree::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
 
@@ -35,8 +34,13 @@ impl Observations {
     pub(crate) fn observe_missed_holds(&mut self, change: &Change<'_>) {
         for Difference { path, kind } in change.differences {
             if *kind == DifferenceKind::Changed && has_missed_hold(path, change) {
-                self.lessons
-                    .add(&family_pattern(path), Measure::Hold, 0, change.at);
+                self.endings.learn(
+                    &BaselineKey::of_lock(path),
+                    Example::new(0, change.at, Zxid(0)),
+                    Uses::ALL,
+                    change.thresholds,
+                    &mut self.lessons,
+                );
             }
         }
     }
@@ -77,7 +81,7 @@ impl Observations {
             return;
         };
 
-        let family = tenure.family(step.path, lock);
+        let family = tenure.baseline_key(step.path, lock).path;
         if self
             .lessons
             .get(&family)
@@ -93,27 +97,23 @@ impl Observations {
         let LockStep { path, change, .. } = *step;
         let Some(lock) = step.old_lock else { return };
 
-        let family = ended.family(path, lock);
-        let awaits = ended.session.filter(|session| {
+        let key = ended.baseline_key(path, lock);
+        let mut hold = Example::new(ended.since.millis_until(change.at), change.at, ended.czxid);
+        if let Some(session) = ended.session {
             self.endings
-                .note_turn(*session, &family, ended.queued, change.at)
-        });
+                .note_turn(session, &key.path, ended.queued, &mut hold);
+        }
         if !ended.seen || !change.is_complete {
             return;
         }
 
-        let duration_ms = ended.since.millis_until(change.at);
-        if let Some(peak) = Peak::new(duration_ms, change.at, ended.czxid, change.thresholds) {
-            self.endings.learn(
-                &family,
-                Measure::Hold,
-                Peak { awaits, ..peak },
-                &mut self.lessons,
-            );
-        }
+        let uses = Uses {
+            as_recent: !was_standby,
+            as_example: true,
+        };
+        self.endings
+            .learn(&key, hold, uses, change.thresholds, &mut self.lessons);
         if !was_standby {
-            self.lessons
-                .add(&family, Measure::Hold, duration_ms, change.at);
             self.count_term(path, ended, change);
         }
     }

@@ -7,7 +7,7 @@ use super::Sample;
 
 /// The threshold is divided into this many periods, and the low must rise as often.
 const PERIODS: u32 = 5;
-const MIN_GROWTH: u32 = 20;
+pub(super) const MIN_GROWTH: u32 = 20;
 
 #[derive(Debug, Clone, Copy, Default, PartialEq)]
 pub(crate) struct QueueGrowth {

@@ -2,8 +2,10 @@
 
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
-use super::{Change, Observations};
-use crate::learn::baseline::{Measure, Peak};
+use super::growth::MIN_GROWTH;
+use super::{Change, Observations, Sample};
+use crate::learn::baseline::{BaselineKey, Example, Measure, Uses};
+use crate::learn::endings::Endings;
 use crate::learn::lessons::Lessons;
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
@@ -27,6 +29,7 @@ pub(super) struct QueueTick<'a> {
     pub(super) head: Zxid,
     /// The number of items that have left since the previous tick.
     pub(super) departures: u32,
+    pub(super) sample: Sample,
 }
 
 #[derive(Debug, Clone, Default, PartialEq)]
@@ -40,6 +43,7 @@ pub(crate) struct QueueRhythm {
     /// Short pauses before this time are not learned.
     next_lesson: Timestamp,
     run: Option<Run>,
+    crawl: Option<Crawl>,
     /// How many claims there had ever been at the last tick, unless one existed then.
     past_claims: Option<u32>,
 }
@@ -52,8 +56,19 @@ pub(crate) struct Pause {
     watched_ms: u64,
     due_since: Timestamp,
     head: Zxid,
+    start: Sample,
     /// The claims then say whether it was ordinary.
     had_long_claim: bool,
+}
+
+/// Long pauses that follow each other, while the consumers do not catch up.
+#[derive(Debug, Clone, Copy, PartialEq)]
+pub(crate) struct Crawl {
+    /// The start of the first pause, and the end of the last one.
+    pub(crate) first: Sample,
+    pub(crate) last: Sample,
+    /// The lengths of the last pause and of the one before it, which is 0 if there was none.
+    pub(crate) pauses_ms: [u64; 2],
 }
 
 /// The departures since the last long pause.
@@ -78,15 +93,26 @@ impl QueueRhythm {
             .filter(|interval_ms| run.since.millis_until(now) / 2 < *interval_ms)
     }
 
+    /// Returns the crawl if its last two pauses have reached a limit, and the queue has grown meanwhile.
+    pub(crate) fn crawl(&self, limit_ms: u64) -> Option<Crawl> {
+        self.crawl.filter(|crawl| {
+            let growth = crawl.last.backlog.saturating_sub(crawl.first.backlog);
+            growth >= MIN_GROWTH && crawl.pauses_ms.iter().all(|ms| *ms >= limit_ms)
+        })
+    }
+
     pub(super) fn interrupt(&mut self) {
         self.last_tick = None;
         self.past_claims = None;
         self.run = None;
     }
 
-    /// Returns a long pause that has ended.
-    pub(super) fn update(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) -> Option<Peak> {
-        let mut peak = None;
+    pub(super) fn update(
+        &mut self,
+        tick: &QueueTick<'_>,
+        endings: &mut Endings,
+        lessons: &mut Lessons,
+    ) {
         if let Some((pause, last_tick)) = self.pause.as_mut().zip(self.last_tick) {
             pause.watched_ms = pause
                 .watched_ms
@@ -95,7 +121,8 @@ impl QueueRhythm {
 
         // The mirror may show that the last item has left before the counters do.
         if tick.departures > 0 || (self.pause.is_some() && tick.due_since.is_none()) {
-            peak = self.learn_pause(tick, lessons);
+            self.learn_pause(tick, endings, lessons);
+            self.follow_crawl(tick);
             self.follow_run(tick);
             self.pause = None;
             self.last_departure = Some(tick.at);
@@ -106,6 +133,7 @@ impl QueueRhythm {
                 watched_ms: 0,
                 due_since,
                 head: tick.head,
+                start: tick.sample,
                 had_long_claim: false,
             });
 
@@ -120,43 +148,78 @@ impl QueueRhythm {
         if tick.queue.taken_items.in_flight > Some(0) {
             self.last_claim = Some(tick.at);
         }
-        self.learn_missed_claims(tick, lessons);
+        self.learn_missed_claims(tick, endings, lessons);
         self.last_tick = Some(tick.at);
-        peak
     }
 
-    fn learn_pause(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) -> Option<Peak> {
-        let QueueTick {
-            path,
-            thresholds,
-            at,
-            ..
-        } = *tick;
-        let pause_ms = self.pause_ms();
+    fn learn_pause(&mut self, tick: &QueueTick<'_>, endings: &mut Endings, lessons: &mut Lessons) {
+        let key = BaselineKey::of_queue(tick.path, Measure::Pause);
+        let backlog = tick.sample.backlog;
+        if lessons.get(tick.path).is_some() {
+            lessons.update_baseline(&key, tick.at, |baseline| baseline.note_backlog(backlog));
+        }
 
         // A pause that was not seen from one departure to the next may have been an outage.
         let Some(previous) = self.last_tick.and(self.last_departure) else {
             let due_since = self.pause.map(|pause| pause.due_since).or(tick.due_since);
-            self.skip_possible_batch(due_since.map_or(0, |since| since.millis_until(at)), tick);
-            return None;
+            let waited_ms = due_since.map_or(0, |since| since.millis_until(tick.at));
+            self.skip_possible_batch(waited_ms, tick);
+            return;
         };
+
+        let pause = self.pause.filter(|pause| !pause.had_long_claim);
+        let head = pause.map(|pause| pause.head).unwrap_or_default();
+        let ended = Example {
+            awaits_backlog: pause
+                .map(|pause| pause.start.backlog)
+                .filter(|earlier| *earlier < backlog),
+            ..Example::new(self.pause_ms(), tick.at, head)
+        };
+        let uses = Uses {
+            as_recent: self.shows_rhythm(previous, tick),
+            as_example: pause.is_some(),
+        };
+        endings.learn(&key, ended, uses, tick.thresholds, lessons);
+    }
+
+    /// Decides whether the pause that ends now says how long pauses usually are, and notes when the next one may say so.
+    fn shows_rhythm(&mut self, previous_departure: Timestamp, tick: &QueueTick<'_>) -> bool {
+        let QueueTick { thresholds, at, .. } = *tick;
+        let pause_ms = self.pause_ms();
 
         if pause_ms >= thresholds.min_overdue_ms() {
             self.skip_possible_batch(pause_ms, tick);
         } else if pause_ms < thresholds.long_pause_ms() {
             // An idle consumer takes an item at once. Without claims, that does not show how long the next one would have to wait.
-            let was_idle = previous.millis_until(at) >= thresholds.min_overdue_ms();
+            let was_idle = previous_departure.millis_until(at) >= thresholds.min_overdue_ms();
             if at < self.next_lesson || (was_idle && tick.queue.claims.is_none()) {
-                return None;
+                return false;
             }
 
             // A few busy seconds are no rhythm.
             self.next_lesson = Timestamp(at.0.saturating_add_unsigned(thresholds.long_pause_ms()));
         }
+        true
+    }
 
-        lessons.add(path, Measure::Pause, pause_ms, at);
-        let pause = self.pause.filter(|pause| !pause.had_long_claim)?;
-        Peak::new(pause_ms, at, pause.head, thresholds)
+    /// A crawl ends when the consumers have caught up, or have kept a quicker pace for as long as its last pause took.
+    fn follow_crawl(&mut self, tick: &QueueTick<'_>) {
+        let min_ms = tick.thresholds.min_overdue_ms();
+
+        if let Some(pause) = self.pause.filter(|pause| pause.watched_ms >= min_ms) {
+            self.crawl = Some(Crawl {
+                first: self.crawl.map_or(pause.start, |crawl| crawl.first),
+                last: tick.sample,
+                pauses_ms: [
+                    pause.watched_ms,
+                    self.crawl.map_or(0, |crawl| crawl.pauses_ms[0]),
+                ],
+            });
+        }
+        self.crawl.take_if(|crawl| {
+            tick.sample.backlog <= crawl.first.backlog
+                || crawl.last.at.millis_until(tick.at) >= crawl.pauses_ms[0]
+        });
     }
 
     /// Items that have waited may now leave in a batch, whose pace says nothing about the next pause.
@@ -184,7 +247,12 @@ impl QueueRhythm {
     }
 
     /// Claims that are too short for the mirror show only in the counters of their directory.
-    fn learn_missed_claims(&mut self, tick: &QueueTick<'_>, lessons: &mut Lessons) {
+    fn learn_missed_claims(
+        &mut self,
+        tick: &QueueTick<'_>,
+        endings: &mut Endings,
+        lessons: &mut Lessons,
+    ) {
         /// For so long after a claim that was seen, the counters may still be about that one.
         const MIN_INTERVAL_MS: u64 = 5_000;
 
@@ -202,7 +270,9 @@ impl QueueRhythm {
 
         let recent = lessons.baseline(tick.path, Measure::Claim);
         if recent.is_none_or(|recent| recent.at.millis_until(tick.at) >= MIN_INTERVAL_MS) {
-            lessons.add(tick.path, Measure::Claim, 0, tick.at);
+            let key = BaselineKey::of_queue(tick.path, Measure::Claim);
+            let claim = Example::new(0, tick.at, Zxid(0));
+            endings.learn(&key, claim, Uses::ALL, tick.thresholds, lessons);
         }
     }
 }
@@ -230,18 +300,13 @@ impl Observations {
         let claims = finished.filter_map(|name| change.old_tree.get(&before.claim(name)?.0));
         for claim in claims {
             let duration_ms = claim.stat().ctime.millis_until(change.at);
-            self.lessons
-                .add(path, Measure::Claim, duration_ms, change.at);
-
-            if let Some(peak) = Peak::new(
-                duration_ms,
-                change.at,
-                claim.stat().czxid,
+            self.endings.learn(
+                &BaselineKey::of_queue(path, Measure::Claim),
+                Example::new(duration_ms, change.at, claim.stat().czxid),
+                Uses::ALL,
                 change.thresholds,
-            ) {
-                self.endings
-                    .learn(path, Measure::Claim, peak, &mut self.lessons);
-            }
+                &mut self.lessons,
+            );
         }
     }
 }

@@ -102,6 +102,10 @@ fn settings() -> Vec<AuditDetail> {
             incident: 7,
             finding: text("deadlock"),
         },
+        MarkedAsFault {
+            incident: 7,
+            finding: text("held_long"),
+        },
         Dismissed {
             lock: path("locks/pay"),
         },

@@ -81,6 +81,7 @@ fn request_refusals() {
         MuteTooLong {
             max_minutes: 10_080,
         },
+        NothingToForget,
         InvalidReason,
         InvalidPasswordId,
         DeadLetterDirectoryGiven,

@@ -45,6 +45,12 @@ reasons! {
         #[refusal(BadRequest, "`minutes` must be at most {max_minutes}, which is a week")]
         MuteTooLong { max_minutes: u32 },
 
+        #[refusal(
+            BadRequest,
+            "the console learns only from long holds, claims and pauses; choose such an incident that has ended"
+        )]
+        NothingToForget,
+
         #[refusal(NoReason, "the reason must be 3 to 500 characters long")]
         InvalidReason,
 

@@ -1,4 +1,4 @@
-//! `zooscope mute` and `zooscope unmute`.
+//! `zooscope mute`, `zooscope unmute` and `zooscope mark-fault`.
 
 use std::time::Duration;
 
@@ -16,7 +16,7 @@ const MAX_LISTED: usize = 10;
 
 #[derive(Debug, Args)]
 #[command(mut_args(hide_direct_flags))]
-pub(crate) struct MuteFlags {
+pub(crate) struct IncidentFlags {
     /// The path of a lock or queue, the key of a problem, or the number of an incident.
     problem: String,
     /// Print the incident as JSON.
@@ -35,12 +35,9 @@ pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
 }
 
 /// 0 minutes end the mute.
-pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> {
+pub(super) async fn mute(flags: &IncidentFlags, minutes: u32) -> Result<(), Failure> {
     let client = Client::connect(&flags.connection, true).await?;
-    let id = match flags.problem.parse() {
-        Ok(id) => id,
-        Err(_) => find_incident(&client, &flags.problem).await?,
-    };
+    let id = find_incident(&client, &flags.problem).await?;
 
     let answer = client
         .post(
@@ -61,7 +58,31 @@ pub(super) async fn run(flags: &MuteFlags, minutes: u32) -> Result<(), Failure> 
     print(output + "\n").map(drop)
 }
 
+pub(super) async fn mark_as_fault(flags: &IncidentFlags) -> Result<(), Failure> {
+    let client = Client::connect(&flags.connection, true).await?;
+    let id = find_incident(&client, &flags.problem).await?;
+
+    let answer = client
+        .post(&format!("incidents/{id}/fault"), &json!({}))
+        .await?;
+    let incident: Incident = from_json(&answer)?;
+    let title = one_line(&incident.finding.title());
+
+    let output = match incident.lesson {
+        _ if flags.json => visible_json(&answer.to_string()),
+        Some(lesson) => format!("{title}\n{}", lesson.sentence()),
+        None => format!(
+            "{title}\nIncident {id} is marked as a fault. It had not raised a limit, and now never will."
+        ),
+    };
+    print(output + "\n").map(drop)
+}
+
 async fn find_incident(client: &Client, name: &str) -> Result<u64, Failure> {
+    if let Ok(id) = name.parse() {
+        return Ok(id);
+    }
+
     let request = ProblemsRequest {
         limit: Some(10_000),
         ..ProblemsRequest::default()
@@ -70,9 +91,7 @@ async fn find_incident(client: &Client, name: &str) -> Result<u64, Failure> {
 
     let incident = select(&problems, name)?.incident;
     incident.ok_or_else(|| {
-        Failure::runtime(
-            "this problem is not an incident yet, so it has no alert to mute (not_found)",
-        )
+        Failure::runtime("this problem is not an incident yet, so it has no alert (not_found)")
     })
 }
 

@@ -1,0 +1,251 @@
+//! The long durations that a path has shown, and the ordinary time that follows from them.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use serde::{Deserialize, Serialize};
+use zooscope_protocol::{SessionId, Timestamp, Zxid};
+
+use super::schedule::{Slot, has_same_time_of_day, is_daily, is_punctual};
+use super::{DAY_MS, HOUR_MS, MEMORY_MS, Measure, Sibling};
+
+/// How long an example counts without a schedule.
+pub(super) const LIFETIME_MS: u64 = 3 * DAY_MS;
+/// The limit applies to each power of two of their length, so frequent examples never displace rare and longer ones.
+pub(super) const MAX_ALIKE: usize = 24;
+/// The newest examples of each length are never displaced, because they renew the ordinary time.
+const MIN_NEWEST: usize = 4;
+
+/// A hold, a claim or a pause that has ended. A baseline keeps it if it is long enough to raise a limit.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(default)]
+pub(in crate::learn) struct Example {
+    pub(in crate::learn) since: Timestamp,
+    pub(in crate::learn) ms: u64,
+    /// The czxid of the holder, the claim or the first item. The console may learn only later that this znode was removed by force.
+    pub(in crate::learn) czxid: Zxid,
+    /// The example counts only when this session takes another turn. Otherwise an operator may have restarted a hung worker.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::learn) awaits: Option<SessionId>,
+    /// The awaited session was young, so it may be a job that has exited. A schedule then confirms the example, too.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(in crate::learn) may_be_job: bool,
+    /// A pause counts only when the consumers have brought the backlog down to this number of items again.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::learn) awaits_backlog: Option<u32>,
+    /// The lock within its family.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::learn) sibling: Option<Sibling>,
+    /// The start of its incident. `None` if the duration was no surprise.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::learn) incident: Option<Timestamp>,
+    /// For how long the path has been out of use since then.
+    #[serde(skip_serializing_if = "is_default")]
+    pub(in crate::learn) idle_ms: u64,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
+pub(crate) struct OrdinaryTime {
+    pub(crate) ms: u64,
+    /// Whether the time applies only while a scheduled job is due.
+    pub(crate) is_scheduled: bool,
+}
+
+impl Example {
+    pub(in crate::learn) fn new(ms: u64, until: Timestamp, czxid: Zxid) -> Self {
+        Self {
+            since: Timestamp(until.0.saturating_sub_unsigned(ms)),
+            ms,
+            czxid,
+            ..Self::default()
+        }
+    }
+
+    pub(in crate::learn) fn until(&self) -> Timestamp {
+        Timestamp(self.since.0.saturating_add_unsigned(self.ms))
+    }
+
+    pub(super) fn is_confirmed(&self) -> bool {
+        self.awaits.is_none() && self.awaits_backlog.is_none()
+    }
+
+    fn may_keep_schedule(&self) -> bool {
+        self.is_confirmed() || self.may_be_job
+    }
+
+    /// Days without use do not age the durations that belong to the path's normal work. An incident expires regardless.
+    fn has_expired(&self, at: Timestamp) -> bool {
+        let idle_ms = self.incident.map_or(self.idle_ms, |_| 0);
+        self.until().millis_until(at).saturating_sub(idle_ms) >= LIFETIME_MS
+    }
+
+    pub(super) fn shares_incident(&self, other: &Self) -> bool {
+        self.incident.is_some() && self.incident == other.incident
+    }
+
+    /// One slow moment delays many holds. Successive holds overlap only by the lag of the mirror.
+    fn overlaps(&self, other: &Self) -> bool {
+        let start = self.since.max(other.since);
+        let shared_ms = start.millis_until(self.until().min(other.until()));
+        shared_ms > self.ms.min(other.ms) / 10
+    }
+}
+
+/// Adds an example to a list that has the longest first, and keeps the list within its bounds.
+pub(super) fn insert(examples: &mut Vec<Example>, new: Example) {
+    examples.retain(|old| old.since.millis_until(new.since) < MEMORY_MS);
+    if let Some(index) = most_redundant(examples, new.ms) {
+        examples.remove(index);
+    }
+
+    let index = examples.partition_point(|old| old.ms >= new.ms);
+    examples.insert(index, new);
+}
+
+/// Finds the example that says least about the times at which this length occurs: one that repeats another of its day, or else the
+/// oldest at the most crowded time of day. `None` while there is room for another.
+fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
+    let mut alike: Vec<(usize, &Example)> = examples.iter().enumerate().collect();
+    alike.retain(|(_, example)| example.ms.checked_ilog2() == ms.checked_ilog2());
+    if alike.len() < MAX_ALIKE {
+        return None;
+    }
+
+    alike.sort_by_key(|(_, example)| Reverse(example.until()));
+    let (index, _) = alike[MIN_NEWEST..].iter().max_by_key(|(_, example)| {
+        let others = alike.iter().map(|(_, other)| *other);
+        let overlapping = others.clone().filter(|other| other.overlaps(example));
+        let neighbours = others.filter(|other| has_same_time_of_day(other.since, example.since));
+        let (earlier, later): (Vec<&Example>, Vec<_>) =
+            neighbours.partition(|other| other.since < example.since);
+        let is_repetition = earlier
+            .iter()
+            .any(|other| other.since.millis_until(example.since) < DAY_MS / 2);
+
+        (
+            !example.may_keep_schedule(),
+            overlapping.count(),
+            is_repetition,
+            later.len(),
+            Reverse(example.since),
+        )
+    })?;
+    Some(*index)
+}
+
+/// Returns the second-longest of the examples that apply in a slot. Examples of one incident, and those that overlap, count as one.
+pub(super) fn ordinary_time(
+    examples: &[Example],
+    measure: Measure,
+    slot: Slot,
+) -> Option<OrdinaryTime> {
+    // Two outages must not hide the next for hours. A repaired consumer looks like one that has come back by itself.
+    let max_by_two_ms = match measure {
+        Measure::Pause => HOUR_MS / 12,
+        Measure::Hold | Measure::Claim => HOUR_MS,
+    };
+
+    let mut longer: Vec<&Example> = Vec::new();
+    for (example, time) in applicable(examples, slot) {
+        if longer
+            .iter()
+            .any(|other| other.shares_incident(example) || other.overlaps(example))
+        {
+            continue;
+        }
+
+        let needed = if time.ms <= max_by_two_ms { 1 } else { 2 };
+        if longer.len() >= needed {
+            return Some(time);
+        }
+        longer.push(example);
+    }
+    None
+}
+
+/// The examples that count for a duration which begins in a slot, the longest first. A job's runs count only when it is due, and
+/// all other examples until they expire.
+pub(super) fn applicable(
+    examples: &[Example],
+    slot: Slot,
+) -> impl Iterator<Item = (&Example, OrdinaryTime)> {
+    examples.iter().filter_map(move |example| {
+        let is_scheduled = is_run_of(example, examples, slot);
+        let applies = is_scheduled
+            || example.is_confirmed()
+                && !example.has_expired(slot.time())
+                && !has_own_schedule(example, examples);
+
+        let time = OrdinaryTime {
+            ms: example.ms,
+            is_scheduled,
+        };
+        applies.then_some((example, time))
+    })
+}
+
+/// The examples that have at least half the length of this one, and may keep a schedule.
+fn alike<'a>(example: &'a Example, examples: &'a [Example]) -> impl Iterator<Item = &'a Example> {
+    let all = examples.iter();
+    all.take_while(|other| other.ms >= example.ms / 2)
+        .filter(|other| other.may_keep_schedule())
+}
+
+/// The starts of the examples that may be runs of the same job as this one.
+fn possible_runs<'a>(
+    example: &'a Example,
+    examples: &'a [Example],
+) -> impl Iterator<Item = Timestamp> {
+    alike(example, examples)
+        .map(|other| other.since)
+        .filter(|since| has_same_time_of_day(*since, example.since))
+}
+
+/// Whether an example belongs to a schedule that has this slot.
+fn is_run_of(example: &Example, examples: &[Example], slot: Slot) -> bool {
+    let own_day = slot.day_of(example.since);
+    if own_day == 0 || !example.may_keep_schedule() {
+        return false;
+    }
+
+    let runs = possible_runs(example, examples).fold(0, |all, run| all | slot.day_of(run));
+    slot.scheduled_runs(runs) & own_day != 0
+}
+
+/// Whether an example is the run of a job, so that it counts only when that job is due.
+///
+/// Long durations that come often, at any time of day, also meet each other's time by chance. Their path must not lose its ordinary
+/// time to that. So a daily job may share its days with at most two others, and a rarer job its week with at most one.
+fn has_own_schedule(example: &Example, examples: &[Example]) -> bool {
+    const PART_OF_DAY_MS: u64 = DAY_MS / 6;
+
+    let Some(last_run) = possible_runs(example, examples).max() else {
+        return false;
+    };
+    let slot = Slot::Last(last_run);
+    let runs = possible_runs(example, examples)
+        .filter(|run| is_punctual(*run, last_run))
+        .fold(0, |all, run| all | slot.day_of(run));
+    if slot.scheduled_runs(runs) & slot.day_of(example.since) == 0 {
+        return false;
+    }
+
+    let (days, max_others) = if is_daily(runs) { (1, 2) } else { (6, 1) };
+    let others: BTreeSet<u64> = alike(example, examples)
+        .filter(|other| other.since < example.since)
+        .filter(|other| other.since.millis_until(example.since) < days * DAY_MS)
+        .filter(|other| !has_same_time_of_day(other.since, example.since))
+        .map(|other| {
+            other
+                .incident
+                .unwrap_or(other.since)
+                .millis_until(example.since)
+                / PART_OF_DAY_MS
+        })
+        .collect();
+    others.len() <= max_others
+}
+
+fn is_default<T: Default + PartialEq>(value: &T) -> bool {
+    *value == T::default()
+}
