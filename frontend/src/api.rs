@@ -231,6 +231,12 @@ pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Resul
     send("POST", &url, Some(&body)).await.map(drop)
 }
 
+/// Makes the console forget what it has learned from an incident.
+pub(crate) async fn mark_as_fault(cluster: &str, id: u64) -> Result<()> {
+    let url = format!("{}/incidents/{id}/fault", cluster_url(cluster));
+    send("POST", &url, None).await.map(drop)
+}
+
 /// Ends the note about the released holders of a lock.
 pub(crate) async fn dismiss_problem(cluster: &str, path: ZnodePath) -> Result<()> {
     let body = to_json(&DismissRequest { path })?;

@@ -3,10 +3,12 @@
 use fantoccini::key::Key;
 use harness::alert_receiver::AlertReceiver;
 use harness::browser::Browser;
+use harness::console::run_command;
 use harness::peers::ObjectState;
 use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL, options};
 use harness::{Console, Fixture, TIMEOUT};
+use serde_json::Value;
 use zookeeper_client::Client;
 use zooscope_protocol::api::RecipesBody;
 use zooscope_protocol::{Confidence, Lock, Severity};
@@ -15,6 +17,7 @@ use crate::appearance::check_appearance;
 use crate::helpers::{open_as, open_screen, row_selector, tab_to, wait_for_focus};
 
 const FORM: &str = "[data-testid=setting-form]";
+const LESSON: &str = "[data-testid=problem-lesson]";
 const SAVE_BUTTON: &str = "[data-testid=setting-save]";
 
 #[tokio::test]
@@ -284,5 +287,86 @@ async fn assert_catalogue_is_complete(browser: &Browser, console: &Console) {
             catalogue.contains(&known.recipe.to_string()),
             "{known:?} is missing"
         );
+    }
+}
+
+/// Each of two locks has two overdue holds in a row, which raise its limit.
+#[tokio::test]
+async fn operator_takes_back_what_an_incident_has_taught() {
+    const LOCKS: [&str; 2] = ["/billing/ledger", "/billing/stock"];
+
+    let port = unused_port();
+    let receiver = AlertReceiver::start(port).await;
+    let config = format!(
+        "[thresholds]\nwaiting_s = [1, 1, 3600]\n[[alert]]\nurl = 'http://127.0.0.1:{port}/token'\n"
+    );
+    let mut fixture = Fixture::start_with(options(), &config).await;
+    let (kazoo, client) = (fixture.kazoo().await, fixture.client().await);
+    let browser = Browser::start().await;
+    let limit_ms = async |console: &Console, path| {
+        let lock = console.wait_for_lock(path, |lock| lock.hold_limit.is_some());
+        lock.await.hold_limit.unwrap().warn_ms
+    };
+
+    for lock in LOCKS {
+        let names = ["first", "second", "third"].map(|name| format!("{lock}#{name}"));
+        let names = names.each_ref().map(String::as_str);
+        kazoo.queue_for_lock(&client, lock, &names).await;
+    }
+    receiver.wait_for_messages(2, TIMEOUT * 2).await;
+
+    let url = fixture.console.url("");
+    let (status, output) = run_command(&["mark-fault", LOCKS[1], "--url", &url]).await;
+    assert!(
+        status == Some(1) && output.contains("has ended"),
+        "{output}"
+    );
+
+    for lock in LOCKS {
+        kazoo.release(&format!("{lock}#first")).await.unwrap();
+        let is_overdue = |lock: &Lock| {
+            let mut findings = lock.findings.iter();
+            lock.waiter_count == 1 && findings.any(|finding| finding.limit().is_some())
+        };
+        fixture.console.wait_for_lock(lock, is_overdue).await;
+        kazoo.release(&format!("{lock}#second")).await.unwrap();
+    }
+
+    let messages = receiver.wait_for_messages(4, TIMEOUT * 2).await;
+    let ending = messages
+        .iter()
+        .rfind(|message| message["about"]["lock"] == LOCKS[0])
+        .unwrap();
+    let warn_ms = limit_ms(&fixture.console, LOCKS[0]).await;
+    assert_eq!(ending["event"], "resolved");
+    assert_eq!(ending["lesson"]["warn_ms"], warn_ms, "{ending}");
+    assert!(warn_ms >= 2_000);
+
+    let page = format!("incident?id={}", ending["incident"]);
+    open_screen(&browser, &fixture.console, &page).await;
+    browser
+        .wait_for_text(LESSON, "raised the limit for a hold from 1 s")
+        .await;
+    check_appearance(&browser, "lesson").await;
+    browser.click("this-was-a-fault").await;
+    browser.wait_for_text(LESSON, "marked as a fault").await;
+    assert_eq!(browser.count("[data-testid=this-was-a-fault]").await, 0);
+    browser.close().await;
+
+    assert!(limit_ms(&fixture.console, LOCKS[1]).await >= 2_000);
+    let (status, output) = run_command(&["mark-fault", LOCKS[1], "--url", &url]).await;
+    assert!(
+        status == Some(0) && output.contains("no longer raises"),
+        "{output}"
+    );
+
+    fixture.console.crash().await;
+    fixture.console.restart().await;
+    for lock in LOCKS {
+        assert_eq!(limit_ms(&fixture.console, lock).await, 1_000);
+
+        let query = format!("/audit?kind=recipe&outcome=done&path={lock}");
+        let audit: Value = fixture.console.get_json(&query).await;
+        assert!(audit["items"].to_string().contains("as a fault"), "{audit}");
     }
 }

@@ -2,6 +2,7 @@
 
 mod cycle;
 mod figures;
+mod lesson;
 mod redirect;
 
 use leptos::prelude::*;
@@ -18,6 +19,7 @@ use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;
 use self::figures::{figures, time_between};
+use self::lesson::lesson_note;
 use self::redirect::redirect_to_subject;
 use crate::browser::{find_element, set_focus};
 use crate::components::{
@@ -144,6 +146,7 @@ fn problem_body(problem: ProblemMemo) -> AnyView {
             {recap_or_headline(problem)} {suspect_links(problem)}
         </div>
         {next_step(problem, detail)}
+        {lesson_note(problem)}
         {return_note(problem)}
         {when(move || is_newest(problem), move || released_holders(problem))}
         {cycle_panel(problem)}
