@@ -188,7 +188,7 @@ impl ClusterState {
         let holds = self.lessons().holds(path);
         let known = holds.filter(|holds| !self.is_recorded || holds.known_since <= Some(self.at));
 
-        if known.is_some_and(|holds| holds.are_short(self.thresholds.short_hold_ms())) {
+        if known.is_some_and(|holds| holds.shows_lock(&self.thresholds)) {
             (LockKind::Mutex, KindEvidence::ShortHolds)
         } else if self.estimated_hold_ms(path, lock).is_some()
             || self.had_estimate_before_timeout(path)

@@ -73,6 +73,8 @@ pub(crate) struct Baseline {
     pub(super) at: Timestamp,
     /// When enough holds were known to tell a lock from an election.
     pub(crate) known_since: Option<Timestamp>,
+    /// Whether the same clients have come back for short holds over an hour. A leader in a crash loop does not, so no outage undoes this.
+    has_proved_lock: bool,
     /// When any duration last ended, to within an hour. Earlier versions did not save this.
     used_at: Option<Timestamp>,
     deferred: Option<Deferred>,
@@ -87,13 +89,21 @@ pub(crate) struct Baseline {
 /// The long durations since the last usual one. They become the recent ones only if that lasts for a day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Deferred {
-    since: Timestamp,
+    span: Span,
     durations_ms: Vec<u32>,
+}
+
+/// For how long successive long durations have gone on. A pause between two of them counts as half a day at most.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+struct Span {
+    ms: u64,
+    last_start: Timestamp,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Incident {
     since: Timestamp,
+    span: Span,
     /// The incident is not over before this time.
     until: Timestamp,
     /// Whether a usual duration has followed its last one.
@@ -149,6 +159,17 @@ impl BaselineKey {
     }
 }
 
+impl Span {
+    /// Extends a span to the start of the next duration, or begins one there.
+    fn until(earlier: Option<Self>, start: Timestamp) -> Self {
+        let ms = |span: Self| span.ms + span.last_start.millis_until(start).min(DAY_MS / 2);
+        Self {
+            ms: earlier.map_or(0, ms),
+            last_start: start,
+        }
+    }
+}
+
 impl Incident {
     /// Whether a duration that begins at this time would continue the incident.
     fn lasts_at(&self, since: Timestamp) -> bool {
@@ -180,8 +201,13 @@ impl Baseline {
         recent.map(u64::from).chain(longest_example).max()
     }
 
+    /// Whether the holds show a lock, and not an election.
+    pub(crate) fn shows_lock(&self, thresholds: &Thresholds) -> bool {
+        self.has_proved_lock || self.are_short(thresholds.short_hold_ms())
+    }
+
     /// Whether most of the last durations were shorter than a limit.
-    pub(crate) fn are_short(&self, limit_ms: u64) -> bool {
+    fn are_short(&self, limit_ms: u64) -> bool {
         let short = self
             .recent_ms
             .iter()
@@ -278,39 +304,62 @@ impl Baseline {
         thresholds: &Thresholds,
     ) -> bool {
         let is_long = ended.ms >= thresholds.long_pause_ms().max(1);
-        let breaks_usual_time = is_long
-            && self
-                .median_ms()
-                .is_some_and(|median_ms| ended.ms >= WARN_FACTOR * u64::from(median_ms));
-        let exceeded_ms = breaks_usual_time
-            .then(|| self.ordinary(key, ended.since, ended.until()))
-            .map(|ordinary| ordinary.map_or(0, |time| time.ms))
-            .filter(|ordinary_ms| ended.ms > *ordinary_ms);
+        let exceeded_ms = is_long
+            .then(|| self.exceeded_ms(key, &ended, thresholds))
+            .flatten();
 
         self.note_use(&ended);
         match exceeded_ms {
             Some(ordinary_ms) => {
                 let limit_ms = ordinary_ms.saturating_mul(WARN_FACTOR);
                 let is_overdue = ended.ms >= limit_ms.max(thresholds.min_overdue_ms());
-                ended.incident = self.continue_incident(&ended, is_overdue);
+                self.continue_incident(&mut ended, is_overdue);
             }
             None => self.note_recovery(ended.until()),
         }
 
         // Long holds must not turn a lock into a possible election, even if they are ordinary.
         let short_hold_ms = thresholds.short_hold_ms();
-        let would_hide_lock = key.measure == Measure::Hold
-            && ended.ms >= short_hold_ms
-            && self.are_short(short_hold_ms);
+        let is_lock = key.measure == Measure::Hold && self.are_short(short_hold_ms);
+        let would_hide_lock = is_lock && ended.ms >= short_hold_ms;
         if uses.as_recent {
             self.add_recent(&ended, exceeded_ms.is_some() || would_hide_lock);
         }
+
+        let known_ms = self.known_since.map(|at| at.millis_until(ended.since));
+        let is_usual_turn = is_lock && !would_hide_lock && ended.awaits.is_some();
+        self.has_proved_lock |= is_usual_turn && known_ms >= Some(HOUR_MS);
 
         if uses.as_example && is_long {
             ended.sibling = key.sibling;
             examples::insert(Arc::make_mut(&mut self.examples), ended);
         }
         exceeded_ms.is_some()
+    }
+
+    /// Returns the ordinary time if a long duration breaks both that and the usual time.
+    fn exceeded_ms(
+        &self,
+        key: &BaselineKey,
+        ended: &Example,
+        thresholds: &Thresholds,
+    ) -> Option<u64> {
+        let breaks_usual_time = match self.median_ms() {
+            Some(median_ms) => ended.ms >= WARN_FACTOR * u64::from(median_ms),
+            None => self.incident.is_some_and(|it| !it.has_recovered),
+        };
+        // The busiest lock sets the usual time of a family, so one with a past of its own also goes by its limit.
+        let has_own_limit = key.sibling.is_some()
+            && self.has_past(key.sibling)
+            && ended.ms >= thresholds.min_overdue_ms();
+        if !breaks_usual_time && !has_own_limit {
+            return None;
+        }
+
+        let ordinary = self.ordinary(key, ended.since, ended.until());
+        let ordinary_ms = ordinary.map_or(0, |time| time.ms);
+        let factor = if breaks_usual_time { 1 } else { WARN_FACTOR };
+        (ended.ms > ordinary_ms.saturating_mul(factor)).then_some(ordinary_ms)
     }
 
     fn note_use(&mut self, ended: &Example) {
@@ -329,16 +378,18 @@ impl Baseline {
         }
     }
 
-    /// Returns the start of the duration's incident. `None` if that has lasted a whole day, so that its durations are now ordinary.
-    fn continue_incident(&mut self, ended: &Example, is_overdue: bool) -> Option<Timestamp> {
+    /// Assigns a duration to its incident. If that has lasted a whole day, all its durations become ordinary instead.
+    fn continue_incident(&mut self, ended: &mut Example, is_overdue: bool) {
         let earlier = self.incident.take().filter(|it| it.lasts_at(ended.since));
         let since = earlier.map_or(ended.since, |incident| incident.since);
-        if since.millis_until(ended.since) >= DAY_MS {
+        let span = Span::until(earlier.map(|incident| incident.span), ended.since);
+        if span.ms >= DAY_MS {
             self.change_examples(
                 |example| example.incident == Some(since),
-                |example| example.incident = None,
+                |example| example.lasting_change = example.incident.take(),
             );
-            return None;
+            ended.lasting_change = Some(since);
+            return;
         }
 
         // Frequent long durations may be part of a path's normal work. The gap therefore grows during its first day.
@@ -351,10 +402,11 @@ impl Baseline {
 
         self.incident = Some(Incident {
             since,
+            span,
             until: earlier.map_or(until, |incident| incident.until.max(until)),
             has_recovered: false,
         });
-        Some(since)
+        ended.incident = Some(since);
     }
 
     /// A queue has not recovered before its consumers have caught up.
@@ -380,15 +432,15 @@ impl Baseline {
         }
 
         let earlier = self.deferred.take().filter(|_| is_deferred);
-        let mut new = earlier.unwrap_or(Deferred {
-            since: ended.since,
-            durations_ms: Vec::new(),
-        });
+        let mut new = Deferred {
+            span: Span::until(earlier.as_ref().map(|it| it.span), ended.since),
+            durations_ms: earlier.map(|it| it.durations_ms).unwrap_or_default(),
+        };
         new.durations_ms
             .push(u32::try_from(ended.ms).unwrap_or(u32::MAX));
         keep_last(&mut new.durations_ms, MAX_RECENT);
 
-        if is_deferred && new.since.millis_until(ended.since) < DAY_MS {
+        if is_deferred && new.span.ms < DAY_MS {
             self.deferred = Some(new);
             return;
         }
@@ -456,7 +508,7 @@ impl Baseline {
         let within: Vec<&Example> = self.examples.iter().filter(|it| is_within(it)).collect();
 
         let all = self.examples.iter().copied();
-        all.filter(|it| is_within(it) || within.iter().any(|own| own.shares_incident(it)))
+        all.filter(|it| is_within(it) || within.iter().any(|own| own.shares_origin(it)))
             .collect()
     }
 
@@ -514,9 +566,23 @@ impl Baseline {
     ) {
         let own = self.examples_during(key, period);
         Arc::make_mut(&mut self.examples).retain(|example| {
-            let is_excused = example.since >= *period.end() && excused_ms.contains(&example.ms);
+            let is_excused = example.sibling == key.sibling
+                && example.since >= *period.end()
+                && excused_ms.contains(&example.ms);
             !is_excused && !own.contains(example)
         });
+
+        // If they have become the usual time, the fault may go on. The usual time of a family also rests on the other locks.
+        let is_excused = |ms: &u32| excused_ms.contains(&u64::from(*ms));
+        if key.sibling.is_none() && self.recent_ms.iter().any(is_excused) {
+            self.recent_ms.retain(|ms| !is_excused(ms));
+            self.incident = Some(Incident {
+                since: self.at,
+                span: Span::until(None, self.at),
+                until: self.at,
+                has_recovered: false,
+            });
+        }
     }
 
     /// Applies this version's rule to a baseline that an earlier one has saved: its successive long durations become one incident.

@@ -39,6 +39,9 @@ pub(in crate::learn) struct Example {
     /// The start of its incident. `None` if the duration was no surprise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) incident: Option<Timestamp>,
+    /// The start of an incident that has become ordinary, because it lasted a whole day.
+    #[serde(skip_serializing_if = "Option::is_none")]
+    pub(in crate::learn) lasting_change: Option<Timestamp>,
     /// For how long the path has been out of use since then.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) idle_ms: u64,
@@ -79,8 +82,14 @@ impl Example {
         self.until().millis_until(at).saturating_sub(idle_ms) >= LIFETIME_MS
     }
 
-    pub(super) fn shares_incident(&self, other: &Self) -> bool {
+    fn shares_incident(&self, other: &Self) -> bool {
         self.incident.is_some() && self.incident == other.incident
+    }
+
+    /// Whether both come from one incident, even if that has become ordinary.
+    pub(super) fn shares_origin(&self, other: &Self) -> bool {
+        self.shares_incident(other)
+            || self.lasting_change.is_some() && self.lasting_change == other.lasting_change
     }
 
     /// One slow moment delays many holds. Successive holds overlap only by the lag of the mirror.
