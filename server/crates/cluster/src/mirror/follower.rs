@@ -43,6 +43,11 @@ use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind};
 const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::from_secs(2);
 /// Each refused login leaves a session behind that expires. Many of them would look like a mass expiry, to every console.
 const LOGIN_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(24);
+/// Between sessions that are lost soon, because each reads the whole tree. With its jitter, the pause stays below the 30 seconds
+/// after which a missing session is an outage.
+const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(20);
+/// After a session that has lasted this long, the next one begins at once.
+const STABLE_SESSION: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
 /// After this many failures in a row, reading the tree once more no longer counts as progress.
 const MAX_FAILED_SCANS: u32 = 3;
@@ -141,10 +146,22 @@ impl Follower {
 
     pub(super) async fn run(&mut self) {
         let mut attempt = 0_u32;
+        let mut losses = 0_u32;
         loop {
             let started = self.writer.mirror.clock().read();
+            let opened_at = Instant::now();
             match self.run_session().await {
-                Ok(()) => attempt = 0,
+                Ok(()) => {
+                    attempt = 0;
+                    if opened_at.elapsed() >= STABLE_SESSION {
+                        losses = 0;
+                    }
+                    if let SessionState::Failing { .. } = self.writer.mirror.session_state() {
+                        let now = self.writer.mirror.clock().now();
+                        tokio::time::sleep(rescan_pause(losses, self.scan_size(), now)).await;
+                        losses = losses.saturating_add(1);
+                    }
+                }
                 Err(error) => {
                     self.warn("cannot connect to ZooKeeper", &error);
                     self.report_error(&error, started);
@@ -159,6 +176,13 @@ impl Follower {
                 }
             }
         }
+    }
+
+    /// The number of znodes that the next scan will read. Large values count as one for each KiB.
+    fn scan_size(&self) -> u64 {
+        let info = &self.writer.info;
+        let kib = Footprint::rough_bytes(&self.writer.tree) / 1_024;
+        info.znodes.max(info.expected).max(kib)
     }
 
     /// Fails only if it cannot connect.
@@ -565,6 +589,16 @@ impl Follower {
     }
 }
 
+/// The pause after a lost session, if `earlier_losses` came shortly before it. It is at most about a millisecond for each znode, so a small
+/// tree is back at once.
+fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
+    let longest = RESCAN_PAUSES.end.min(Duration::from_millis(znodes));
+    match earlier_losses.checked_sub(1) {
+        Some(attempt) => reconnect_pause(&(RESCAN_PAUSES.start..longest), attempt, now),
+        None => Duration::ZERO,
+    }
+}
+
 /// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
 fn reconnect_pause(pauses: &Range<Duration>, attempt: u32, now: Timestamp) -> Duration {
     let doubled = pauses.start.saturating_mul(2_u32.saturating_pow(attempt));
@@ -575,6 +609,17 @@ fn reconnect_pause(pauses: &Range<Duration>, attempt: u32, now: Timestamp) -> Du
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn link_that_keeps_breaking_causes_few_scans() {
+        let pause = |losses, znodes, jitter| rescan_pause(losses, znodes, Timestamp(jitter));
+
+        assert_eq!(pause(0, 1_000_000, 0xff), Duration::ZERO);
+        assert!(pause(1, 1_000_000, 0xff) < Duration::from_secs(2));
+        assert!(pause(6, 20_000, 0) >= Duration::from_secs(15));
+        assert!(pause(u32::MAX, u64::MAX, 0xff) < Duration::from_secs(30));
+        assert!(pause(u32::MAX, 100, 0xff) < Duration::from_millis(200));
+    }
 
     #[test]
     fn reconnect_pauses_grow_to_a_limit() {
