@@ -24,7 +24,7 @@ use zooscope_protocol::api::{
 };
 use zooscope_protocol::files::FilesInfo;
 use zooscope_protocol::request::{self, ClustersRequest, Download};
-use zooscope_protocol::{ClusterStatus, Role, Timestamp};
+use zooscope_protocol::{ClusterStatus, Role, Timestamp, ZnodePath};
 
 use super::source::{FilesMoment, Source};
 use super::{Failure, one_line};
@@ -166,10 +166,27 @@ impl Client {
         Self::connect_with_source(flags, needs_console, None).await
     }
 
+    /// For a command about one subtree. Without a console, it reads only that subtree and the children of its ancestors.
+    pub(super) async fn connect_for(
+        flags: &ConnectionFlags,
+        path: &ZnodePath,
+    ) -> Result<Self, Failure> {
+        Self::open(flags, false, None, Some(path)).await
+    }
+
     pub(super) async fn connect_with_source(
         flags: &ConnectionFlags,
         needs_console: bool,
         source_cluster: Option<&str>,
+    ) -> Result<Self, Failure> {
+        Self::open(flags, needs_console, source_cluster, None).await
+    }
+
+    async fn open(
+        flags: &ConnectionFlags,
+        needs_console: bool,
+        source_cluster: Option<&str>,
+        focus: Option<&ZnodePath>,
     ) -> Result<Self, Failure> {
         let variable = |name: &str| std::env::var(name).ok().filter(|value| !value.is_empty());
         let url = flags.url.clone().or_else(|| variable("ZOOSCOPE_URL"));
@@ -198,7 +215,7 @@ impl Client {
                     "this command needs a running console; use --url instead of --zookeeper or --config",
                 ));
             }
-            return Self::in_process(&source, flags, source_cluster).await;
+            return Self::in_process(&source, flags, source_cluster, focus).await;
         }
 
         let token = flags
@@ -248,6 +265,7 @@ impl Client {
         source: &config::Flags,
         flags: &ConnectionFlags,
         source_cluster: Option<&str>,
+        focus: Option<&ZnodePath>,
     ) -> Result<Self, Failure> {
         let mut config = Config::load_for_reading(source)?;
         if source.config.is_some()
@@ -265,6 +283,9 @@ impl Client {
         config
             .clusters
             .retain(|known| known.name == cluster || source_cluster == Some(&known.name));
+        if let Some((path, cluster)) = focus.zip(config.clusters.first_mut()) {
+            cluster.leave_out = cluster.leave_out.clone().with_focus(path);
+        }
 
         Self::start_console(config, None, &cluster, source_cluster).await
     }

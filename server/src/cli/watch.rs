@@ -63,10 +63,13 @@ pub(super) async fn run(flags: &WatchFlags) -> Result<(), Failure> {
 }
 
 async fn follow(flags: &WatchFlags) -> Result<(), Failure> {
-    let client = Client::connect(&flags.connection, false).await?;
+    let client = Client::connect_for(&flags.connection, &flags.path).await?;
     let (mut cursor, info) = start(&client, &flags.path).await?;
 
-    let mut blind_spots = BlindSpots::default();
+    let mut blind_spots = BlindSpots {
+        is_focused: client.is_direct() && flags.connection.config.is_none(),
+        ..BlindSpots::default()
+    };
     blind_spots.update(&info);
     announce(&client, &flags.path, &info).await;
 
@@ -302,6 +305,8 @@ fn local_time(at: Timestamp) -> String {
 /// The blind spots that have been reported on the standard error.
 #[derive(Debug, Default)]
 struct BlindSpots {
+    /// Whether only subtrees that are not watched can be left out.
+    is_focused: bool,
     has_fallback: bool,
     has_left_out_subtrees: bool,
     has_private_znodes: bool,
@@ -326,8 +331,7 @@ impl BlindSpots {
         );
         report_change(
             &mut self.has_left_out_subtrees,
-            info.has_left_out_subtrees
-                .then_some(notice::LEFT_OUT_SUBTREES),
+            (info.has_left_out_subtrees && !self.is_focused).then_some(notice::LEFT_OUT_SUBTREES),
             "Subtrees are no longer left out.",
         );
         report_change(

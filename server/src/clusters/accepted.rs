@@ -114,7 +114,10 @@ impl AcceptedPatterns {
 
     /// Adds a cluster's patterns to those of its settings, unless these have become too many.
     pub(super) fn apply(&self, cluster: &mut config::Cluster) {
-        if let Ok(leave_out) = extended(&cluster.leave_out, &self.of(cluster)) {
+        let patterns = self.of(cluster);
+        if !patterns.is_empty()
+            && let Ok(leave_out) = extended(&cluster.leave_out, &patterns)
+        {
             cluster.leave_out = leave_out;
         }
     }

@@ -267,3 +267,30 @@ async fn source_without_live_events_is_refused() {
     assert_eq!(code, Some(1), "{output}");
     assert!(output.contains("cannot read ZooKeeper"), "{output}");
 }
+
+#[tokio::test]
+async fn watch_of_one_znode_leaves_other_subtrees_unread() {
+    let server = zookeeper::start(options()).await;
+    let client = zookeeper::client(&server.connect()).await;
+    for number in 0..20 {
+        put(&client, &format!("/other/{number}"), &vec![b'x'; 100_000]).await;
+    }
+    let sent_bytes = async || {
+        let metrics = server.four_letter_word("mntr").await.unwrap();
+        let mut lines = metrics.lines();
+        let bytes = lines.find_map(|line| line.strip_prefix("zk_response_bytes\t"));
+        bytes.expect(&metrics).parse::<u64>().unwrap()
+    };
+
+    let before = sent_bytes().await;
+    let watch = Watch::start(
+        &format!("/app/config --zookeeper {}", server.connect()),
+        &[],
+    )
+    .await;
+    put(&client, "/app/config", b"workers=10").await;
+    watch.row("/app/config").await;
+
+    assert!(sent_bytes().await - before < 100_000);
+    assert!(!watch.read("messages").contains("left out"));
+}

@@ -17,6 +17,8 @@ pub(crate) const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
 pub struct LeaveOut {
     texts: Arc<[String]>,
     tops: Arc<[PathPattern]>,
+    /// If set, each znode that branches off the way to this one is a top, too.
+    focus: Option<ZnodePath>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -74,7 +76,14 @@ impl LeaveOut {
         Ok(Self {
             tops: texts().map(parse_top).collect::<Result<_, _>>()?,
             texts: texts().map(str::to_owned).collect(),
+            focus: None,
         })
+    }
+
+    /// Also leaves out all subtrees that neither contain `path` nor lie within it. No pattern shows that, so it is not for a recording.
+    pub fn with_focus(self, path: &ZnodePath) -> Self {
+        let focus = Some(path.clone()).filter(|path| !path.is_root());
+        Self { focus, ..self }
     }
 
     /// The patterns as the operator wrote them.
@@ -83,7 +92,7 @@ impl LeaveOut {
     }
 
     pub fn is_empty(&self) -> bool {
-        self.tops.is_empty()
+        self.tops.is_empty() && self.focus.is_none()
     }
 
     pub fn place(&self, path: &ZnodePath) -> Place {
@@ -128,7 +137,11 @@ impl LeaveOut {
         }
 
         let depths = self.tops.iter().filter_map(|top| first_match(top, path));
-        depths.min().map(|depth| path.depth() - depth)
+        let branch = self.focus.as_ref().and_then(|focus| {
+            let mut names = focus.segments().zip(path.segments());
+            Some(names.position(|(wanted, name)| wanted != name)? + 1)
+        });
+        depths.chain(branch).min().map(|depth| path.depth() - depth)
     }
 }
 

@@ -73,6 +73,24 @@ fn pattern_names_the_top_of_a_subtree() {
 }
 
 #[test]
+fn focus_leaves_out_all_that_branches_off() {
+    let leave_out = LeaveOut::parse(&["/a/b/logs"]).unwrap();
+    let leave_out = leave_out.with_focus(&at("/a/b"));
+
+    for (path, expected) in [
+        ("/", Place::Mirrored),
+        ("/a", Place::Mirrored),
+        ("/a/b/c/d", Place::Mirrored),
+        ("/a/b/logs/1", Place::Child),
+        ("/a/bb", Place::Top),
+        ("/x/b", Place::Child),
+        ("/zookeeper/config", Place::Mirrored),
+    ] {
+        assert_eq!(leave_out.place(&at(path)), expected, "{path}");
+    }
+}
+
+#[test]
 fn root_and_reserved_subtrees_cannot_be_left_out() {
     let error = |pattern: &str| LeaveOut::parse(&[pattern]).unwrap_err();
 
