@@ -18,6 +18,12 @@ const FIRST_PAUSE: Duration = Duration::from_secs(5);
 /// The same for a listing of watches, which stops the server's writes.
 const FIRST_WATCHES_PAUSE: Duration = Duration::from_secs(30);
 const MAX_PAUSE: Duration = Duration::from_secs(300);
+/// `mntr` counts the watches under a lock that writes need. With 100,000, another client's longest write took 17 to 48 ms instead of 9
+/// (observed with 3.9.6). Above this number, `mntr` rests between short runs.
+const MANY_WATCHES: u64 = 50_000;
+const REST_PER_WATCH: Duration = Duration::from_micros(600);
+/// The detectors compare successive answers, and need a result twice.
+const ANSWERS_PER_RUN: u32 = 3;
 /// ZooKeeper logs each refused word, and its whitelist changes only with a restart.
 const REFUSAL_PAUSE: Duration = Duration::from_secs(600);
 /// A single timeout of `srvr` is no loss of the server. It may have waited behind the very query that is now paused.
@@ -44,6 +50,19 @@ pub(super) struct ServerBudget {
     pub(super) has_admin: bool,
     /// How many servers share the address. `None` until the sampler has found out whether it is a load balancer.
     pub(super) servers: Option<u32>,
+    /// Whether each member answers `srvr` at an address of its own. Otherwise only the leader's `mntr` can tell that one is lost.
+    pub(super) sees_all_members: bool,
+    pub(super) is_leader: bool,
+    /// The answers to `mntr` since its last rest.
+    run: u32,
+    rest: Option<Rest>,
+}
+
+/// A time without `mntr`, because the server has many watches.
+#[derive(Debug, Clone, Copy)]
+struct Rest {
+    until: Instant,
+    watches: u64,
 }
 
 #[derive(Debug)]
@@ -77,8 +96,29 @@ impl ServerBudget {
                 Err(QueryError::Unreachable)
             }
             Some(account) if now < account.paused_until => Err(QueryError::Paused),
+            _ if query == StatusQuery::Metrics && self.resting_watches(now).is_some() => {
+                Err(QueryError::Paused)
+            }
             _ => Ok(()),
         }
+    }
+
+    /// Takes the number of watches from an answer to `mntr`.
+    pub(super) fn record_watches(&mut self, watches: u64, now: Instant) {
+        self.run = (self.run + 1) % ANSWERS_PER_RUN;
+
+        let length = REST_PER_WATCH.saturating_mul(watches.try_into().unwrap_or(u32::MAX));
+        self.rest = (watches > MANY_WATCHES && self.run == 0).then_some(Rest {
+            until: now + length.min(MAX_PAUSE),
+            watches,
+        });
+    }
+
+    /// The last number of watches, while `mntr` rests because of them.
+    pub(super) fn resting_watches(&self, now: Instant) -> Option<u64> {
+        let rest = self.rest?;
+        let is_needed = self.is_leader && !self.sees_all_members;
+        (now < rest.until && !is_needed).then_some(rest.watches)
     }
 
     /// Charges a query that has just ended.
@@ -154,6 +194,7 @@ impl ServerBudget {
     /// For a server that may have restarted, with less load or another whitelist.
     pub(super) fn restart(&mut self) {
         self.accounts.clear();
+        self.rest = None;
         self.refused_at.clear();
     }
 
@@ -179,7 +220,10 @@ impl ServerBudget {
             .filter(|(query, _)| self.check(**query, now) == Err(QueryError::Paused))
             .map(|(query, account)| PausedQuery {
                 query: *query,
-                cause: account.cause,
+                cause: match now < account.paused_until {
+                    true => account.cause,
+                    false => PauseCause::ManyWatches,
+                },
             })
             .collect()
     }
@@ -272,5 +316,32 @@ mod tests {
 
         let is_refused = |seconds| budget.is_refused(QUERY, now + SECOND * seconds);
         assert_eq!([599, 600].map(is_refused), [true, false]);
+    }
+
+    #[test]
+    fn many_watches_make_mntr_rare_unless_it_must_count_the_members() {
+        let answers_in_ten_minutes = |watches, is_leader, sees_all_members| {
+            let mut budget = ServerBudget {
+                is_leader,
+                sees_all_members,
+                ..ServerBudget::default()
+            };
+            let start = Instant::now();
+
+            let is_answered = |round: &u64| {
+                let now = start + Duration::from_secs(2 * round);
+                let is_allowed = budget.check(StatusQuery::Metrics, now).is_ok();
+                if is_allowed {
+                    budget.record_watches(watches, now);
+                }
+                is_allowed
+            };
+            (0..300).filter(is_answered).count()
+        };
+
+        assert_eq!(answers_in_ten_minutes(20_000, false, true), 300);
+        assert_eq!(answers_in_ten_minutes(100_000, false, false), 30);
+        assert_eq!(answers_in_ten_minutes(100_000, true, true), 30);
+        assert_eq!(answers_in_ten_minutes(100_000, true, false), 300);
     }
 }

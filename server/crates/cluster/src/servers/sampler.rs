@@ -283,11 +283,19 @@ impl Sampler {
     fn share_identities(&self) {
         let members = u32::try_from(self.members().len()).unwrap_or_default();
         let are_distinct = self.are_servers_distinct();
+        let answering = self
+            .addresses
+            .iter()
+            .filter(|address| address.contact.is_answering() && !address.identity.is_balancer());
+        let sees_all_members =
+            are_distinct && (1..=answering.count()).contains(&self.members().len());
 
         for (address, server) in self.addresses.iter().zip(&self.ensemble.servers) {
             let is_known =
                 address.identity.is_compared() || are_distinct && address.contact.is_answering();
-            server.budget.lock().servers = match address.identity.is_balancer() {
+            let mut budget = server.budget.lock();
+            budget.sees_all_members = sees_all_members;
+            budget.servers = match address.identity.is_balancer() {
                 true => Some(members.max(2)),
                 false => is_known.then_some(1),
             };

@@ -545,6 +545,9 @@ impl PolledServer {
         let basic = self.probe().await?;
         let at = Instant::now();
 
+        self.budget.lock().is_leader = basic.parse(at)?.role == ServerRole::Leader;
+        let resting_watches = self.budget.lock().resting_watches(at);
+
         let more = self.metrics().await;
         let error = more.as_ref().err().copied();
         let more = more.ok().filter(|more| more.can_follow(&basic));
@@ -552,10 +555,16 @@ impl PolledServer {
         let mut fields = more.unwrap_or_default();
         fields.values.extend(basic.values);
         fields.zxid = basic.zxid;
+        let statistics = fields.parse(at)?;
+        if let Some(watches) = statistics.watches {
+            self.budget.lock().record_watches(watches, at);
+        }
+
         Ok(Statistics {
+            watches: statistics.watches.or(resting_watches),
             needs_whitelist: self.uses_four_letter_words && error == Some(QueryError::NotAllowed),
             is_paused: error.is_some_and(QueryError::is_too_costly),
-            ..fields.parse(at)?
+            ..statistics
         })
     }
 

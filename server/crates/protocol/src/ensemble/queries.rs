@@ -32,6 +32,8 @@ pub enum PauseCause {
     Slow,
     Timeout,
     AnswerTooLong,
+    /// `mntr` counts the watches under a lock that writes need.
+    ManyWatches,
 }
 
 impl StatusQuery {

@@ -94,6 +94,7 @@ impl Ensemble {
                 PauseCause::Slow => "slow",
                 PauseCause::Timeout => "timed out",
                 PauseCause::AnswerTooLong => "answer too long",
+                PauseCause::ManyWatches => "counting so many watches delays writes",
             };
             format!("`{}` ({cause})", paused.query.word())
         };
