@@ -4,6 +4,7 @@ use std::time::Duration;
 
 use harness::lock_fixture::release_action;
 use harness::queue_fixture::{child_names, create_items, dead_letter_action};
+use harness::user::users_config;
 use harness::{ApiClient, Console, Fixture, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
@@ -13,7 +14,7 @@ use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPage};
 use zooscope_protocol::operation::{
     Operation, OperationBody, OperationPlanBody, OperationState, PlanWithRequirements, Requirements,
 };
-use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Target};
+use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Role, Target};
 
 /// Acquires a lock, and returns the action that releases it by force.
 async fn hold_lock(kazoo: &Peer, user: &ApiClient, path: &str) -> Action {
@@ -669,5 +670,30 @@ async fn only_production_needs_a_reason_for_a_copy() {
             };
             assert_eq!(refusal.map(|refusal| refusal.code), expected, "{to}");
         }
+    }
+}
+
+#[tokio::test]
+async fn setting_cannot_lift_the_second_person() {
+    let rule = "[[policy]]\npath = '/pay/**'\nactions = ['release']\nrequire = { approvals = 1 }\n";
+    let users = users_config(&[("ann", Role::Admin, false), ("eve", Role::Operator, true)]);
+    let console = Console::start_with_config(harness::console::NO_ZOOKEEPER, &(users + rule)).await;
+    let admin = console.sign_in("ann").await;
+
+    for (setting, status) in [
+        (json!({"path": "/pay/ledger", "kind": "none"}), 403),
+        (json!({"path": "/*/ledger", "kind": "queue"}), 403),
+        (
+            json!({"path": "/jobs", "kind": "queue", "members": ".*", "claims": "/pay/ledger"}),
+            403,
+        ),
+        (json!({"path": "/pay/ledger", "hold_s": 600}), 200),
+        (json!({"path": "/shop/ledger", "kind": "none"}), 200),
+    ] {
+        assert_eq!(
+            admin.post("/recipes", &setting).await.status,
+            status,
+            "{setting}"
+        );
     }
 }

@@ -142,6 +142,32 @@ impl Policy {
         requirements.any(|required| required.approvals > 0)
     }
 
+    /// Whether what a znode at or below `top` is taken for can decide whether its removal needs a second person. A holder is released,
+    /// but a plain znode is deleted. Also true if a rule wants a second person for settings, which have no approval.
+    pub fn kind_decides_approval(&self, cluster: Option<&str>, top: &ZnodePath) -> bool {
+        use Permission::{DeadLetter, Delete, Evict, Fix, GiveBack, Release, Replay, Requeue};
+        let removals = BTreeSet::from([
+            Release, Evict, Fix, Requeue, GiveBack, DeadLetter, Replay, Delete,
+        ]);
+
+        let rules = self.rules.iter().filter(|rule| {
+            let own = rule.path.literal_prefix();
+            rule.require.is_some()
+                && cluster.is_none_or(|cluster| glob_matches(&rule.cluster, cluster))
+                && (own.is_within(top) || top.is_within(&own))
+        });
+        let needs_approval = |rule: &Rule| rule.require.as_ref().is_some_and(|it| it.approvals > 0);
+        let (for_removals, others): (Vec<&Rule>, Vec<&Rule>) =
+            rules.partition(|rule| !rule.applies_to.is_disjoint(&removals));
+
+        let is_partial = |rule: &&Rule| !rule.applies_to.is_superset(&removals);
+        let is_for_settings = |rule: &Rule| rule.applies_to.contains(&Permission::DeclareRecipe);
+        for_removals.iter().any(|rule| needs_approval(rule)) && for_removals.iter().any(is_partial)
+            || others
+                .into_iter()
+                .any(|rule| needs_approval(rule) && is_for_settings(rule))
+    }
+
     /// Masks each path at which a known application could keep secrets. For readers of files that don't see where the applications were.
     pub fn mask_possible_secrets(&mut self, cluster: &str) {
         if self.shows_application_secrets {
@@ -429,6 +455,30 @@ mod tests {
                 "{role} {permission:?} {path}"
             );
         }
+    }
+
+    #[test]
+    fn kind_decides_only_where_removals_need_different_approvals() {
+        let decides = |actions: &str, require: &str, top: &str| {
+            policy(&format!(
+                "[[policy]]\npath = '/pay/**'\n{actions}\nrequire = {{ {require} }}"
+            ))
+            .kind_decides_approval(Some("c"), &ZnodePath::parse(top).unwrap())
+        };
+
+        for actions in ["release", "delete", "declare_recipe"] {
+            let actions = format!("actions = ['{actions}']");
+            assert!(decides(&actions, "approvals = 1", "/pay/ledger"));
+            assert!(decides(&actions, "approvals = 1", "/"));
+            assert!(!decides(&actions, "approvals = 1", "/shop"));
+            assert!(!decides(&actions, "reason = true", "/pay/ledger"));
+        }
+        assert!(!decides("", "approvals = 1", "/pay/ledger"));
+        assert!(!decides(
+            "actions = ['set_acl']",
+            "approvals = 1",
+            "/pay/ledger"
+        ));
     }
 
     #[test]

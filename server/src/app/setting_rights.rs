@@ -102,12 +102,58 @@ impl AppState {
         wanted: Declaration,
     ) -> Result<Declaration, Refusal> {
         if self.may_declare(principal, earlier) && self.may_declare(principal, &wanted) {
+            self.check_keeps_approvals(earlier, &wanted)?;
             return Ok(wanted);
         }
 
         self.check_limit_change(principal, earlier)?;
         Ok(with_limits_of(earlier, &wanted)?)
     }
+
+    /// One person must not lift the need for a second one by changing what a path is taken for.
+    fn check_keeps_approvals(
+        &self,
+        earlier: &Declaration,
+        wanted: &Declaration,
+    ) -> Result<(), AccessRefusal> {
+        let recipes = [recipe_of(earlier), recipe_of(wanted)];
+        let policy = self.authorizer.policy();
+        let is_guarded = |recipe: &Declaration| {
+            let mut tops = affected_tops(recipe);
+            tops.any(|top| policy.kind_decides_approval(recipe.cluster.as_deref(), &top))
+        };
+
+        if recipes[0] != recipes[1] && recipes.iter().flatten().any(is_guarded) {
+            return Err(AccessRefusal::SettingNeedsSecondPerson);
+        }
+        Ok(())
+    }
+}
+
+/// The part of a setting that says what its path is. `None` if it has only limits and notes.
+fn recipe_of(setting: &Declaration) -> Option<Declaration> {
+    let mut recipe = Declaration {
+        name: String::new(),
+        note: None,
+        runbook: None,
+        actions: true,
+        ..setting.clone()
+    };
+    for limit in Limit::ALL {
+        recipe.set_limit(limit, None);
+    }
+    Some(recipe).filter(|recipe| !recipe.is_empty())
+}
+
+/// The tops of the subtrees in which a recipe can give znodes a role: that of its own path, and that of its claims.
+fn affected_tops(recipe: &Declaration) -> impl Iterator<Item = ZnodePath> {
+    let parent = recipe.path.rsplit_once('/').unwrap_or_default().0;
+    let claims = recipe.claims.as_ref();
+    let claims = claims.map(|claims| claims.replace("{parent}", parent).replace("{name}", "*"));
+
+    let patterns = claims.into_iter().chain([recipe.path.clone()]);
+    patterns
+        .map(|text| PathPattern::parse(&text).map_or(ZnodePath::root(), |it| it.literal_prefix()))
 }
 
 /// Takes over the limits and the note. Each other field of `wanted` must be unchanged or left out.

@@ -302,6 +302,7 @@ fn access_refusals() {
             permission: Permission::Delete,
             role: Role::Operator,
         },
+        SettingNeedsSecondPerson,
         PathsHidden {
             role: Role::Operator,
         },
@@ -391,6 +392,9 @@ fn execution_refusals() {
         VersionOutdated,
         IdentityChanged {
             path: path("jobs/entry-0000000003"),
+        },
+        RemovedByOtherConsole {
+            path: path("locks/invoice"),
         },
         ParentRecreated { path: path("jobs") },
         ParentBusy { path: path("jobs") },

@@ -18,6 +18,13 @@ reasons! {
         #[refusal(Forbidden, "the rule for `{rule}` does not allow the {role} role to {}; its `allow` would need `{permission}`", activity(*permission))]
         RuleDoesNotAllow { rule: Verbatim, permission: Permission, role: Role },
 
+        #[refusal(
+            Forbidden,
+            "some actions at this path need a second person, and a setting of what it is could get around that; write a `[[recipe]]` in the \
+             configuration instead"
+        )]
+        SettingNeedsSecondPerson,
+
         #[refusal(Forbidden, "this affects paths that the {role} role cannot see")]
         PathsHidden { role: Role },
 

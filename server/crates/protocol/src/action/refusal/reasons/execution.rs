@@ -32,6 +32,9 @@ reasons! {
         #[refusal(Changed, "`{path}` has changed since the action was planned (different czxid, owner or version); nothing was done")]
         IdentityChanged { path: FactPath },
 
+        #[refusal(Changed, "another console has just removed `{path}`; nothing was done")]
+        RemovedByOtherConsole { path: FactPath },
+
         #[refusal(Changed, "`{path}` was deleted and recreated after the action was planned; nothing was done")]
         ParentRecreated { path: FactPath },
 
