@@ -573,9 +573,10 @@ mod tests {
     fn runbooks_of_alert_rules_are_pages() {
         let rules = include_str!("../../server/packaging/prometheus/zooscope.rules.yml")
             .replace("{{ $labels.cluster }}", "prod")
-            .replace(r#"{{ printf "%.0f" $value }}"#, "7");
+            .replace(r#"{{ . | first | value | printf "%.0f" }}"#, "7");
         let links: Vec<&str> = rules.split(r#"label "url" }}"#).skip(1).collect();
-        assert_eq!(links.len(), rules.matches("- alert:").count());
+        let shared = rules.matches("runbook_url: *").count();
+        assert_eq!(links.len() + shared, rules.matches("- alert:").count());
 
         for link in links {
             let (link, _) = link.split_once("{{").unwrap();

@@ -77,13 +77,13 @@ tests:
       - eval_time: 10m
         alertname: ZooKeeperUnreachable
         exp_alerts: []
-  - name: a problem that has ended does not page, and a missing console warns
+  - name: a problem that has ended does not page, and a missing console does
     interval: 15s
     input_series:
       - series: zooscope_console_info{instance="b", url="https://zk.example/ops"}
         values: 1x10
       - series: zooscope_live{instance="b", cluster="prod"}
-        values: 1x10
+        values: 1x10 stale
       - series: zooscope_incident{instance="b", cluster="prod", problem="lock:/a", lock="/a", severity="critical"}
         values: 7 stale
     alert_rule_test:
@@ -97,11 +97,86 @@ tests:
         alertname: ZooscopeDown
         exp_alerts:
           - exp_labels:
-              severity: warning
+              cluster: prod
+              severity: critical
+            exp_annotations:
+              summary: Prometheus gets no metrics from Zooscope about prod
+              description: These rules detect no problems. If the console opens, check the scrape. Otherwise read its log, and restart it.
+              runbook_url: https://zk.example/ops/
+  - name: only a cluster that has lost all its consoles pages
+    interval: 15s
+    input_series:
+      - series: zooscope_build_info{instance="alive"}
+        values: 1x60
+      - series: zooscope_console_info{instance="alive", url="https://alive.example"}
+        values: 1x60
+      - series: zooscope_console_info{instance="dead", url="https://dead.example"}
+        values: 1x4 stale
+      - series: zooscope_live{instance="dead", cluster="prod"}
+        values: 1x4 stale
+      - series: zooscope_live{instance="dead", cluster="shared"}
+        values: 1x4 stale
+      - series: zooscope_live{instance="alive", cluster="shared"}
+        values: 1x60
+      - series: zooscope_live{instance="alive", cluster="removed"}
+        values: 1x4 stale
+    alert_rule_test:
+      - eval_time: 8m
+        alertname: ZooscopeDown
+        exp_alerts:
+          - exp_labels:
+              cluster: prod
+              severity: critical
+            exp_annotations:
+              summary: Prometheus gets no metrics from Zooscope about prod
+              description: These rules detect no problems. If the console opens, check the scrape. Otherwise read its log, and restart it.
+              runbook_url: https://dead.example/
+  - name: no console at all pages
+    interval: 15s
+    alert_rule_test:
+      - eval_time: 6m
+        alertname: ZooscopeDown
+        exp_alerts:
+          - exp_labels:
+              severity: critical
             exp_annotations:
               summary: Prometheus gets no metrics from Zooscope
               description: These rules detect no problems. If the console opens, check the scrape. Otherwise read its log, and restart it.
-              runbook_url: https://zk.example/ops/
+              runbook_url: ""
+  - name: a link has the address and the number of one running console
+    interval: 15s
+    input_series:
+      - series: zooscope_console_info{job="z", instance="a", url="https://a.example"}
+        values: 1x4 stale
+      - series: zooscope_console_info{job="z", instance="b", url="https://b.example"}
+        values: 1x20
+      - series: zooscope_live{job="z", instance="b", cluster="prod"}
+        values: 1x20
+      - series: zooscope_incident{job="z", instance="a", cluster="prod", problem="lock:/a", severity="critical"}
+        values: 3x4 stale
+      - series: zooscope_incident{job="z", instance="b", cluster="prod", problem="lock:/a", severity="critical"}
+        values: 90x20
+    alert_rule_test:
+      - eval_time: 30s
+        alertname: ZooKeeperProblem
+        exp_alerts:
+          - exp_labels: &labels
+              job: z
+              cluster: prod
+              problem: lock:/a
+              severity: critical
+            exp_annotations:
+              summary: "Critical problem in prod: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://a.example/c/prod/incident?id=3
+      - eval_time: 3m
+        alertname: ZooKeeperProblem
+        exp_alerts:
+          - exp_labels: *labels
+            exp_annotations:
+              summary: "Critical problem in prod: lock:/a"
+              description: The page of the incident shows its cause and its fix.
+              runbook_url: https://b.example/c/prod/incident?id=90
   - name: the other alerts link to the console too
     interval: 15s
     input_series:

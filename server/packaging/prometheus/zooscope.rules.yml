@@ -7,7 +7,7 @@ groups:
       # of the console does not page again. There is no `for`, because the console has waited already.
       - alert: ZooKeeperProblem
         expr: |
-          max without (instance, pod) (
+          max without (instance, pod, service) (
             zooscope_incident{severity="critical"}
             or
             (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
@@ -18,12 +18,14 @@ groups:
         annotations:
           summary: "Critical problem in {{ $labels.cluster }}: {{ $labels.problem }}"
           description: The page of the incident shows its cause and its fix.
-          runbook_url: >-
-            {{ with printf "last_over_time(zooscope_console_info[10m]) and on (instance) last_over_time(zooscope_incident{cluster=%q, problem=%q}[10m])" $labels.cluster $labels.problem | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ printf "%.0f" $value }}{{ end }}
+          # Each console numbers its own incidents, so the address and the number come from one series. A running console is preferred.
+          runbook_url: &incident >-
+            {{ $incident := printf "zooscope_incident{job=%q, cluster=%q, problem=%q, severity=%q}" $labels.job $labels.cluster $labels.problem $labels.severity -}}
+            {{ with printf "(%s or on () last_over_time(%s[10m])) * on (instance) group_left (url) topk by (instance) (1, last_over_time(zooscope_console_info[10m]))" $incident $incident | query | sortByLabel "url" -}}
+            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ . | first | value | printf "%.0f" }}{{ end }}
       - alert: ZooKeeperProblem
         expr: |
-          max without (instance, pod) (
+          max without (instance, pod, service) (
             zooscope_incident{severity="warning"}
             or
             (last_over_time(zooscope_incident[10m]) unless on (job, cluster) zooscope_live)
@@ -34,9 +36,7 @@ groups:
         annotations:
           summary: "Warning in {{ $labels.cluster }}: {{ $labels.problem }}"
           description: The page of the incident shows its cause and its fix.
-          runbook_url: >-
-            {{ with printf "last_over_time(zooscope_console_info[10m]) and on (instance) last_over_time(zooscope_incident{cluster=%q, problem=%q}[10m])" $labels.cluster $labels.problem | query -}}
-            {{ . | first | label "url" }}/c/{{ $labels.cluster }}/incident?id={{ printf "%.0f" $value }}{{ end }}
+          runbook_url: *incident
       # A safety net. The console itself reports an outage, a stalled scan and a tree that is too large as problems.
       - alert: ZooKeeperUnreachable
         expr: |
@@ -50,18 +50,26 @@ groups:
           summary: Zooscope cannot follow {{ $labels.cluster }}
           description: The console has no live data, so it cannot detect problems. Its banner says why.
           runbook_url: >-
-            {{ with printf "zooscope_console_info and on (instance) zooscope_live{cluster=%q}" $labels.cluster | query -}}
+            {{ with printf "zooscope_console_info{instance=%q}" $labels.instance | query -}}
             {{ . | first | label "url" }}/c/{{ $labels.cluster }}/ensemble{{ end }}
+      # It fires for each cluster that has lost all its consoles within the last day, and also if there is no console at all. A cluster
+      # that was removed from a console which still runs does not count.
       - alert: ZooscopeDown
-        expr: absent(zooscope_build_info)
+        expr: |
+          (
+            group by (job, cluster) (last_over_time(zooscope_live[1d]) unless on (job, instance) zooscope_build_info)
+              unless on (job, cluster) zooscope_live
+          )
+          or on () absent(zooscope_build_info)
         for: 5m
         labels:
-          severity: warning
+          severity: critical
         annotations:
-          summary: Prometheus gets no metrics from Zooscope
+          summary: Prometheus gets no metrics from Zooscope{{ with $labels.cluster }} about {{ . }}{{ end }}
           description: These rules detect no problems. If the console opens, check the scrape. Otherwise read its log, and restart it.
           runbook_url: >-
-            {{ with query "last_over_time(zooscope_console_info[1d])" }}{{ . | first | label "url" }}/{{ end }}
+            {{ with printf "last_over_time(zooscope_console_info[1d]) and on (instance) last_over_time(zooscope_live{job=%q, cluster=%q}[1d])" $labels.job $labels.cluster | query -}}
+            {{ . | first | label "url" }}/{{ end }}
       - alert: ZooscopeAuditLogDamaged
         expr: zooscope_audit_log_damaged > 0
         labels:

@@ -29,4 +29,10 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
+      # The alert rules take a new address for another console, and compare only the consoles of one job.
+      relabelings:
+        - { targetLabel: instance, replacement: {{ printf "%s/%s" .Release.Namespace (include "zooscope.name" .) | quote }} }
+        {{- with (.Values.config.group | default dict).name }}
+        - { targetLabel: job, replacement: {{ print "zooscope-" . | quote }} }
+        {{- end }}
 {{- end }}
