@@ -87,6 +87,15 @@ impl AppState {
             .any(|cluster| cluster.capabilities() == Capabilities::DATA_DIRECTORY)
     }
 
+    /// The longest time for which the detection of problems has made no progress in any cluster.
+    pub fn detection_stall(&self) -> Duration {
+        let clusters = self.clusters();
+        let stalls = clusters
+            .iter()
+            .map(|it| it.unredacted.monitor().stalled_for());
+        stalls.max().unwrap_or_default()
+    }
+
     /// The time that browsers take for the present: the wall clock, or the end of the files.
     pub fn now(&self) -> Timestamp {
         self.clusters()

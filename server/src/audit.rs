@@ -84,7 +84,10 @@ impl AuditStatus for AuditLog {
     fn fault(&self) -> Option<AuditLogUnwritable> {
         let error = match self.damage().refusal() {
             Some(_) => None,
-            None => Some(Verbatim::new(self.store.write_error.lock().as_ref()?)),
+            None => {
+                let error = self.store.write_error.lock().clone();
+                Some(Verbatim::new(error.or(self.store.writes.error())?))
+            }
         };
         Some(AuditLogUnwritable { error })
     }

@@ -178,7 +178,7 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
             .await
             .unwrap()
             .len(),
-        2,
-        "both markers are kept"
+        4,
+        "the commit markers and the removal markers of both actions are kept"
     );
 }

@@ -5,6 +5,7 @@ use std::io::Write as _;
 
 use harness::alert_receiver::AlertReceiver;
 use harness::console::NO_ZOOKEEPER;
+use harness::history::block_lock;
 use harness::service::unused_port;
 use harness::zookeeper::{self, long_session_options};
 use harness::{Console, Fixture, TIMEOUT, eventually};
@@ -180,4 +181,35 @@ async fn summary_that_was_unusable_at_the_start_is_opened_later() {
         database.query_row("SELECT 1 FROM ensemble", [], |_| Ok(()))
     })
     .await;
+}
+
+#[tokio::test]
+async fn disk_that_hangs_is_a_problem_and_stops_no_alert() {
+    let (receiver, alert) = start_receiver().await;
+    let config = format!("[thresholds]\nwaiting_s = [1, 1, 3600]\n{alert}");
+    let fixture = Fixture::start_with(long_session_options(), &config).await;
+    let clients = [fixture.client().await, fixture.client().await];
+    let console = &fixture.console;
+
+    console.arm_failpoint("summary-write", 1);
+    console.wait_for_failpoint().await;
+    block_lock(&clients, "/lock").await;
+
+    wait_for_alerts(&receiver, "opened", &["recording_failed"]).await;
+    let messages = receiver.messages();
+    assert!(
+        messages
+            .iter()
+            .any(|message| message["about"]["lock"] == "/lock")
+    );
+    assert_eq!(
+        console
+            .send(console.root_request("GET", "/healthz"))
+            .await
+            .status,
+        200
+    );
+
+    console.disarm_failpoint();
+    wait_for_alerts(&receiver, "resolved", &["recording_failed"]).await;
 }

@@ -2,11 +2,14 @@
 
 use std::time::Duration;
 
-use harness::lock_fixture::LockFixture;
+use harness::history::{block_lock, wait_for_recording};
+use harness::lock_fixture::{LockFixture, release_action};
 use harness::queue_fixture::requeue_action;
 use harness::tree::assert_matches_tree;
-use harness::{Fixture, TIMEOUT, zookeeper};
+use harness::{Console, Fixture, TIMEOUT, zookeeper};
 use serde_json::json;
+use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::LockTimeline;
 
 use crate::sessions::assert_sources_match_socket;
 
@@ -28,6 +31,33 @@ async fn zookeeper_3_10_works() {
 #[tokio::test]
 async fn zookeeper_of_debian_works() {
     assert_main_features_work("debian").await;
+}
+
+/// Before 3.9, only the order of the events ties a marker to a deletion.
+#[tokio::test]
+async fn zookeeper_3_8_shows_the_release_of_another_console() {
+    let fixture = Fixture::start_with(zookeeper::version("3.8.6"), "").await;
+    let other = Console::start_live(&fixture.zookeeper.connect()).await;
+    let clients = [fixture.client().await, fixture.client().await];
+    wait_for_recording(&other).await;
+
+    block_lock(&clients, "/lock").await;
+    other
+        .wait_for_lock("/lock", |lock| lock.waiter_count == 1)
+        .await;
+    let holder = fixture.console.wait_for_holder("/lock").await;
+    fixture
+        .console
+        .execute_action(&release_action(&holder))
+        .await;
+
+    let is_forced = |timeline: &LockTimeline| {
+        let mut contenders = timeline.contenders.iter();
+        contenders.any(|contender| contender.end == Some(ContenderEnd::ConsoleAction))
+    };
+    other
+        .wait_for_json("/clusters/test/history/lock?path=/lock", is_forced)
+        .await;
 }
 
 #[tokio::test]

@@ -5,6 +5,7 @@ mod commit_marker;
 pub(super) mod executor;
 mod items;
 mod job;
+mod removal_marker;
 mod snapshots;
 mod transaction;
 mod tree;

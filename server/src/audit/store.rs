@@ -17,6 +17,7 @@ use rusqlite::{Connection, OptionalExtension as _, TransactionBehavior};
 use tokio::sync::Semaphore;
 use zooscope_changes::ZnodeSnapshot;
 use zooscope_host::schema::DatabaseSchema;
+use zooscope_host::slow_disk::WriteTimer;
 use zooscope_host::storage::{FileError, open_read_only, sync_folder, write_atomic_unsynced};
 use zooscope_host::{error_chain, private};
 use zooscope_protocol::ZnodePath;
@@ -88,6 +89,7 @@ pub(super) struct Store {
     pub(super) write_failures: Counter,
     /// Why the last entry or probe could not be written.
     pub(super) write_error: Mutex<Option<String>>,
+    pub(super) writes: WriteTimer,
 }
 
 #[derive(Debug)]
@@ -119,6 +121,7 @@ impl Store {
             readers: Arc::new(Semaphore::new(MAX_READERS)),
             write_failures: Counter::default(),
             write_error: Mutex::default(),
+            writes: WriteTimer::default(),
         };
         store.load()?;
         sync_folder(folder).map_err(|source| FileError::new("sync", folder, source))?;
@@ -148,6 +151,7 @@ impl Store {
         entry: AuditEntry,
         snapshots: &[ZnodeSnapshot],
     ) -> Result<(), AuditError> {
+        let _running = self.writes.start();
         let mut writer = self.writer.lock();
         self.check_still_there();
         self.check_intact()?;
@@ -185,6 +189,7 @@ impl Store {
 
     /// Finds out whether an entry could be written, before an operator needs one. The log itself is tried only in doubt. Blocks.
     pub(super) fn probe(&self) {
+        let _running = self.writes.start();
         let has_failed = self.write_error.lock().is_some();
         let scratch = write_scratch_file(&self.folder, has_failed);
 

@@ -1,5 +1,7 @@
 //! Probes and the signed-in user.
 
+use std::time::Duration;
+
 use axum::Json;
 use axum::extract::State;
 use axum::http::StatusCode;
@@ -9,8 +11,16 @@ use crate::access::Principal;
 use crate::app::App;
 use crate::build_info::VERSION;
 
-pub(super) async fn healthz() -> &'static str {
-    "ok\n"
+/// Detection takes a step each second, also without ZooKeeper, during a scan and with a disk that hangs.
+const MAX_STALL: Duration = Duration::from_secs(120);
+
+/// Fails if only a restart can help.
+pub(super) async fn healthz(State(app): State<App>) -> (StatusCode, &'static str) {
+    if app.detection_stall() >= MAX_STALL {
+        let text = "the detection of problems has stopped; restart the console\n";
+        return (StatusCode::SERVICE_UNAVAILABLE, text);
+    }
+    (StatusCode::OK, "ok\n")
 }
 
 /// The console is ready as soon as it answers, because it also works while clusters are down.

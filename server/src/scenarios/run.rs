@@ -40,6 +40,8 @@ pub(super) struct Run {
     is_connected: bool,
     next_read: Option<i64>,
     next_tick: i64,
+    /// The last start or end of a gap.
+    gap_at: Option<i64>,
     /// Of each open incident, as last noted.
     verdicts: BTreeMap<u64, Verdict>,
     lines: Vec<(i64, String)>,
@@ -72,6 +74,7 @@ impl Run {
             is_connected: true,
             next_read: None,
             next_tick: 0,
+            gap_at: None,
             verdicts: BTreeMap::new(),
             lines: Vec::new(),
             deliveries: Vec::new(),
@@ -142,8 +145,11 @@ impl Run {
             self.publish();
         }
         if self.next_tick == self.now {
+            // Slow samples would miss the short times between two gaps.
+            let is_near_gap = self.gap_at.is_some_and(|at| self.now - at < SLOW_TICK);
             self.next_tick = self
                 .tick()
+                .map(|interval| if is_near_gap { SECOND } else { interval })
                 .map_or(i64::MAX, |interval| round_up(self.now, interval));
         }
     }
@@ -380,6 +386,8 @@ impl Run {
             }
             Command::Disconnect | Command::Reconnect => {
                 self.is_connected = matches!(command, Command::Reconnect);
+                self.gap_at = Some(self.now);
+                self.next_tick = self.next_tick.min(round_up(self.now, SECOND));
                 self.publish();
             }
             Command::Mute(length) => {

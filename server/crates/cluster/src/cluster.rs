@@ -4,19 +4,21 @@ use std::ops::ControlFlow;
 use std::sync::Arc;
 use std::time::Duration;
 
+use tokio::sync::mpsc;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{Revision, SessionReport};
 use zooscope_protocol::files::OpeningStage;
+use zooscope_protocol::problem::HoldEnd;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;
 use crate::ensemble::{EarlierRun, EnsembleWatcher, Outage};
 use crate::files::{Files, FilesReader, OpenFilesError, ReplayClock};
 use crate::memory::MemoryBudget;
-use crate::mirror::{self, Mirror};
+use crate::mirror::{self, Mirror, Removal};
 use crate::options::{HistoryLimits, Options};
 use crate::problems::{AlertListener, AuditStatus, Monitor, StorageCheck};
 use crate::recorder::{Recorder, Summary};
@@ -26,6 +28,7 @@ use crate::servers::{self, QueryCounts, SessionPoller};
 
 /// How long a caller waits for session details.
 const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
+const MAX_QUEUED_REMOVALS: usize = 1_024;
 const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
 /// The parts of the program that its clusters share.
@@ -160,9 +163,25 @@ impl Cluster {
             monitor,
             recording: Some(recording),
         };
+        tasks.spawn_until_stop("removals", cluster.clone().follow_removals());
         tasks.spawn_until_stop("heartbeat", cluster.clone().check_heartbeats());
         tasks.spawn(cluster.clone().halt_on_failure(tasks.clone(), stop_mirror));
         Ok(cluster)
+    }
+
+    /// Treats the deletions of other consoles like those of this one, but without a user.
+    async fn follow_removals(self) {
+        let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
+        self.mirror.send_removals_to(sender);
+
+        while let Some((znode, Removal { removed, action })) = removals.recv().await {
+            if self.recorder.record_marked_removal(&znode, removed, action) {
+                self.mirror.record_forced_ends([removed]);
+                self.monitor
+                    .record_end(&znode, removed, &HoldEnd::ReleasedElsewhere);
+                self.monitor.record_action(&znode);
+            }
+        }
     }
 
     async fn check_heartbeats(self) {

@@ -24,7 +24,7 @@ pub use files::{Files, FilesReader, OpenFilesError};
 pub use memory::MemoryBudget;
 pub use mirror::{
     ChangeReceiver, EarlierValues, EventFeed, Journal, Landmark, Mirror, MirrorStats, NoAnswer,
-    Reader, Reread, Tombstone, find_ensemble,
+    Reader, Removal, Reread, Tombstone, find_ensemble,
 };
 pub use options::{AdminUrl, HistoryLimits, Options, ReadRate};
 pub use problems::{

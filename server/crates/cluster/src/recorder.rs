@@ -49,8 +49,10 @@ use zooscope_host::error_chain;
 use zooscope_host::file::escape_name;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
+use zooscope_host::slow_disk::WriteTimer;
 use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{RecordedMoment, Revision};
+use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::gap::{GapCause, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
@@ -97,6 +99,8 @@ pub struct Recorder {
     /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
     removed: Mutex<Removals>,
+    /// Times each step of the recording thread.
+    pub(crate) writes: WriteTimer,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
     /// Set if the cluster shows a data directory. Earlier revisions then come from there.
@@ -164,6 +168,7 @@ impl Recorder {
             blocked: Mutex::default(),
             expired: Mutex::default(),
             removed: Mutex::default(),
+            writes: WriteTimer::default(),
             cache: Mutex::default(),
             files,
         })
@@ -174,12 +179,28 @@ impl Recorder {
         self.removed.lock().add(znode, czxid, action);
     }
 
-    /// The time range of the recording, which may have gaps.
+    /// Like [`Self::record_removal`], for a removal marker. Returns `false` if this console has already named its user.
+    pub(crate) fn record_marked_removal(
+        &self,
+        znode: &ZnodePath,
+        czxid: Zxid,
+        kind: ActionKind,
+    ) -> bool {
+        let mut removed = self.removed.lock();
+        let is_new = removed.action(znode, czxid).is_none();
+        if is_new {
+            removed.add(znode, czxid, ItemAction { kind, user: None });
+        }
+        is_new
+    }
+
+    /// The time range of the recording, which may have gaps. It reads the disk, so call it outside the async runtime.
     pub fn period(&self) -> RecordedPeriod {
         let gaps = self.all_gaps();
         let pending = self.pending_period().map(|gap| gap.since);
 
         let forecast = self.forecast();
+        let bytes = folder_bytes(&self.folder);
 
         let periods = self.periods.lock();
         RecordedPeriod {
@@ -192,7 +213,7 @@ impl Recorder {
                 .map(|file| file.since)
                 .chain(pending)
                 .min(),
-            bytes: folder_bytes(&self.folder),
+            bytes,
             dropped: periods.dropped,
             gaps,
         }

@@ -211,6 +211,7 @@ impl ReplayRecorder {
         self.clock.set(self.end);
         self.mirror.journal().list_all();
         self.summary.save_waits(&self.newest, Duration::ZERO);
+        self.monitor.save();
         self.commit()
     }
 }

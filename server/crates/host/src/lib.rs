@@ -13,6 +13,7 @@ pub mod retention;
 pub mod schema;
 pub mod secret;
 pub mod signals;
+pub mod slow_disk;
 pub mod socket_owner;
 pub mod storage;
 pub mod tasks;

@@ -47,6 +47,8 @@ pub struct ClusterInfo {
     pub has_unencrypted_password: bool,
     /// Whether the settings of this cluster disable actions.
     pub read_only: bool,
+    /// Set while this console stands by: the address of the console in its group that sends this cluster's alerts.
+    pub alert_sender: Option<String>,
     /// Set if the console shows a data directory instead of a running cluster.
     pub files: Option<FilesInfo>,
     /// Set until all of a data directory is read.

@@ -137,7 +137,7 @@ pub enum ContenderEnd {
     SessionClosed,
     /// Its session ended. The servers did not show whether it was closed or expired.
     SessionEnded,
-    /// A user of this console removed it.
+    /// A user of this console, or of another one, removed it.
     ConsoleAction,
     /// Its session expired. A holder may have gone on working without the lock.
     Expired,

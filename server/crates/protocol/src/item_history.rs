@@ -72,7 +72,7 @@ pub struct ItemClaim {
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ItemAction {
     pub kind: ActionKind,
-    /// `None` while authentication is off.
+    /// `None` while authentication is off, and for the action of another console.
     pub user: Option<String>,
 }
 

@@ -78,7 +78,7 @@ pub struct Blocker {
 pub enum HoldEnd {
     /// It outlasted the problem, or ended while the console had no live data.
     NotSeen,
-    /// Its znode was deleted, but not with this console.
+    /// Its znode was deleted, but not by an action that this console has seen.
     Left,
     /// Its session expired, so it may have gone on working without the lock.
     Expired,
@@ -87,6 +87,8 @@ pub enum HoldEnd {
         /// `null` for a user of the console's machine, while authentication is off.
         user: Option<String>,
     },
+    /// A user of another console deleted its znode.
+    ReleasedElsewhere,
 }
 
 /// The item of a queue that causes a problem.
@@ -657,10 +659,7 @@ impl Blocker {
 
     /// It is a bound unless the console saw both the start and the end.
     pub fn time_held(&self) -> Elapsed {
-        let is_end_seen = matches!(
-            self.end,
-            Some(HoldEnd::Left | HoldEnd::Expired | HoldEnd::Released { .. })
-        );
+        let is_end_seen = !matches!(self.end, None | Some(HoldEnd::NotSeen));
         let bound = match self.start {
             HoldStart::Acquired if is_end_seen => Bound::Exact,
             HoldStart::Queued if is_end_seen => Bound::AtMost,

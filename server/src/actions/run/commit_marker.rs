@@ -32,30 +32,11 @@ pub(super) fn execution_id(cluster: &str, digest: &str, key: &str) -> String {
 
 /// Creates the parent of the markers. Returns `false` if an ACL or a quota prevents that.
 pub(super) async fn create_parent(session: &SessionHandle) -> Result<bool, Error> {
-    create_directory(session, marker_directory()).await
-}
-
-/// Like [`create_parent`], for any child of `/zooscope`.
-pub(super) async fn create_directory(
-    session: &SessionHandle,
-    directory: ZnodePath,
-) -> Result<bool, Error> {
-    if session.exists(&directory).await? {
-        return Ok(true);
+    match session.create_directory(&marker_directory()).await {
+        Ok(()) => Ok(true),
+        Err(Error::NoAuth | Error::QuotaExceeded) => Ok(false),
+        Err(error) => Err(error),
     }
-
-    for path in [
-        directory.parent().unwrap_or_else(ZnodePath::root),
-        directory,
-    ] {
-        match session.create(&path, b"").await {
-            Ok(()) | Err(Error::NodeExists) => {}
-            Err(Error::NoAuth | Error::QuotaExceeded) => return Ok(false),
-            Err(error) => return Err(error),
-        }
-    }
-
-    Ok(true)
 }
 
 /// The write that adds the marker to a transaction.
@@ -102,7 +83,7 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
     }
 }
 
-fn path(id: &str) -> ZnodePath {
+pub(super) fn path(id: &str) -> ZnodePath {
     // IDs are hexadecimal, so the path is always valid.
     marker_directory()
         .child(id)

@@ -21,6 +21,7 @@ use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId,
 
 use super::acl::{AclChange, replace_acls, resolve_acls};
 use super::commit_marker::{self, MARKER_LIFETIME_MS};
+use super::removal_marker::RemovalMarkers;
 use super::snapshots::snapshots;
 use super::transaction::{Commit, CommitResult, Failure, Transaction, VerifiedZnodes, read_znodes};
 use crate::access::Permit;
@@ -334,7 +335,14 @@ impl Execution {
         reach("read_again").await;
 
         let marker_index = has_marker.then(|| transaction.writes.len() - 1);
-        let mut result = session.commit(&transaction.writes).await;
+        let mut result = if has_marker {
+            let action = single_action(&plan.work.action).kind();
+            RemovalMarkers::of(plan, action, &entry.audit_id, &caller.mirror.current())
+                .commit(session, &transaction, plan, payloads)
+                .await?
+        } else {
+            session.commit(&transaction.writes).await
+        };
 
         // Deletions in the same transaction make no room below a hard quota.
         if let Err(CommitError::Refused {

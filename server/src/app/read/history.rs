@@ -26,7 +26,7 @@ const DEFAULT_RANGE_MS: i64 = 60 * 60 * 1_000;
 
 impl Read for RecordedPeriodRequest {
     async fn answer(self, source: Source) -> Result<RecordedPeriod, Refusal> {
-        Ok(source.unredacted.recorder().period())
+        in_background(move || Ok(source.unredacted.recorder().period())).await
     }
 }
 

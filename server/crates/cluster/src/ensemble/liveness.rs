@@ -1,24 +1,44 @@
 //! Detects that the console no longer watches a cluster, from the status of its mirror.
 
-use std::time::Duration;
+use std::collections::VecDeque;
+use std::time::{Duration, Instant};
 
 use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::mirror_error::MirrorError;
-use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Severity};
+use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Severity, Timestamp};
 
-use super::round::{Round, Streak};
+use super::round::Round;
 
+/// So much time without live data within the [`WINDOW`] is a problem, whether in one piece or in many.
 const MAX_STALL: Duration = Duration::from_secs(2 * 60);
+const WINDOW: Duration = Duration::from_secs(5 * 60);
+/// Repeated lapses are over when they add up to less than this in the last [`RECOVERY_WINDOW`].
+const RECOVERED_STALL: Duration = Duration::from_secs(10);
+const RECOVERY_WINDOW: Duration = Duration::from_secs(60);
+/// If two rounds are further apart, the console itself was paused.
+const MAX_ROUND: Duration = Duration::from_secs(10);
 
 #[derive(Debug, Default)]
 pub(crate) struct Liveness {
-    /// `None` while the mirror is live.
+    /// `None` while the mirror has been live for the whole window.
     fact: Option<NoLiveData>,
     /// Only live data ends the finding, because a new scan may fail like the last one.
     is_reported: bool,
-    /// The rounds with neither an outage nor progress of a scan.
-    stalled: Streak,
+    /// The recent rounds without live data that no outage explains, the oldest first.
+    stalls: VecDeque<Stall>,
+    /// For how long the present scan has made no progress.
+    scan_stall: Duration,
     scanned_batches: u64,
+    last_round: Option<Instant>,
+    last_live: Option<Instant>,
+}
+
+#[derive(Debug)]
+struct Stall {
+    until: Instant,
+    length: Duration,
+    /// When the mirror's status last changed before it.
+    since: Timestamp,
 }
 
 impl Liveness {
@@ -29,6 +49,7 @@ impl Liveness {
             _ => None,
         });
 
+        // The new run has seen no lapse yet, so its first live data ends the finding.
         Self {
             is_reported: fact.is_some(),
             fact,
@@ -39,22 +60,28 @@ impl Liveness {
     /// It is a fault of the console, so it does not change the health of the ensemble.
     pub(super) fn observe(&mut self, round: &Round, is_outage: bool) -> Option<Finding> {
         let mirror = &round.mirror;
-        let is_scanning = round.scanned_batches != self.scanned_batches;
+        let now = round.now.instant;
         let is_live = mirror.status == ClusterStatus::Live;
-        self.scanned_batches = round.scanned_batches;
-        self.stalled
-            .advance(!is_live && !is_scanning && !is_outage, round.now);
+        self.count(round, is_outage);
 
-        if is_live {
-            self.fact = None;
+        let is_intermittent = self.fact.as_ref().is_some_and(|it| it.is_intermittent);
+        let has_recovered =
+            !is_intermittent || self.stalled_within(RECOVERY_WINDOW, now) < RECOVERED_STALL;
+        if is_live && self.is_reported && has_recovered {
             self.is_reported = false;
+            self.stalls.clear();
+        }
+        if is_live && !self.is_reported {
+            self.fact = None;
             return None;
         }
 
         // The scan that ends an incident is not its cause.
+        let stalled = self.stalled_within(WINDOW, now) + self.scan_stall;
         let fact = self.fact.get_or_insert(NoLiveData {
             since: mirror.since,
             cause: None,
+            is_intermittent: false,
         });
         if let Some(error) = &mirror.error
             && let Some(cause) = error.fact()
@@ -63,8 +90,22 @@ impl Liveness {
             fact.cause = Some(Box::new(cause.clone()));
         }
 
-        self.is_reported |= mirror.status == ClusterStatus::TooLarge
-            || self.stalled.duration(round.now) >= MAX_STALL;
+        if !self.is_reported && stalled >= MAX_STALL {
+            self.is_reported = true;
+
+            let last_live = self.last_live;
+            let earlier = self
+                .stalls
+                .iter()
+                .take_while(|it| Some(it.until) < last_live);
+            let earlier: Duration = earlier.map(|stall| stall.length).sum();
+            if let Some(first) = self.stalls.front().filter(|_| earlier >= RECOVERED_STALL) {
+                fact.since = first.since;
+                fact.is_intermittent = true;
+            }
+        }
+
+        self.is_reported |= mirror.status == ClusterStatus::TooLarge;
         self.is_reported.then(|| {
             Finding::new(
                 fact.clone(),
@@ -74,14 +115,45 @@ impl Liveness {
             )
         })
     }
+
+    fn count(&mut self, round: &Round, is_outage: bool) {
+        let (mirror, now) = (&round.mirror, round.now.instant);
+        let length = now.duration_since(self.last_round.replace(now).unwrap_or(now));
+        let length = length.min(MAX_ROUND);
+
+        let batches = std::mem::replace(&mut self.scanned_batches, round.scanned_batches);
+        let error = mirror.error.as_ref().and_then(|error| error.fact());
+        let is_scanning =
+            mirror.status == ClusterStatus::Scanning || error == Some(&MirrorError::Rescanning);
+        let scan_stall = std::mem::take(&mut self.scan_stall);
+
+        self.stalls
+            .retain(|stall| !is_outage && now.duration_since(stall.until) < WINDOW);
+        if mirror.status == ClusterStatus::Live {
+            self.last_live = Some(now);
+        } else if is_outage || batches != round.scanned_batches {
+            // Another problem reports the outage, and a scan may take as long as it needs.
+        } else if is_scanning {
+            self.scan_stall = scan_stall + length;
+        } else {
+            self.stalls.push_back(Stall {
+                until: now,
+                length: scan_stall + length,
+                since: mirror.since,
+            });
+        }
+    }
+
+    fn stalled_within(&self, window: Duration, now: Instant) -> Duration {
+        let stalls = self.stalls.iter();
+        let recent = stalls.filter(|stall| now.duration_since(stall.until) < window);
+        recent.map(|stall| stall.length).sum()
+    }
 }
 
 #[cfg(test)]
 mod tests {
-    use std::time::Instant;
-
     use zooscope_host::clock::ClockReading;
-    use zooscope_protocol::Timestamp;
     use zooscope_protocol::fact::Statement;
 
     use super::*;
@@ -127,7 +199,43 @@ mod tests {
         };
 
         assert_eq!(reported_after(0, 0), Some(120));
-        assert_eq!(reported_after(0, 300), Some(420));
+        assert_eq!(reported_after(0, 300), Some(419));
         assert_eq!(reported_after(1, 0), None);
+    }
+
+    /// The seconds in which there is a finding, in an hour.
+    fn reported_seconds(status_at: impl Fn(u64) -> (ClusterStatus, u64)) -> Vec<u64> {
+        let mut liveness = Liveness::default();
+        let mut round = round_with(ClusterStatus::Live);
+
+        let is_reported = |second: &u64| {
+            round.now.instant += Duration::from_secs(1);
+            (round.mirror.status, round.scanned_batches) = status_at(*second);
+            liveness.observe(&round, false).is_some()
+        };
+        (0..3_600).filter(is_reported).collect()
+    }
+
+    #[test]
+    fn frequent_lapses_are_one_problem_and_rare_ones_are_none() {
+        let with_lapses = |period: u64| {
+            reported_seconds(|second| match second < 1_800 && second % period < 3 {
+                true => (ClusterStatus::Stale, 0),
+                false => (ClusterStatus::Live, 0),
+            })
+        };
+
+        let seconds = with_lapses(5);
+        let (first, last) = (seconds[0], seconds[seconds.len() - 1]);
+        assert!((195..205).contains(&first) && (1_800..1_860).contains(&last));
+        assert_eq!(seconds, Vec::from_iter(first..=last));
+
+        assert!(with_lapses(20).is_empty());
+    }
+
+    #[test]
+    fn slow_scan_is_no_problem_until_it_stands_still() {
+        let seconds = reported_seconds(|second| (ClusterStatus::Scanning, second.min(1_800) / 30));
+        assert_eq!(seconds[0], 1_920);
     }
 }

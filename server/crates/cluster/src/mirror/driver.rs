@@ -276,6 +276,10 @@ impl Driver {
             self.passed_events += 1;
         }
 
+        self.mirror
+            .removals()
+            .note_events(&changes, &self.mirror.current().tree);
+
         let journal = self.mirror.journal();
         for change in changes
             .iter()

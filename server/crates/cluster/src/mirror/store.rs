@@ -25,6 +25,7 @@ use zooscope_protocol::{
     Stat, Timestamp, ZnodePath, Zxid,
 };
 
+use super::removals::{RemovalSender, Removals};
 use super::tombstones::{Tombstone, Tombstones};
 use super::{EarlierValues, Journal, Reader};
 use crate::files::FilesReader;
@@ -55,6 +56,7 @@ struct MirrorState {
     journal: Journal,
     values: EarlierValues,
     tombstones: Tombstones,
+    removals: Removals,
     reader: Mutex<Option<Arc<Reader>>>,
     session_state: Mutex<SessionState>,
     /// Replaces the reader if the cluster shows a data directory.
@@ -161,6 +163,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
         ),
         values: EarlierValues::new(options.values_bytes),
         tombstones: Tombstones::default(),
+        removals: Removals::default(),
         reader: Mutex::default(),
         session_state: Mutex::default(),
         files: OnceLock::new(),
@@ -511,6 +514,27 @@ impl Mirror {
         self.state.recorder.set(recorder).ok();
     }
 
+    /// Sends the znodes that the actions of any console delete. A slow receiver misses some.
+    pub(crate) fn send_removals_to(&self, sender: RemovalSender) {
+        self.state.removals.send_to(sender);
+    }
+
+    pub(super) fn removals(&self) -> &Removals {
+        &self.state.removals
+    }
+
+    /// Shows the address of the console that sends the alerts while this one stands by.
+    pub fn set_alert_sender(&self, sender: Option<String>) {
+        self.publish(|newest| {
+            let info = ClusterInfo {
+                alert_sender: sender,
+                ..newest.info.clone()
+            };
+            (info != newest.info)
+                .then(|| newest.next(newest.tree.clone(), info, self.clock().now()))
+        });
+    }
+
     pub(super) fn record_heartbeat(&self) {
         *self.state.heartbeat.lock() = Some(self.clock().read());
     }
@@ -644,11 +668,10 @@ impl Writer {
         self.mirror.journal().forget_values(None);
         *self.mirror.state.scan_duration.lock() = None;
 
-        let info = self.info.clone();
         let now = self.mirror.clock().now();
         let published = self
             .mirror
-            .publish(|newest| Some(newest.without_tree(info, now)));
+            .publish(|newest| Some(newest.without_tree(self.info_after(newest), now)));
         self.tree = published.tree.clone();
     }
 
@@ -682,6 +705,7 @@ impl Writer {
 
         // The events of the last session would otherwise wait for the next one.
         self.mirror.journal().list_all();
+        self.mirror.removals().interrupt();
     }
 
     pub(super) fn set_session_state(&self, state: SessionState) {
@@ -695,7 +719,6 @@ impl Writer {
         }
 
         let tree = self.tree.clone();
-        let info = self.info.clone();
         let before = self.mirror.current();
 
         if before.info.status == ClusterStatus::Live {
@@ -715,11 +738,25 @@ impl Writer {
             journal.forget_values(Some(&private));
         }
 
-        let published = self
-            .mirror
-            .publish(|newest| Some(newest.next(tree, info, self.mirror.clock().now())));
+        let published = self.mirror.publish(|newest| {
+            Some(newest.next(tree, self.info_after(newest), self.mirror.clock().now()))
+        });
         self.info.znodes = published.info.znodes;
         journal.explain(&before, &published, &differences, |_| None);
+
+        let trees = (&before.tree, &published.tree);
+        let has_events = self.info.fallback.is_none() && self.info.status == ClusterStatus::Live;
+        self.mirror
+            .removals()
+            .note_changes(trees, &differences, has_events);
+    }
+
+    /// The writer's status, with the part that others set.
+    fn info_after(&self, newest: &Revision) -> ClusterInfo {
+        ClusterInfo {
+            alert_sender: newest.info.alert_sender.clone(),
+            ..self.info.clone()
+        }
     }
 
     fn record_deletions(&self, before: &Revision, differences: &[Difference]) {

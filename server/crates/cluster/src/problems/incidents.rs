@@ -19,6 +19,8 @@ use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, MAX_SAMPLE_GAP_MS, 
 use crate::recorder::EndedHold;
 use crate::recorder::summary_database::KEEP_MS;
 
+/// The time between two samples.
+pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
 /// The same for the ensemble, whose findings already rest on several samples.
@@ -27,6 +29,8 @@ const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
 /// How long the two reports of the servers take that some findings need.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
+/// After a longer time without live data, what was seen before says nothing about a cause that is no incident yet.
+const MAX_LAPSE: Duration = Duration::from_secs(60);
 /// How long an incident waits at most for the next overdue hold, claim or pause. Its alert then ends within two minutes of the last one.
 const MAX_STALL_GAP: Duration = Duration::from_secs(110);
 /// For so long after the end of an incident, the servers may still report that a holder's session has expired.
@@ -48,6 +52,8 @@ pub(super) struct Incidents {
     learning: BTreeSet<u64>,
     /// Overdue holds, claims or pauses that are closer than this are one incident.
     stall_gap: Duration,
+    /// The last update with live data.
+    live_at: Option<Instant>,
     /// Incidents that were changed or removed since the last save.
     pub(super) unsaved: BTreeSet<u64>,
     /// Grows whenever an incident may have changed.
@@ -62,6 +68,7 @@ struct PendingCause {
     /// For how long it had been there before that. Only successive stalls add up.
     earlier: Duration,
     is_stall: bool,
+    is_about_ensemble: bool,
     /// It stays a little after its end, because the mirror shows a release before its outcome is known.
     gone_since: Option<Instant>,
     /// The last time that it had a blocker, which a user may release.
@@ -148,9 +155,21 @@ impl Incidents {
         incidents
     }
 
-    /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it.
-    pub(super) fn resume(&mut self, now: ClockReading) {
-        self.pending.clear();
+    /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it. A short
+    /// lapse only holds the timers. After a longer one they start again, as do those that need reports which a new session has lost.
+    pub(super) fn resume(&mut self, has_same_session: bool, now: ClockReading) {
+        let lapse = self
+            .live_at
+            .map(|at| now.instant.saturating_duration_since(at + INTERVAL))
+            .filter(|lapse| *lapse <= MAX_LAPSE);
+
+        self.pending.retain(|_, pending| {
+            if let Some(lapse) = lapse.filter(|_| !pending.is_about_ensemble) {
+                pending.appeared += lapse;
+                pending.gone_since = pending.gone_since.map(|gone| gone + lapse);
+            }
+            pending.is_about_ensemble || lapse.is_some()
+        });
 
         for (
             id,
@@ -176,6 +195,12 @@ impl Incidents {
                 finding.profile().evidence,
                 Evidence::Sessions | Evidence::Watches
             );
+            let lapse = lapse.filter(|_| has_same_session || !needs_reports);
+            if let Some((gone, lapse)) = gone_since.as_mut().zip(lapse) {
+                gone.instant += lapse;
+                continue;
+            }
+
             let delay = if needs_reports {
                 WATCH_REPORTS_DURATION
             } else {
@@ -231,6 +256,9 @@ impl Incidents {
         now: ClockReading,
     ) {
         self.version += 1;
+        if is_live {
+            self.live_at = Some(now.instant);
+        }
 
         let by_key = self.open_records().map(|record| (record.key(), record.id));
         let mut by_key: HashMap<ProblemKey, u64> = by_key.collect();
@@ -257,6 +285,10 @@ impl Incidents {
         }
 
         earlier.retain(|_, pending| {
+            if !is_live && !pending.is_about_ensemble {
+                return true;
+            }
+
             let gone_since = *pending.gone_since.get_or_insert(now.instant);
             let gone = now.instant.duration_since(gone_since);
             gone < MIN_DURATION || pending.is_stall && gone < self.stall_gap
@@ -329,6 +361,7 @@ impl Incidents {
             appeared: now.instant,
             earlier: Duration::ZERO,
             is_stall: is_stall(&cause.finding),
+            is_about_ensemble: cause.finding.is_about_ensemble(),
             gone_since: None,
             with_blocker: (!cause.blockers.is_empty()).then(|| cause.clone()),
         };
@@ -641,12 +674,12 @@ impl Incidents {
         }
     }
 
-    /// Notes who has deleted the znode of a blocker. Its problem becomes an incident however young it is, so that it has a report.
+    /// Notes that an action has deleted the znode of a blocker. Its problem becomes an incident however young it is, so that it has a report.
     pub(super) fn record_release(
         &mut self,
         znode: &ZnodePath,
         czxid: Zxid,
-        user: Option<&str>,
+        end: &HoldEnd,
         now: Timestamp,
     ) {
         let is_released =
@@ -680,9 +713,10 @@ impl Incidents {
             if blocker.end.is_none() {
                 blocker.until = now;
             }
-            blocker.end = Some(HoldEnd::Released {
-                user: user.map(str::to_owned),
-            });
+            // The mirror also sees the markers of this console, which do not name its user.
+            if !matches!(blocker.end, Some(HoldEnd::Released { .. })) {
+                blocker.end = Some(end.clone());
+            }
             self.unsaved.insert(*id);
             self.version += 1;
         }
@@ -910,7 +944,7 @@ mod tests {
 
         fn restart(&mut self, records: Vec<IncidentRecord>) {
             self.incidents = Incidents::load(records, &Thresholds::default(), self.now());
-            self.incidents.resume(self.now());
+            self.incidents.resume(false, self.now());
         }
 
         fn newest(&self) -> IncidentRecord {
@@ -1028,8 +1062,14 @@ mod tests {
 
     fn release_first_holder(run: &mut Simulation) {
         let znode = ZnodePath::parse("/l/holder-1").unwrap();
-        run.incidents
-            .record_release(&znode, Zxid(1), Some("ann"), run.now().time);
+        run.incidents.record_release(
+            &znode,
+            Zxid(1),
+            &HoldEnd::Released {
+                user: Some("ann".to_owned()),
+            },
+            run.now().time,
+        );
     }
 
     fn blocker_sentences(run: &Simulation) -> Vec<String> {
@@ -1111,7 +1151,7 @@ mod tests {
             run.run(seconds_seen_gone, &[]);
 
             run.second += 600;
-            run.incidents.resume(run.now());
+            run.incidents.resume(false, run.now());
             run.run(11, &[]);
 
             assert_eq!(run.newest().ended_after(), ended_after.map(Timestamp));
@@ -1231,7 +1271,7 @@ mod tests {
         let mut run = Simulation::new();
         let outage = |run: &mut Simulation| {
             run.second += 100;
-            run.incidents.resume(run.now());
+            run.incidents.resume(false, run.now());
         };
 
         run.run(2, &[lock(Severity::Warn)]);

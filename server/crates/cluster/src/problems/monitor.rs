@@ -2,10 +2,11 @@
 
 use std::collections::HashSet;
 use std::fmt::Debug;
-use std::sync::Arc;
+use std::sync::{Arc, OnceLock};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
+use tokio::sync::Notify;
 use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{self, ClockReading};
 use zooscope_host::failpoint;
@@ -14,9 +15,8 @@ use zooscope_model::{Revision, ensemble_causes, views};
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
-use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::{Blocker, Cause};
+use zooscope_protocol::problem::{Blocker, Cause, HoldEnd};
 use zooscope_protocol::redact::Masks;
 use zooscope_protocol::{
     ClusterStatus, Finding, FindingCode, FindingFact, FindingScope, LockKind, SessionId, Severity,
@@ -25,7 +25,7 @@ use zooscope_protocol::{
 
 use super::alerts::{Alert, Alerts};
 use super::incident_record::{IncidentRecord, MAX_SAMPLE_GAP_MS};
-use super::incidents::Incidents;
+use super::incidents::{INTERVAL, Incidents};
 use super::storage::StorageCheck;
 use super::store::{self, Changes};
 use crate::demand::Demand;
@@ -35,7 +35,6 @@ use crate::options::Options;
 use crate::recorder::summary::is_due;
 use crate::recorder::{Recorder, Summary};
 
-const INTERVAL: Duration = Duration::from_secs(1);
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
@@ -69,9 +68,14 @@ pub struct Monitor {
     incidents: Mutex<Incidents>,
     /// Locked after `incidents`.
     alerts: Mutex<Alerts>,
-    /// Locked first. It keeps the saves and the calls of the listener in order.
-    publishing: Mutex<()>,
-    storage_findings: Mutex<Vec<Finding>>,
+    /// Locked first. It keeps the calls of the listener in order.
+    notifying: Mutex<()>,
+    /// The same for the saves. Detection never takes it, because the disk may hang.
+    saving: Mutex<()>,
+    unsaved: Notify,
+    storage: OnceLock<StorageCheck>,
+    /// When its task began, or last completed a sample.
+    sampled_at: Mutex<Option<Instant>>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
 }
@@ -80,6 +84,8 @@ pub struct Monitor {
 struct Sampling {
     /// Since when the mirror was live at the last sample. It changes with each outage, however short.
     live_since: Option<Timestamp>,
+    /// The mirror's session then. The reports of the servers end with it.
+    session: Option<SessionId>,
     expired_at: Option<Instant>,
     demanded_at: Option<Instant>,
     downgrades_demanded_at: Option<Instant>,
@@ -109,20 +115,37 @@ impl Monitor {
             summary,
             alerts: Mutex::new(Alerts::load(alerts, &incidents)),
             incidents: Mutex::new(incidents),
-            publishing: Mutex::default(),
-            storage_findings: Mutex::default(),
+            notifying: Mutex::default(),
+            saving: Mutex::default(),
+            unsaved: Notify::new(),
+            storage: OnceLock::new(),
+            sampled_at: Mutex::default(),
             sampling: Mutex::default(),
             requested_addresses: Mutex::default(),
         }
     }
 
     pub(crate) async fn run(self: Arc<Self>, stop: CancellationToken) {
-        let mut ticks = clock::ticks(INTERVAL);
-        while stop.run_until_cancelled(ticks.tick()).await.is_some() {
-            let monitor = self.clone();
-            // The findings of a large cluster take a while.
-            run_blocking(move || monitor.observe()).await;
-        }
+        let detect = async {
+            let mut ticks = clock::ticks(INTERVAL);
+            loop {
+                *self.sampled_at.lock() = Some(Instant::now());
+                if stop.run_until_cancelled(ticks.tick()).await.is_none() {
+                    break;
+                }
+
+                let monitor = self.clone();
+                // The findings of a large cluster take a while.
+                run_blocking(move || monitor.observe()).await;
+            }
+        };
+        let save = async {
+            while let Some(()) = stop.run_until_cancelled(self.unsaved.notified()).await {
+                let monitor = self.clone();
+                run_blocking(move || monitor.save()).await;
+            }
+        };
+        tokio::join!(detect, save);
 
         // A user may have muted an incident since the last sample.
         run_blocking(move || self.save()).await;
@@ -130,25 +153,19 @@ impl Monitor {
 
     /// Runs until it is dropped.
     pub(crate) async fn check_storage(self: Arc<Self>, check: StorageCheck) {
-        let check = Arc::new(Mutex::new(check));
         let mut ticks = clock::ticks(INTERVAL);
+        self.storage.set(check).ok();
 
         loop {
             ticks.tick().await;
             let monitor = self.clone();
-            let check = check.clone();
-            run_blocking(move || monitor.observe_storage(&mut check.lock())).await;
+            run_blocking(move || {
+                if let Some(storage) = monitor.storage.get() {
+                    storage.read(&monitor.recorder);
+                }
+            })
+            .await;
         }
-    }
-
-    fn observe_storage(&self, check: &mut StorageCheck) {
-        let recording_error = match self.recorder.open_gap_cause() {
-            Some(GapCause::WriteFailed { error }) => Some(error),
-            _ => self.summary.database.error(),
-        };
-
-        let findings = check.findings(recording_error);
-        *self.storage_findings.lock() = findings;
     }
 
     /// Opens the incident of a halted mirror at once, because this monitor's own task may be the one that has failed. Blocks.
@@ -161,6 +178,7 @@ impl Monitor {
 
         drop(incidents);
         self.update_incidents(None, now);
+        self.save();
     }
 
     /// After the restart, the ensemble's watcher continues it until the mirror is live.
@@ -170,6 +188,7 @@ impl Monitor {
         let fact = NoLiveData {
             since: revision.info.since,
             cause: revision.info.error.as_ref()?.fact().cloned().map(Box::new),
+            is_intermittent: false,
         };
         Some(Finding::new(
             fact,
@@ -208,8 +227,10 @@ impl Monitor {
         }
 
         if sampling.live_since.replace(revision.info.since) != Some(revision.info.since) {
-            sampling.demanded_at = None;
-            self.incidents.lock().resume(now);
+            let session = revision.info.session;
+            let has_same_session = std::mem::replace(&mut sampling.session, session) == session;
+            sampling.demanded_at.take_if(|_| !has_same_session);
+            self.incidents.lock().resume(has_same_session, now);
         }
 
         if is_due(&mut sampling.expired_at, EXPIRY_INTERVAL, now.instant) {
@@ -294,12 +315,12 @@ impl Monitor {
         drop(incidents);
 
         self.notify(now.time);
-        self.save();
     }
 
     /// For a stopped cluster that does not start again. Receivers would keep its alerts open for ever. Blocks.
     pub fn close_incidents(&self) {
         self.stop_watching(|_| true);
+        self.save();
     }
 
     fn stop_watching(&self, is_affected: impl Fn(&Finding) -> bool) {
@@ -313,19 +334,21 @@ impl Monitor {
         drop((incidents, alerts));
 
         self.notify(now);
-        self.save();
     }
 
     fn notify(&self, now: Timestamp) {
-        let _publishing = self.publishing.lock();
+        self.unsaved.notify_one();
+
+        let _notifying = self.notifying.lock();
         if let Some(listener) = &self.listener {
             listener.update(&self.cluster, self.alerts(), now);
         }
         self.alerts.lock().remove_old(now);
     }
 
+    /// Blocks.
     pub(crate) fn save(&self) {
-        let _publishing = self.publishing.lock();
+        let _saving = self.saving.lock();
         let database = &self.summary.database;
         if database.take_replaced() {
             self.incidents.lock().save_all_again();
@@ -365,7 +388,9 @@ impl Monitor {
             findings.push(halt);
         }
 
-        findings.extend_from_slice(&self.storage_findings.lock());
+        if let Some(storage) = self.storage.get() {
+            findings.extend(storage.findings(&self.recorder, &self.summary));
+        }
         if let Some(listener) = &self.listener {
             findings.extend(listener.findings(self.mirror.clock().now()));
         }
@@ -416,10 +441,19 @@ impl Monitor {
 
     /// Notes that a user has deleted a znode, in case it is that of a blocker. `user` is `None` without authentication.
     pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
+        let user = user.map(str::to_owned);
+        self.record_end(znode, czxid, &HoldEnd::Released { user });
+    }
+
+    pub(crate) fn record_end(&self, znode: &ZnodePath, czxid: Zxid, end: &HoldEnd) {
         let now = self.mirror.clock().now();
-        self.incidents
-            .lock()
-            .record_release(znode, czxid, user, now);
+        self.incidents.lock().record_release(znode, czxid, end, now);
+    }
+
+    /// For how long detection has made no progress. It goes on also without live data. Zero for a data directory.
+    pub fn stalled_for(&self) -> Duration {
+        let sampled_at = *self.sampled_at.lock();
+        sampled_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
     /// Grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.

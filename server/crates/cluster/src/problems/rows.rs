@@ -464,7 +464,12 @@ fn blocker(
 
 /// The released holder of a deadlock, or else the longest hold.
 fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
-    let is_released = |blocker: &&Blocker| matches!(blocker.end, Some(HoldEnd::Released { .. }));
+    let is_released = |blocker: &&Blocker| {
+        matches!(
+            blocker.end,
+            Some(HoldEnd::Released { .. } | HoldEnd::ReleasedElsewhere)
+        )
+    };
     if role == FindingRole::Deadlock
         && let Some(released) = blockers.iter().find(is_released)
     {

@@ -4,12 +4,16 @@ use std::fmt::Debug;
 use std::path::PathBuf;
 use std::sync::Arc;
 
+use parking_lot::Mutex;
 use zooscope_host::resources::free_bytes;
+use zooscope_host::slow_disk::WriteTimer;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::console::{AuditLogUnwritable, LowDiskSpace, RecordingFailed};
+use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 
 use crate::options::Options;
+use crate::recorder::{Recorder, Summary};
 
 /// The recorder begins to delete old files at 576 MiB. The texts of [`LowDiskSpace`] name both limits.
 const LOW_MIB: u64 = 768;
@@ -26,7 +30,10 @@ pub(crate) struct StorageCheck {
     audit: Arc<dyn AuditStatus>,
     data_dir: PathBuf,
     has_recording: bool,
-    low_space: Option<LowDiskSpace>,
+    /// The check itself may hang with the disk.
+    readings: WriteTimer,
+    low_space: Mutex<Option<LowDiskSpace>>,
+    recorder_error: Mutex<Option<Verbatim>>,
 }
 
 impl StorageCheck {
@@ -35,14 +42,30 @@ impl StorageCheck {
             audit,
             data_dir: options.data_dir.clone(),
             has_recording: options.history.keep_days > 0,
-            low_space: None,
+            readings: WriteTimer::default(),
+            low_space: Mutex::default(),
+            recorder_error: Mutex::default(),
         }
     }
 
-    /// Blocks.
-    pub(super) fn findings(&mut self, recording_error: Option<Verbatim>) -> Vec<Finding> {
+    /// Renews what only the disk can tell. Blocks.
+    pub(super) fn read(&self, recorder: &Recorder) {
+        let _running = self.readings.start();
         self.observe_space(free_bytes(&self.data_dir) >> 20);
-        let recording = recording_error
+
+        let error = match recorder.open_gap_cause() {
+            Some(GapCause::WriteFailed { error }) => Some(error),
+            _ => None,
+        };
+        *self.recorder_error.lock() = error;
+    }
+
+    /// It never waits for the disk.
+    pub(super) fn findings(&self, recorder: &Recorder, summary: &Summary) -> Vec<Finding> {
+        let hang = recorder.writes.error().or(self.readings.error());
+        let recording = (self.recorder_error.lock().clone())
+            .or(summary.database.error())
+            .or(hang.map(Verbatim::new))
             .filter(|_| self.has_recording)
             .map(|error| RecordingFailed { error });
 
@@ -53,7 +76,7 @@ impl StorageCheck {
             ),
             (recording.map(FindingFact::from), Severity::Warn),
             (
-                self.low_space.clone().map(FindingFact::from),
+                self.low_space.lock().clone().map(FindingFact::from),
                 Severity::Warn,
             ),
         ];
@@ -69,17 +92,18 @@ impl StorageCheck {
     }
 
     /// The warning ends a little above its limit, so that it does not come and go with each temporary file.
-    fn observe_space(&mut self, free_mib: u64) {
+    fn observe_space(&self, free_mib: u64) {
+        let mut low_space = self.low_space.lock();
         let has_recording = self.has_recording;
         let mut limit_mib = match has_recording {
             true => LOW_MIB,
             false => LOW_MIB_WITHOUT_RECORDING,
         };
-        if self.low_space.is_some() && free_mib >= limit_mib {
+        if low_space.is_some() && free_mib >= limit_mib {
             limit_mib += limit_mib / 8;
         }
 
-        self.low_space = (free_mib < limit_mib).then_some(LowDiskSpace {
+        *low_space = (free_mib < limit_mib).then_some(LowDiskSpace {
             limit_mib,
             has_recording,
         });
@@ -104,11 +128,11 @@ mod tests {
         let warnings = |keep_days| {
             let mut options = Options::for_tests();
             options.history.keep_days = keep_days;
-            let mut check = StorageCheck::new(&options, Arc::new(Writable));
+            let check = StorageCheck::new(&options, Arc::new(Writable));
 
             [770, 760, 770, 900, 60].map(|free_mib| {
                 check.observe_space(free_mib);
-                check.low_space.is_some()
+                check.low_space.lock().is_some()
             })
         };
 

@@ -57,8 +57,9 @@ impl Recorder {
 
     /// Thins out or deletes closed files until the recording fits. Blocks.
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
+        let bytes = folder_bytes(&self.folder);
         let periods = self.periods.lock();
-        let written = periods.freed_bytes + folder_bytes(&self.folder);
+        let written = periods.freed_bytes + bytes;
         let has_files = !periods.files.is_empty();
         drop(periods);
 

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 use std::time::{Duration, Instant};
 
-use parking_lot::Mutex;
+use parking_lot::{Mutex, MutexGuard};
 use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::tasks::run_blocking;
@@ -143,10 +143,9 @@ impl Summary {
 
     /// Does nothing if they were saved less than `interval` ago.
     pub(crate) fn save_waits(&self, revision: &Revision, interval: Duration) {
-        let mut saved_at = self.waits_saved_at.lock();
-        if !is_due(&mut saved_at, interval, Instant::now()) {
+        let Some(_saving) = self.begin_saving(&self.waits_saved_at, interval) else {
             return;
-        }
+        };
 
         let columns = self.recorder.blocked.lock().take();
         if !columns.is_empty() {
@@ -156,6 +155,20 @@ impl Summary {
                 contention::save(transaction, &columns, sessions, retention_time)
             });
         }
+    }
+
+    /// `None` unless a save is due. Readers save too, and must not queue up behind a disk that hangs.
+    fn begin_saving<'a>(
+        &self,
+        saved_at: &'a Mutex<Option<Instant>>,
+        interval: Duration,
+    ) -> Option<MutexGuard<'a, Option<Instant>>> {
+        if self.database.is_hanging() {
+            return None;
+        }
+
+        let mut saved_at = saved_at.lock();
+        is_due(&mut saved_at, interval, Instant::now()).then_some(saved_at)
     }
 
     pub(crate) fn save_lessons_now(&self) {
@@ -199,10 +212,9 @@ impl Summary {
     }
 
     fn save_servers(&self, interval: Duration) {
-        let mut saved_at = self.servers_saved_at.lock();
-        if !is_due(&mut saved_at, interval, Instant::now()) {
+        let Some(_saving) = self.begin_saving(&self.servers_saved_at, interval) else {
             return;
-        }
+        };
 
         let states = self.ensemble.take_states();
         if !states.is_empty() {

@@ -7,8 +7,10 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use rusqlite::{Connection, Transaction, TransactionBehavior};
 use zooscope_host::clock::Clock;
+use zooscope_host::failpoint;
 use zooscope_host::file::escape_name;
 use zooscope_host::schema::{DatabaseSchema, VersionError};
+use zooscope_host::slow_disk::{MAX_WRITE_TIME, WriteTimer};
 use zooscope_host::storage::create_private_folder;
 use zooscope_host::{error_chain, private};
 use zooscope_protocol::fact::Verbatim;
@@ -194,6 +196,7 @@ pub(crate) struct SummaryDatabase {
     /// Set while `connection` has no file.
     unopened: Mutex<Option<Unopened>>,
     was_replaced: AtomicBool,
+    writes: WriteTimer,
 }
 
 #[derive(Debug)]
@@ -239,6 +242,7 @@ impl SummaryDatabase {
             write_error: Mutex::default(),
             unopened: Mutex::new(unopened),
             was_replaced: AtomicBool::new(false),
+            writes: WriteTimer::default(),
         })
     }
 
@@ -251,15 +255,23 @@ impl SummaryDatabase {
         &self,
         query: impl Fn(&Connection) -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        self.run(|connection| query(connection))
+        // Readers must not use up all threads while a write hangs.
+        let connection = self.connection.try_lock_for(MAX_WRITE_TIME);
+        let busy = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_BUSY);
+        let mut connection = connection.ok_or(rusqlite::Error::SqliteFailure(busy, None))?;
+        self.run(&mut connection, |connection| query(connection))
     }
 
-    /// Why changes are not saved. `None` if they are.
+    /// Why changes are not saved. `None` if they are. It never waits for the disk.
     pub(crate) fn error(&self) -> Option<Verbatim> {
         match &*self.unopened.lock() {
             Some(Unopened::Failing(error)) => Some(error.clone()),
-            _ => self.write_error.lock().clone(),
+            _ => (self.write_error.lock().clone()).or(self.writes.error().map(Verbatim::new)),
         }
+    }
+
+    pub(super) fn is_hanging(&self) -> bool {
+        self.writes.error().is_some()
     }
 
     /// Finds out whether a file that could not be opened has become usable. Blocks.
@@ -288,16 +300,19 @@ impl SummaryDatabase {
     }
 
     /// If the work finds a bad page, it is repeated with a new file.
-    fn run<T>(&self, work: impl Fn(&mut Connection) -> rusqlite::Result<T>) -> rusqlite::Result<T> {
-        let mut connection = self.connection.lock();
-        match work(&mut connection) {
+    fn run<T>(
+        &self,
+        connection: &mut Connection,
+        work: impl Fn(&mut Connection) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        match work(connection) {
             Err(error) if is_damage(&error) => {
                 // Close the old file first, because SQLite then deletes the journal of that name.
                 *connection = open_in_memory()?;
                 self.was_replaced.store(true, Ordering::Relaxed);
                 *connection = replace_file(&self.path, &self.clock)
                     .inspect_err(|error| *self.unopened.lock() = Some(Unopened::after(error)))?;
-                work(&mut connection)
+                work(connection)
             }
             result => result,
         }
@@ -305,7 +320,10 @@ impl SummaryDatabase {
 
     /// Returns whether everything was written. Otherwise nothing was.
     pub(crate) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
-        let result = self.run(|connection| {
+        let _running = self.writes.start();
+        failpoint::reach_blocking("summary-write");
+
+        let result = self.run(&mut self.connection.lock(), |connection| {
             let transaction =
                 connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
             change(&transaction)?;

@@ -126,7 +126,9 @@ impl RecordingThread {
         /// How old a revision may be when it arrives.
         const MAX_DELAY_MS: i64 = 100;
 
+        let recorder = self.recorder.clone();
         while !stop.is_cancelled() {
+            let _running = recorder.writes.start();
             let received = revisions.try_recv();
             self.check_clock();
 
@@ -288,10 +290,14 @@ impl RecordingThread {
 
         if let (Some(gap), Some(file)) = (&gap, periods.files.last_mut()) {
             file.gaps.push(gap.clone());
+        }
+
+        // Requests need this lock, so they must not wait for the disk behind it.
+        drop(periods);
+        if let Some(gap) = &gap {
             recording.file.add_gap(gap)?;
         }
 
-        drop(periods);
         // If the tree is unchanged, the lock existed before and was only recognised now.
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
         let changes =

@@ -676,6 +676,28 @@ impl SessionHandle {
         self.create_as(zk::CreateMode::Persistent, path, data).await
     }
 
+    /// Creates an empty znode and its missing ancestors like [`Self::create`], unless it exists.
+    ///
+    /// # Errors
+    /// [`Error::NoAuth`] or [`Error::QuotaExceeded`] about an ancestor.
+    pub async fn create_directory(&self, directory: &ZnodePath) -> Result<(), Error> {
+        let mut missing = Vec::new();
+        for path in std::iter::successors(Some(directory.clone()), ZnodePath::parent) {
+            if path.is_root() || self.exists(&path).await? {
+                break;
+            }
+            missing.push(path);
+        }
+
+        for path in missing.iter().rev() {
+            match self.create(path, b"").await {
+                Ok(()) | Err(Error::NodeExists) => {}
+                Err(error) => return Err(error),
+            }
+        }
+        Ok(())
+    }
+
     /// Like [`Self::create`], for a znode that ends with this session.
     ///
     /// # Errors

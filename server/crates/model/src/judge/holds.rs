@@ -95,6 +95,8 @@ impl<'a> JudgedLock<'a> {
             return tenure.since;
         };
 
+        // A later gap does not change since when it has held the lock at the latest.
+        let live_since = live_since.min(tenure.noticed.unwrap_or(live_since));
         let usual_ms = self.state.lessons().usual_ms(self.path).unwrap_or(0);
         let line_ms = u64::from(usual_ms) * u64::from(self.lock.counts.waiter_count);
         Timestamp(

@@ -60,6 +60,8 @@ pub(crate) struct Tenure {
     /// When it acquired the lock, or when it queued if `seen` is false.
     pub(crate) since: Timestamp,
     pub(crate) seen: bool,
+    /// When the console first saw it hold the lock. `None` in a recording.
+    pub(crate) noticed: Option<Timestamp>,
 }
 
 /// The first waiter of a semaphore, while it should get a lease within milliseconds.
@@ -108,6 +110,7 @@ impl Tenure {
         Self {
             since: seen_at.unwrap_or(holder.created),
             seen: seen_at.is_some(),
+            noticed: None,
             queued: holder.created,
             holder: holder.path,
             czxid: holder.czxid,
@@ -149,6 +152,7 @@ impl<'a> LockStep<'a> {
                 return Tenure {
                     since: same.since,
                     seen: same.seen,
+                    noticed: same.noticed,
                     ..Tenure::new(holder, None)
                 };
             }
@@ -156,7 +160,10 @@ impl<'a> LockStep<'a> {
             // No event reports a private holder, so a new lock may have been held for a while.
             // A group is recognised only with its second member, and may turn out to be a lock.
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
-            Tenure::new(holder, is_seen.then_some(change.at))
+            Tenure {
+                noticed: Some(change.at),
+                ..Tenure::new(holder, is_seen.then_some(change.at))
+            }
         };
         let after: Vec<Tenure> = holders.into_iter().flatten().map(tenure).collect();
 

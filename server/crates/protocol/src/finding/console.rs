@@ -18,11 +18,14 @@ const CONSOLE_FAULT: Profile = Profile {
 };
 
 fact!(
-    /// The mirror is not live, and no outage explains that.
+    /// The mirror is not live for much of the time, and no outage explains that.
     pub struct NoLiveData {
         pub since: Timestamp,
         /// The mirror's last error.
         pub cause: Option<Box<MirrorError>>,
+        /// Whether the mirror is live now and then.
+        #[serde(default)]
+        pub is_intermittent: bool,
     }
 );
 
@@ -44,12 +47,13 @@ impl FindingType for NoLiveData {
     };
     const MEANING: &str = "\
         The tree does not fit into the console's memory, one of the console's tasks has crashed, or \
-        it has had no live data for two minutes and no scan is making progress. It detects no \
-        problems of locks and queues until it is live again. ZooKeeper itself may be healthy.";
+        it has had no live data for two of the last five minutes, apart from scans that make \
+        progress. It detects problems of locks and queues only while it is live. ZooKeeper itself \
+        may be healthy.";
     const FIX: &str = "\
         If the tree is too large, leave out subtrees as the Overview suggests, or raise the memory \
         limit. A crashed task restarts by itself. Otherwise, check the console's connect string and \
-        credentials, and the load of its server.";
+        credentials, its network, and the load of its machine and of its server.";
 
     fn sentence(&self) -> String {
         let since = self.since;
@@ -61,6 +65,12 @@ impl FindingType for NoLiveData {
         if self.is_too_large() {
             return cause;
         }
+        if self.is_intermittent {
+            return format!(
+                "The console has lost its live data again and again since {since:#}, so it finds \
+                 problems of locks and queues late or not at all. {cause}"
+            );
+        }
 
         format!(
             "The console has had no live data since {since:#}, so locks and queues are not \
@@ -71,6 +81,8 @@ impl FindingType for NoLiveData {
     fn summary(&self) -> impl Into<Summary> {
         let sentence = if self.is_too_large() {
             "Not enough memory: locks and queues are not watched."
+        } else if self.is_intermittent {
+            "Often no live data: problems are found late or not at all."
         } else {
             "No live data: locks and queues are not watched."
         };
@@ -80,6 +92,8 @@ impl FindingType for NoLiveData {
     fn past(&self) -> Past {
         let sentence = if self.is_too_large() {
             "The tree did not fit into the console's memory."
+        } else if self.is_intermittent {
+            "The console often had no live data."
         } else {
             "The console had no live data."
         };
@@ -99,6 +113,7 @@ impl FindingType for NoLiveData {
         let example = |cause: Option<MirrorError>| Self {
             since: SINCE,
             cause: cause.map(Box::new),
+            is_intermittent: false,
         };
 
         vec![
@@ -107,12 +122,16 @@ impl FindingType for NoLiveData {
             })),
             example(Some(MirrorError::Throttled)),
             example(None),
+            Self {
+                is_intermittent: true,
+                ..example(Some(MirrorError::Throttled))
+            },
         ]
     }
 }
 
 fact!(
-    /// The last write to the audit log has failed, or the log is damaged.
+    /// The last write to the audit log has failed or hangs, or the log is damaged.
     pub struct AuditLogUnwritable {
         /// `None` if the log is damaged.
         pub error: Option<Verbatim>,
@@ -170,7 +189,7 @@ impl FindingType for AuditLogUnwritable {
 }
 
 fact!(
-    /// The last write to the recording of a cluster has failed.
+    /// The last write to the recording of a cluster has failed, or hangs.
     pub struct RecordingFailed {
         pub error: Verbatim,
     }

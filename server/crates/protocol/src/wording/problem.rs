@@ -154,6 +154,9 @@ impl Blocker {
                 let user = user.as_deref().unwrap_or("The local user");
                 Some(Phrase::Fix(format!("{user} released it.")))
             }
+            HoldEnd::ReleasedElsewhere => Some(Phrase::Fix(
+                "A user of another console released it.".to_owned(),
+            )),
             HoldEnd::Expired => Some("Its session expired, but it may still be working.".into()),
             HoldEnd::NotSeen | HoldEnd::Left => None,
         }

@@ -84,6 +84,10 @@ fn hold_steps(blocker: &Blocker) -> Vec<ProblemStep> {
                 ..step(blocker.until, StepKind::HolderExpired, label)
             });
         }
+        Some(HoldEnd::ReleasedElsewhere) => {
+            let label = format!("A user of another console released {lock} from {client} by force");
+            steps.push(step(blocker.until, StepKind::Action, label));
+        }
         None | Some(HoldEnd::NotSeen | HoldEnd::Released { .. }) => {}
     }
     steps

@@ -15,7 +15,6 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::{Refusal, ZnodePath};
 
-use crate::actions::run::commit_marker::create_directory;
 use crate::actions::session::request_refusal;
 use crate::app::App;
 
@@ -101,9 +100,7 @@ impl CrossMove {
 
     async fn post(&self, session: &SessionHandle) -> Result<PostedNotice, Error> {
         let directory = directory_below(&ZnodePath::root());
-        if !create_directory(session, directory.clone()).await? {
-            return Err(Error::NoAuth);
-        }
+        session.create_directory(&directory).await?;
 
         let notice = Notice {
             console: self.console.clone(),

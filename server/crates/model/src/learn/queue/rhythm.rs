@@ -15,6 +15,8 @@ use crate::tree::thresholds::Thresholds;
 const MIN_BATCH_ITEMS: u32 = 3;
 /// A batch may last this many times as long as its items have waited.
 const MAX_BATCH_FACTOR: u64 = 3;
+/// A longer gap of the mirror does not count towards a pause.
+const MAX_LAPSE_MS: u64 = 10_000;
 
 /// One queue at a tick.
 pub(super) struct QueueTick<'a> {
@@ -40,6 +42,8 @@ pub(crate) struct QueueRhythm {
     pub(crate) last_claim: Option<Timestamp>,
     /// `None` after a gap of the mirror.
     last_tick: Option<Timestamp>,
+    /// The last tick before that gap.
+    interrupted_at: Option<Timestamp>,
     /// Short pauses before this time are not learned.
     next_lesson: Timestamp,
     run: Option<Run>,
@@ -52,7 +56,7 @@ pub(crate) struct QueueRhythm {
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Pause {
     pub(crate) since: Timestamp,
-    /// Without the gaps of the mirror, in which consumers may have had no server either.
+    /// Without the long gaps of the mirror, in which consumers may have had no server either.
     watched_ms: u64,
     due_since: Timestamp,
     head: Zxid,
@@ -102,7 +106,7 @@ impl QueueRhythm {
     }
 
     pub(super) fn interrupt(&mut self) {
-        self.last_tick = None;
+        self.interrupted_at = self.last_tick.take().or(self.interrupted_at);
         self.past_claims = None;
         self.run = None;
     }
@@ -113,7 +117,12 @@ impl QueueRhythm {
         endings: &mut Endings,
         lessons: &mut Lessons,
     ) {
-        if let Some((pause, last_tick)) = self.pause.as_mut().zip(self.last_tick) {
+        // The counters show afterwards whether an item has left during a short lapse.
+        let is_short = |at: &Timestamp| at.millis_until(tick.at) <= MAX_LAPSE_MS;
+        let last_tick = self
+            .last_tick
+            .or(self.interrupted_at.take().filter(is_short));
+        if let Some((pause, last_tick)) = self.pause.as_mut().zip(last_tick) {
             pause.watched_ms = pause
                 .watched_ms
                 .saturating_add(last_tick.millis_until(tick.at));

@@ -1,0 +1,202 @@
+//! Finds the znodes that an action has deleted, also that of another console, by the removal markers of its transaction.
+//!
+//! Any client can write a marker, so one counts only with proof that the deleting transaction has created it. Events have no zxid
+//! before ZooKeeper 3.9, but they keep their order. A transaction therefore creates its removal markers first and its commit marker
+//! last: a deletion between the events of two markers with the same czxid belongs to it. Without events, the directory gives the
+//! proof, if its children have changed only once.
+
+use std::collections::VecDeque;
+
+use parking_lot::Mutex;
+use tokio::sync::mpsc;
+use zooscope_model::{Difference, DifferenceKind, Tree};
+use zooscope_protocol::action::ActionKind;
+use zooscope_protocol::{EventKind, ZnodePath, Zxid};
+
+use crate::zookeeper::ZnodeEvent;
+
+/// The limit for each list. A transaction of the console deletes fewer znodes.
+const MAX_DELETIONS: usize = 1_024;
+const MAX_MARKERS: usize = 64;
+
+/// The content of a removal marker. It names no path and no person.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, serde::Serialize, serde::Deserialize)]
+pub struct Removal {
+    /// The czxid of the deleted znode.
+    pub removed: Zxid,
+    pub action: ActionKind,
+}
+
+/// Receives each proved removal with the path of its znode.
+pub(crate) type RemovalSender = mpsc::Sender<(ZnodePath, Removal)>;
+
+#[derive(Debug, Default)]
+pub(super) struct Removals(Mutex<State>);
+
+#[derive(Debug, Default)]
+struct State {
+    sender: Option<RemovalSender>,
+    /// The marker of the last event about one, and the deletions since, each with the czxid of its znode.
+    last_marker: Option<(ZnodePath, Vec<(ZnodeEvent, Zxid)>)>,
+    deletions: VecDeque<Deletion>,
+    /// The markers that are not proved yet, each with the transaction that created it.
+    markers: VecDeque<(Removal, Zxid)>,
+}
+
+#[derive(Debug)]
+struct Deletion {
+    path: ZnodePath,
+    czxid: Zxid,
+    transaction: Transaction,
+}
+
+#[derive(Debug)]
+enum Transaction {
+    Known(Zxid),
+    /// It lies between the creations of these markers.
+    Between(ZnodePath, ZnodePath),
+}
+
+impl Removals {
+    pub(super) fn send_to(&self, sender: RemovalSender) {
+        self.0.lock().sender = Some(sender);
+    }
+
+    /// Call it when events may have been lost.
+    pub(super) fn interrupt(&self) {
+        self.0.lock().forget_markers(|_| true);
+    }
+
+    /// `tree` does not show the events yet.
+    pub(super) fn note_events(&self, events: &[ZnodeEvent], tree: &Tree) {
+        let state = &mut *self.0.lock();
+
+        for event in events {
+            let ZnodeEvent { kind, path, .. } = event;
+            if *kind == EventKind::DataChanged {
+                continue;
+            }
+
+            if is_marker(path) {
+                // The tree will have the czxid of a newer znode at this path.
+                state.forget_markers(|marker| marker == path);
+                if *kind == EventKind::Created {
+                    state.note_marker(path);
+                }
+            } else if *kind == EventKind::Deleted
+                && let Some((_, deleted)) = &mut state.last_marker
+                && deleted.len() < MAX_DELETIONS
+                && let Some(znode) = tree.get(path)
+            {
+                deleted.push((event.clone(), znode.stat().czxid));
+            }
+        }
+    }
+
+    /// Takes the step from one published tree to the next.
+    pub(super) fn note_changes(
+        &self,
+        (before, after): (&Tree, &Tree),
+        differences: &[Difference],
+        has_events: bool,
+    ) {
+        let state = &mut *self.0.lock();
+        let mut has_new_marker = false;
+
+        for Difference { path, kind } in differences {
+            if is_marker(path) {
+                let Some(marker) = after.get(path).filter(|_| before.get(path).is_none()) else {
+                    continue;
+                };
+                has_new_marker = true;
+                if let Ok(removal) = serde_json::from_slice(marker.data()) {
+                    state.markers.truncate(MAX_MARKERS - 1);
+                    state.markers.push_front((removal, marker.stat().czxid));
+                }
+            } else if !has_events
+                && *kind == DifferenceKind::Deleted
+                && let Some(znode) = before.get(path)
+                && let Some(zxid) = only_change_beside(path, before, after)
+            {
+                state.add(path.clone(), znode.stat().czxid, Transaction::Known(zxid));
+            }
+        }
+
+        if has_new_marker {
+            state.send_proved(after);
+        }
+    }
+}
+
+impl State {
+    fn note_marker(&mut self, last: &ZnodePath) {
+        let Some((first, deleted)) = self.last_marker.replace((last.clone(), Vec::new())) else {
+            return;
+        };
+
+        for (event, czxid) in deleted {
+            let between = || Transaction::Between(first.clone(), last.clone());
+            let transaction = event.zxid.map_or_else(between, Transaction::Known);
+            self.add(event.path, czxid, transaction);
+        }
+    }
+
+    /// Drops the proofs that rest on these markers.
+    fn forget_markers(&mut self, is_gone: impl Fn(&ZnodePath) -> bool) {
+        self.last_marker.take_if(|(marker, _)| is_gone(marker));
+        self.deletions
+            .retain(|deletion| match &deletion.transaction {
+                Transaction::Known(_) => true,
+                Transaction::Between(first, last) => !is_gone(first) && !is_gone(last),
+            });
+    }
+
+    fn add(&mut self, path: ZnodePath, czxid: Zxid, transaction: Transaction) {
+        self.deletions.truncate(MAX_DELETIONS - 1);
+        self.deletions.push_front(Deletion {
+            path,
+            czxid,
+            transaction,
+        });
+    }
+
+    fn send_proved(&mut self, tree: &Tree) {
+        let czxid_of = |marker: &ZnodePath| Some(tree.get(marker)?.stat().czxid);
+
+        self.markers.retain(|(removal, zxid)| {
+            let is_its_deletion = |deletion: &&Deletion| {
+                deletion.czxid == removal.removed
+                    && match &deletion.transaction {
+                        Transaction::Known(own) => own == zxid,
+                        Transaction::Between(first, last) => {
+                            [czxid_of(first), czxid_of(last)] == [Some(*zxid); 2]
+                        }
+                    }
+            };
+
+            let mut is_proved = false;
+            for deletion in self.deletions.iter().filter(is_its_deletion) {
+                is_proved = true;
+                if let Some(sender) = &self.sender {
+                    sender.try_send((deletion.path.clone(), *removal)).ok();
+                }
+            }
+            !is_proved
+        });
+    }
+}
+
+fn is_marker(path: &ZnodePath) -> bool {
+    let name = path.as_str().strip_prefix("/zooscope/ops/");
+    name.is_some_and(|name| !name.contains('/'))
+}
+
+/// The transaction that changed the children of a znode's directory, if there was exactly one change.
+fn only_change_beside(path: &ZnodePath, before: &Tree, after: &Tree) -> Option<Zxid> {
+    let directory = path.parent()?;
+    let (earlier, later) = (
+        before.get(&directory)?.stat(),
+        after.get(&directory)?.stat(),
+    );
+    (later.cversion.wrapping_sub(earlier.cversion) == 1).then_some(later.pzxid)
+}
