@@ -27,7 +27,7 @@ use crate::app::first_look::FirstLookBanner;
 use crate::app::freeze::{FreezeBanner, audit_damage_banner, freeze_dialog};
 use crate::app::navigation::{Sidebar, Tabs, follow_audience};
 use crate::app::nearby_changes::nearby_changes;
-use crate::app::outage::{CertaintyBanner, OutageBanner, RollbackBanner};
+use crate::app::outage::{CertaintyBanner, OutageBanner, RollbackBanner, StandbyBanner};
 use crate::app::time_bar::TimeBar;
 use crate::app::top_bar::TopBar;
 use crate::browser::find_element;
@@ -143,6 +143,7 @@ fn App() -> impl IntoView {
             <div class="banners">
                 {when(shows_outage, OutageBanner)}
                 <RollbackBanner/>
+                <StandbyBanner/>
                 {opening::opening_banner()}
                 <CertaintyBanner/>
                 <FirstLookBanner/>

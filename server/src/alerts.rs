@@ -5,13 +5,14 @@
 use std::collections::BTreeMap;
 use std::path::Path;
 use std::sync::Arc;
+use std::time::Duration;
 
 use reqwest::StatusCode;
 use reqwest::header::CONTENT_TYPE;
 use ring::hmac;
 use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{Alert, AlertListener};
-use zooscope_host::secret::Secret;
+use zooscope_host::secret::{Secret, sha256_hex};
 use zooscope_host::tasks::Tasks;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::redact::Reader;
@@ -20,11 +21,13 @@ use zooscope_protocol::{
 };
 
 use crate::access::Authorizer;
-use crate::http_client;
 use crate::metrics::Metrics;
+use crate::{clock, http_client};
 
 mod alertmanager;
 mod channel;
+mod group;
+mod heartbeat;
 mod message;
 pub(crate) mod outbox;
 
@@ -32,11 +35,18 @@ pub use alertmanager::ALERTS_PATH;
 use alertmanager::PostableAlert;
 pub(crate) use alertmanager::{Series, series};
 use channel::Channel;
+use group::Group;
+pub use group::GroupSettings;
+pub(crate) use heartbeat::Heartbeat;
+pub use heartbeat::HeartbeatAddress;
 use message::Message;
 pub use message::{Addresses, Format, incident_link, problem_link};
 
 /// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
+
+/// A console that cannot do its work for this long stops its heartbeat, and leaves the alerts to the others of its group.
+const MAX_DELAY: Duration = Duration::from_secs(20);
 
 /// `[[alert]]` in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -59,6 +69,8 @@ pub struct Receiver {
 pub struct Alerts {
     /// In the order of the configuration.
     pub(crate) channels: Vec<Arc<Channel>>,
+    pub(crate) heartbeat: Option<Heartbeat>,
+    pub(crate) group: Option<Group>,
 }
 
 #[derive(Debug, thiserror::Error)]
@@ -87,7 +99,66 @@ impl Alerts {
         };
         Self {
             channels: receivers.iter().map(open).collect(),
+            heartbeat: None,
+            group: None,
         }
+    }
+
+    pub fn with_heartbeat(self, address: Option<HeartbeatAddress>) -> Self {
+        let heartbeat = address.map(Heartbeat::new);
+        Self { heartbeat, ..self }
+    }
+
+    /// `own_key` differs for each data folder. The other consoles of the group link to `public_url`.
+    pub fn with_group(
+        self,
+        settings: Option<GroupSettings>,
+        own_key: &Secret,
+        public_url: &str,
+    ) -> Self {
+        let console = sha256_hex(format!("group {} {public_url}", own_key.expose()).as_bytes());
+        let group = settings.map(|settings| Group::new(settings, console, public_url.to_owned()));
+        Self { group, ..self }
+    }
+
+    /// Starts the calls of the heartbeat, if there is one. `detection_stall` returns for how long detection has made no progress.
+    pub fn start_heartbeat(
+        self: Arc<Self>,
+        tasks: &Tasks,
+        detection_stall: impl Fn() -> Duration + Send + Sync + 'static,
+    ) -> Result<(), String> {
+        let Some(heartbeat) = &self.heartbeat else {
+            return Ok(());
+        };
+        let client = http_client::for_url(heartbeat.url.expose())?;
+
+        tasks.spawn_until_stop("heartbeat", async move {
+            if let Some(heartbeat) = &self.heartbeat {
+                let can_alert = || self.can_alert(detection_stall(), clock::now());
+                heartbeat.run(can_alert, || heartbeat.call(&client)).await;
+            }
+        });
+        Ok(())
+    }
+
+    /// Whether somebody would hear of a new problem, or at least that its receiver fails.
+    fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
+        let is_heard = |severity: Severity| {
+            self.channels.iter().any(|channel| {
+                let receiver = &channel.receiver;
+                channel.lasting_failure(now).is_none()
+                    && receiver.path.is_none()
+                    && receiver.has_type(FindingCode::ReceiverFailing)
+                    && receiver.min_severity <= severity
+            })
+        };
+        detection_stall < MAX_DELAY && self.lasting_failure(now).is_none_or(is_heard)
+    }
+
+    /// The severity of the worst alert that a receiver has not accepted for [`MAX_DELAY`].
+    fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
+        let channels = self.channels.iter();
+        channels.filter_map(|it| it.lasting_failure(now)).max()
     }
 
     /// Starts a task for each receiver.
@@ -102,8 +173,9 @@ impl Alerts {
 
 impl AlertListener for Alerts {
     fn update(&self, cluster: &str, alerts: Vec<Alert>, now: Timestamp) {
+        let stands_by = self.group.as_ref().is_some_and(|it| it.stands_by(cluster));
         for channel in &self.channels {
-            channel.update(cluster, alerts.clone(), now);
+            channel.update(cluster, alerts.clone(), stands_by, now);
         }
     }
 
@@ -113,6 +185,17 @@ impl AlertListener for Alerts {
             .filter_map(|channel| channel.finding(now))
             .collect()
     }
+}
+
+/// Whether the problem is that of one console, so that the others of its group do not have it.
+fn is_own_problem(finding: &Finding) -> bool {
+    finding.is_about_console() || finding.code() == FindingCode::NoLiveData
+}
+
+/// Whether a console sends an alert even while it stands by. An outage may exist for it alone.
+fn is_sent_by_each(alert: &Alert) -> bool {
+    let finding = &alert.incident.finding;
+    is_own_problem(finding) || finding.code() == FindingCode::EnsembleDown
 }
 
 pub(crate) async fn send_test(
@@ -152,8 +235,11 @@ impl Receiver {
         let matches_path =
             |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
 
-        (self.types.is_empty() || self.types.values().any(|code| *code == finding.code()))
-            && self.path.as_ref().is_none_or(matches_path)
+        self.has_type(finding.code()) && self.path.as_ref().is_none_or(matches_path)
+    }
+
+    fn has_type(&self, code: FindingCode) -> bool {
+        self.types.is_empty() || self.types.values().any(|own| *own == code)
     }
 
     async fn post(&self, client: &reqwest::Client, body: &str) -> Result<(), SendError> {
@@ -164,15 +250,19 @@ impl Receiver {
             request = request.header(SIGNATURE_HEADER, signature(secret, body));
         }
 
-        let response = request.body(body.to_owned()).send().await;
-        let status = response
-            .map_err(|error| SendError::Request(error.without_url()))?
-            .status();
-        if status.is_success() {
-            Ok(())
-        } else {
-            Err(SendError::Status(status))
-        }
+        check_answer(request.body(body.to_owned()).send().await)
+    }
+}
+
+/// The error does not contain the address.
+fn check_answer(response: reqwest::Result<reqwest::Response>) -> Result<(), SendError> {
+    let status = response
+        .map_err(|error| SendError::Request(error.without_url()))?
+        .status();
+    if status.is_success() {
+        Ok(())
+    } else {
+        Err(SendError::Status(status))
     }
 }
 
@@ -242,6 +332,7 @@ mod tests {
 
         Addresses {
             public_url: "https://zk.example".to_owned(),
+            is_in_group: false,
             links: vec![
                 link(
                     "Pod logs",

@@ -35,7 +35,7 @@ use zooscope_protocol::{AuthMode, Declaration, PathPattern};
 use self::sources::Sources;
 use crate::access::policy::Policy;
 use crate::access::settings::Auth;
-use crate::alerts::{Addresses, Receiver};
+use crate::alerts::{Addresses, GroupSettings, HeartbeatAddress, Receiver};
 
 pub use cluster::{Cluster, LoginFlags};
 pub use dead_letter::DeadLetters;
@@ -94,6 +94,8 @@ pub struct Config {
     pub limits: Limits,
     pub thresholds: Thresholds,
     pub alerts: Vec<Receiver>,
+    pub heartbeat: Option<HeartbeatAddress>,
+    pub group: Option<GroupSettings>,
     pub links: Vec<LinkTemplate>,
     pub public_url: Option<String>,
     /// Locks and queues with metrics of their own, besides the default ones.
@@ -132,6 +134,8 @@ struct File {
     limits: Limits,
     thresholds: limits::ThresholdsTable,
     alert: Vec<alert::AlertTable>,
+    heartbeat: Option<alert::HeartbeatTable>,
+    group: Option<alert::GroupTable>,
     link: Vec<link::LinkTable>,
     metric: Vec<alert::MetricTable>,
 }
@@ -296,6 +300,11 @@ impl Config {
             history: file.history,
             limits: file.limits,
             thresholds: file.thresholds.parse()?,
+            heartbeat: file.heartbeat.map(alert::parse_heartbeat).transpose()?,
+            group: file
+                .group
+                .map(|table| alert::parse_group(table, !file.alert.is_empty()))
+                .transpose()?,
             alerts: file
                 .alert
                 .into_iter()
@@ -337,6 +346,7 @@ impl Config {
     pub fn alert_addresses(&self, address: SocketAddr) -> Addresses {
         Addresses {
             public_url: self.public_url(address),
+            is_in_group: self.group.is_some(),
             links: self.links.clone(),
         }
     }
@@ -476,6 +486,19 @@ mod tests {
                 "alert.types",
             ),
             ("[[alert]]\nurl = 'http://h'\npath = 'locks'", "alert.path"),
+            ("[heartbeat]\nurl = 'ftp://h/canary'", "heartbeat.url"),
+            (
+                "[group]\nname = 'a'\nsecret_file = '/nowhere'",
+                "add an [[alert]]",
+            ),
+            (
+                "alert = [{ url = 'http://h' }]\n[group]\nname = 'a/b'\nsecret_file = '/nowhere'",
+                "group.name",
+            ),
+            (
+                "alert = [{ url = 'http://h' }]\n[group]\nname = 'a'\nsecret_file = '/nowhere'",
+                "group.secret_file",
+            ),
             ("[[metric]]\npath = 'locks'", "metric.path"),
             ("[history]\nmax_mib = 0", "history.max_mib"),
             ("[[audit.mask]]\npath = 'secret'", "audit.mask.path"),

@@ -348,6 +348,7 @@ async fn start_with(
 
     let recipes = Recipes::open(&config.data_dir, config.recipes.clone())?;
     let metrics = metrics::Metrics::default();
+    let digest_key = actions::load_digest_key(&config.data_dir);
     let addresses = config.alert_addresses(address);
     let alerts = Alerts::open(
         &config.alerts,
@@ -355,7 +356,9 @@ async fn start_with(
         &addresses,
         &authorizer,
         &metrics,
-    );
+    )
+    .with_heartbeat(config.heartbeat.clone())
+    .with_group(config.group.clone(), &digest_key, &addresses.public_url);
     let alerts = Arc::new(alerts);
     alerts.start(&tasks, &stop).map_err(Error::Alerts)?;
     let memory = Arc::new(MemoryBudget::new(config.limits.memory_bytes()));
@@ -371,7 +374,6 @@ async fn start_with(
         stop: stop.clone(),
     };
 
-    let digest_key = actions::load_digest_key(&config.data_dir);
     let app = Arc::new(AppState {
         uploads: uploads::Uploads::new(config.limits.upload_mib, memory.clone()),
         public_url: config.public_url(address),
@@ -427,6 +429,11 @@ async fn start_with(
             .clone()
             .follow_application_secrets(stop.clone()),
     );
+    let watched = app.clone();
+    app.alerts
+        .clone()
+        .start_heartbeat(&tasks, move || watched.detection_stall())
+        .map_err(Error::Alerts)?;
     tasks.spawn_lasting("caches", app.clone().drop_unused());
     tasks.spawn_lasting("clusters", clusters.clone().supervise());
 

@@ -366,6 +366,15 @@ fn check_config(config: &Config) -> Result<(), Failure> {
     for receiver in &config.alerts {
         say(&format!("alerts to {}", receiver.host))?;
     }
+    if let Some(heartbeat) = &config.heartbeat {
+        say(&format!("a heartbeat to {}", heartbeat.host))?;
+    }
+    if let Some(group) = &config.group {
+        say(&format!(
+            "one console of the group `{}` sends the alerts",
+            group.name
+        ))?;
+    }
 
     for recipe in config.recipes.iter() {
         say(&format!(

@@ -113,6 +113,8 @@ fn settings_needing_restart(old: &Config, new: &Config) -> Vec<&'static str> {
         ("limits", old.limits != new.limits),
         ("thresholds", old.thresholds != new.thresholds),
         ("alert", old.alerts != new.alerts),
+        ("heartbeat", old.heartbeat != new.heartbeat),
+        ("group", old.group != new.group),
         ("link", old.links != new.links),
         ("public_url", old.public_url != new.public_url),
         ("metric", old.metric_paths != new.metric_paths),

@@ -370,3 +370,44 @@ async fn operator_takes_back_what_an_incident_has_taught() {
         assert!(audit["items"].to_string().contains("as a fault"), "{audit}");
     }
 }
+
+#[tokio::test]
+async fn standby_links_to_the_sender_and_shows_its_heartbeat() {
+    let port = unused_port();
+    AlertReceiver::start(port).await;
+    let folder = tempfile::tempdir().unwrap();
+    let secret = harness::write_private_file(folder.path(), "secret", "a long shared secret");
+    let config = format!(
+        "[[alert]]\nurl = 'http://127.0.0.1:{port}'\n[heartbeat]\nurl = 'http://127.0.0.1:{port}/token'\n\
+         [group]\nname = 'ops'\nsecret_file = '{}'\n",
+        secret.display()
+    );
+    let mut fixture = Fixture::start_with(options(), &config).await;
+    let is_member = |settings: &Value| settings["group"]["is_member"] == true;
+    fixture
+        .console
+        .wait_for_json("/clusters/test/settings", is_member)
+        .await;
+    let standby = Console::start_with_config(&fixture.zookeeper.connect(), &config).await;
+
+    let browser = Browser::start().await;
+    open_screen(&browser, &standby, "settings").await;
+    browser
+        .wait_for_text("[data-testid=standby] a", fixture.console.address())
+        .await;
+    let was_called = |settings: &Value| settings["heartbeat"]["called_at"].is_string();
+    standby
+        .wait_for_json_within("/clusters/test/settings", TIMEOUT * 2, was_called)
+        .await;
+    browser
+        .wait_for_text("[data-testid=heartbeat-row]", "Called at")
+        .await;
+    check_appearance(&browser, "standby").await;
+
+    fixture.console.stop().await;
+    browser
+        .wait_for_text("[data-testid=group-row]", "This console sends")
+        .await;
+    assert_eq!(browser.count("[data-testid=standby]").await, 0);
+    browser.close().await;
+}

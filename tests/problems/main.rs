@@ -22,5 +22,6 @@ mod queue_states;
 mod recognition;
 mod recordings;
 mod settings;
+mod two_consoles;
 mod unwatched;
 mod verdicts;

@@ -1,5 +1,5 @@
-//! The banners that every page shows while there is no live data, at an uncertain moment of a data directory, and
-//! after ZooKeeper has lost transactions.
+//! The banners that every page shows while there is no live data, at an uncertain moment of a data directory,
+//! after ZooKeeper has lost transactions, and on a standby.
 
 use leptos::prelude::*;
 use zooscope_protocol::files::Certainty;
@@ -104,6 +104,29 @@ pub(crate) fn RollbackBanner() -> impl IntoView {
                     " · noticed "
                     <time class="num" title=local_and_utc(rollback.at)>{local_seconds(rollback.at)}</time>
                     <span class="banner-cause">{notice::rollback(&rollback)}</span>
+                </p>
+            </section>
+        })
+    })
+}
+
+#[component]
+pub(crate) fn StandbyBanner() -> impl IntoView {
+    let router = expect_context::<Router>();
+    let cluster = expect_context::<ClusterState>();
+    let sender = memo(move |_| cluster.info.read().as_ref()?.alert_sender.clone());
+
+    dynamic(move || {
+        let url = sender.get()?;
+        let href = format!("{url}/c/{}/problems", router.cluster());
+
+        Some(view! {
+            <section class="page-banner standby" aria-label="Standby" data-testid="standby">
+                {icon(Icon::INFO)}
+                <p class="grow">
+                    <span class="strong">"This console stands by."</span>
+                    " Alerts come from " <a class="link" href=href rel="external">{url}</a>
+                    ". A mute or a setting here does not stop them."
                 </p>
             </section>
         })

@@ -14,8 +14,8 @@ use zooscope_protocol::problem::ProblemKey;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp, ZnodePath};
 
-use super::Receiver;
 use super::message::{Addresses, Message, Notification};
+use super::{Receiver, is_own_problem};
 use crate::clock;
 
 /// The path of the API, below Alertmanager's address.
@@ -99,7 +99,12 @@ impl Wording<'_> {
 
         let blocker = alert.incident.redacted(self.reader)?.blocker();
         let postable = |severity| {
-            let labels = labels(self.cluster, first, severity);
+            let mut labels = labels(self.cluster, first, severity);
+            // The ending from one console would otherwise resolve the same problem of another.
+            if self.addresses.is_in_group && is_own_problem(first) {
+                labels.insert("console", self.addresses.public_url.clone());
+            }
+
             let firing = PostableAlert::firing(labels, &message, blocker.as_deref(), self.now);
             match alert.ended_at().and(alert.incident.until) {
                 Some(until) => firing.resolved(until),

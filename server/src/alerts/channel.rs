@@ -20,7 +20,7 @@ use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp};
 
 use super::alertmanager::{self, BATCH_SIZE, Labels, PostableAlert, Wording};
 use super::outbox::{self, Delivery, Failure, Outbox, SCHEMA};
-use super::{Addresses, Format, Receiver, SendError, send_test};
+use super::{Addresses, Format, MAX_DELAY, Receiver, SendError, is_sent_by_each, send_test};
 use crate::access::Authorizer;
 use crate::clock;
 use crate::metrics::Metrics;
@@ -74,8 +74,15 @@ impl Channel {
         }
     }
 
-    pub(super) fn update(&self, cluster: &str, mut alerts: Vec<Alert>, now: Timestamp) {
+    pub(super) fn update(
+        &self,
+        cluster: &str,
+        mut alerts: Vec<Alert>,
+        stands_by: bool,
+        now: Timestamp,
+    ) {
         if self.receiver.format == Format::Alertmanager {
+            alerts.retain(|alert| !stands_by || is_sent_by_each(alert));
             let earlier = self
                 .repeated
                 .lock()
@@ -100,10 +107,17 @@ impl Channel {
         {
             alert.may_page &= outbox.failure.is_none();
         }
-        if outbox.update(cluster, &alerts, &self.receiver, &reader, now) {
+        if outbox.update(cluster, &alerts, &self.receiver, &reader, stands_by, now) {
             self.news.notify_one();
             self.unsaved.notify_one();
         }
+    }
+
+    /// The severity of its worst undelivered alert, once it has failed for [`MAX_DELAY`].
+    pub(super) fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
+        let failure = self.outbox.lock().failure?;
+        let failing = Duration::from_millis(failure.since.millis_until(now));
+        (failing >= MAX_DELAY).then_some(failure.severity)
     }
 
     pub(super) fn finding(&self, now: Timestamp) -> Option<Finding> {

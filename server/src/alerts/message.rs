@@ -30,6 +30,8 @@ pub enum Format {
 pub struct Addresses {
     /// The address of the console.
     pub public_url: String,
+    /// Whether other consoles send to the same receivers.
+    pub is_in_group: bool,
     pub links: Vec<LinkTemplate>,
 }
 

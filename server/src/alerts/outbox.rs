@@ -10,8 +10,8 @@ use zooscope_host::secret::sha256;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Severity, Timestamp};
 
-use super::Receiver;
 use super::message::{Event, Notification};
+use super::{Receiver, is_sent_by_each};
 
 /// Each receiver has its own file.
 pub(crate) const FILES: &str = "alerts-*.json";
@@ -28,6 +28,8 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
 };
 /// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.
 const QUEUE_LENGTH: usize = 1_000;
+/// For so long a standby keeps an ending, because the sender may have failed before it has sent that.
+const TAKEOVER_MS: u64 = 120_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outbox {
@@ -62,12 +64,15 @@ pub(super) struct Failure {
 
 impl Outbox {
     /// Queues what the receiver does not know about the alerts of a cluster. Returns whether there is any.
+    ///
+    /// A console that `stands_by` opens only the alerts about itself. It still ends each alert that it has opened.
     pub(super) fn update(
         &mut self,
         cluster: &str,
         alerts: &[Alert],
         receiver: &Receiver,
         reader: &dyn Reader,
+        stands_by: bool,
         now: Timestamp,
     ) -> bool {
         let earlier_count = self.pending.len();
@@ -86,13 +91,19 @@ impl Outbox {
                 .remove(&alert.record.id)
                 .map(|sent| sent.unwrap_or_else(first_severity));
 
-            if alert.ended_at().is_some() {
-                self.pending.extend(known.map(|_| notification()));
+            let is_left_to_sender = stands_by && !is_sent_by_each(alert);
+            if let Some(at) = alert.ended_at() {
+                if !is_left_to_sender || known > Some(Severity::Info) {
+                    self.pending.extend(known.map(|_| notification()));
+                } else if known.is_some() && at.millis_until(now) < TAKEOVER_MS {
+                    open.insert(alert.record.id, known);
+                }
                 continue;
             }
 
+            let may_page = alert.may_page && !is_left_to_sender;
             let severity = receiver.severity_of(alert, reader);
-            if severity > known && alert.may_page && self.pending.len() < QUEUE_LENGTH {
+            if severity > known && may_page && self.pending.len() < QUEUE_LENGTH {
                 let event = if known > Some(Severity::Info) {
                     Event::Escalated
                 } else {
@@ -100,8 +111,8 @@ impl Outbox {
                 };
                 self.pending.push_back(notification().with_event(event));
                 known = severity;
-            } else if !alert.may_page && !receiver.is_subject_of(alert) {
-                // A receiver whose settings have changed may know the alert from before. So it gets at least the ending.
+            } else if !may_page && !receiver.is_subject_of(alert) {
+                // A receiver whose settings have changed may know the alert from before, or from another console. So it gets at least the ending.
                 known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {
@@ -109,6 +120,7 @@ impl Outbox {
             }
         }
 
+        earlier.retain(|_, severity| !stands_by || *severity != Some(Severity::Info));
         for (id, severity) in earlier {
             let severity = severity.unwrap_or(Severity::Warn);
             self.pending
@@ -273,7 +285,14 @@ mod tests {
     use super::*;
 
     fn events(outbox: &mut Outbox, alerts: &[Alert]) -> Vec<Event> {
-        outbox.update("prod", alerts, &receiver(), &Unrestricted, Timestamp(0));
+        outbox.update(
+            "prod",
+            alerts,
+            &receiver(),
+            &Unrestricted,
+            false,
+            Timestamp(0),
+        );
         outbox.pending.drain(..).map(|sent| sent.event).collect()
     }
 
@@ -329,5 +348,39 @@ mod tests {
                 [expected]
             );
         }
+    }
+
+    /// Each step has the second, whether the console stands by, and whether the alert is open. It ends in second 5.
+    #[test]
+    fn standby_sends_only_what_the_sender_may_have_missed() {
+        use Event::{Opened, Resolved};
+        let sent = |steps: &[(i64, bool, bool)]| {
+            let mut outbox = Outbox::default();
+            for (second, stands_by, is_open) in steps {
+                let alerts = [alert(&incident(Severity::Warn, *is_open))];
+                let now = Timestamp(second * 1_000);
+                outbox.update("prod", &alerts, &receiver(), &Unrestricted, *stands_by, now);
+            }
+            Vec::from_iter(outbox.pending.iter().map(|sent| sent.event))
+        };
+
+        let unchanged = [(1, true, true), (5, true, false), (200, true, false)];
+        assert_eq!(sent(&unchanged), []);
+        assert_eq!(sent(&[&unchanged[..], &[(201, false, false)]].concat()), []);
+
+        let takeover = [(1, true, true), (2, false, true), (5, false, false)];
+        assert_eq!(sent(&takeover), [Opened, Resolved]);
+
+        let ending_in_takeover = [
+            (1, true, true),
+            (5, true, false),
+            (50, false, false),
+            (51, true, false),
+            (52, false, false),
+        ];
+        assert_eq!(sent(&ending_in_takeover), [Resolved]);
+
+        let handover = [(1, false, true), (2, true, true), (5, true, false)];
+        assert_eq!(sent(&handover), [Opened, Resolved]);
     }
 }

@@ -332,6 +332,13 @@ impl RunningClusters {
         if matches!(self.source, Source::Servers) {
             let locating = locations::follow(config.directories.clone(), cluster.clone());
             tasks.spawn_until_stop("locations", locating);
+
+            let (name, access) = (config.name.clone(), config.action_access.clone());
+            let election = app
+                .alerts
+                .clone()
+                .follow_group(name, access, cluster.clone());
+            tasks.spawn_until_stop("group", election);
         }
         app.tasks.spawn(async move { tasks.wait().await });
 

@@ -1,4 +1,4 @@
-//! Reads `[[alert]]`, `[[metric]]` and `public_url`.
+//! Reads `[[alert]]`, `[heartbeat]`, `[group]`, `[[metric]]` and `public_url`.
 
 use std::collections::BTreeSet;
 use std::path::PathBuf;
@@ -7,10 +7,13 @@ use axum::http::Uri;
 use serde::Deserialize;
 use zooscope_cluster::MERGED_TYPES;
 use zooscope_host::secret::Secret;
-use zooscope_protocol::{FindingCode, PathPattern, Role, Severity};
+use zooscope_protocol::{FindingCode, PathPattern, Role, Severity, ZnodePath};
 
 use super::{Error, invalid, parse_pattern, read_secret};
-use crate::alerts::{ALERTS_PATH, Format, Receiver};
+use crate::alerts::{ALERTS_PATH, Format, GroupSettings, HeartbeatAddress, Receiver};
+
+/// Any client of ZooKeeper can read a signature, and try secrets until one fits.
+const MIN_GROUP_SECRET_CHARS: usize = 16;
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
@@ -29,26 +32,82 @@ pub(super) struct AlertTable {
 
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
+pub(super) struct HeartbeatTable {
+    url: Option<String>,
+    url_file: Option<PathBuf>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub(super) struct GroupTable {
+    name: String,
+    secret_file: PathBuf,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
+#[serde(deny_unknown_fields)]
 pub(super) struct MetricTable {
     path: String,
 }
 
-pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
-    let url = match (table.url, table.url_file) {
+/// Reads `url` or `url_file` of a table. Also returns the host and the path of that address.
+fn parse_secret_url(
+    table: &str,
+    url: Option<String>,
+    file: Option<PathBuf>,
+) -> Result<(Secret, String, String), Error> {
+    let key = format!("{table}.url");
+    let url = match (url, file) {
         (Some(url), None) => Secret::new(url),
-        (None, Some(path)) => read_secret("alert.url_file", &path)?,
-        _ => return invalid("alert.url", "write either `url` or `url_file`"),
+        (None, Some(path)) => read_secret(&format!("{key}_file"), &path)?,
+        _ => return invalid(key, "write either `url` or `url_file`"),
     };
 
     // The error must not contain the URL, because it may be secret.
     let uri = url.expose().parse::<Uri>().unwrap_or_default();
-    let (Some("http" | "https"), Some(host)) = (uri.scheme_str(), uri.host().map(str::to_owned))
-    else {
-        return invalid("alert.url", "must be an http:// or https:// address");
+    let (Some("http" | "https"), Some(host)) = (uri.scheme_str(), uri.host()) else {
+        return invalid(key, "must be an http:// or https:// address");
+    };
+    Ok((url, host.to_owned(), uri.path().to_owned()))
+}
+
+pub(super) fn parse_heartbeat(table: HeartbeatTable) -> Result<HeartbeatAddress, Error> {
+    let (url, host, _) = parse_secret_url("heartbeat", table.url, table.url_file)?;
+    Ok(HeartbeatAddress { url, host })
+}
+
+pub(super) fn parse_group(table: GroupTable, has_receivers: bool) -> Result<GroupSettings, Error> {
+    let GroupTable { name, secret_file } = table;
+    if !has_receivers {
+        let why = "add an [[alert]]; the others would stand by for a console that sends nothing";
+        return invalid("group", why);
+    }
+
+    let is_plain = |c: char| c.is_ascii_alphanumeric() || "-_".contains(c);
+    let directory = ZnodePath::parse(&format!("/zooscope/groups/{name}")).ok();
+    let is_valid = (1..=64).contains(&name.len()) && name.chars().all(is_plain);
+    let Some(directory) = directory.filter(|_| is_valid) else {
+        return invalid("group.name", "write 1 to 64 letters, digits, `-` and `_`");
     };
 
+    let secret = read_secret("group.secret_file", &secret_file)?;
+    if secret.expose().len() < MIN_GROUP_SECRET_CHARS {
+        let why = format!("the secret needs at least {MIN_GROUP_SECRET_CHARS} random characters");
+        return invalid("group.secret_file", why);
+    }
+
+    Ok(GroupSettings {
+        name,
+        directory,
+        secret,
+    })
+}
+
+pub(super) fn parse_alert(table: AlertTable) -> Result<Receiver, Error> {
+    let (url, host, path) = parse_secret_url("alert", table.url, table.url_file)?;
+
     // Alertmanager answers other paths with a status that does not say what is wrong.
-    if table.format == Format::Alertmanager && !uri.path().ends_with(ALERTS_PATH) {
+    if table.format == Format::Alertmanager && !path.ends_with(ALERTS_PATH) {
         let problem = format!("for Alertmanager, the address must end in {ALERTS_PATH}");
         return Err(Error::value("alert.url", problem));
     }

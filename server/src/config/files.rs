@@ -45,6 +45,8 @@ impl Config {
         self.read_only = true;
         self.edit_clusters = Some(false);
         self.alerts.clear();
+        self.heartbeat = None;
+        self.group = None;
         self.listen.ops_address = None;
         Ok(self)
     }
@@ -52,6 +54,8 @@ impl Config {
     fn merge_for_files(flags: &Flags, mut file: File) -> Result<Self, Error> {
         let policy = take_policy(flags, &mut file)?;
         file.alert.clear();
+        file.heartbeat = None;
+        file.group = None;
         file.data_dir = Some(PathBuf::new());
 
         let config = Self::merge(flags, file)?.into_files()?;

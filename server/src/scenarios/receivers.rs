@@ -109,6 +109,7 @@ impl Receivers {
 
         let addresses = Addresses {
             public_url: "https://console".to_owned(),
+            is_in_group: false,
             links: Vec::new(),
         };
         let configs = self.0.each_ref().map(|endpoint| endpoint.config.clone());

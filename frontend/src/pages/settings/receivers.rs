@@ -1,8 +1,10 @@
-//! The receivers of alerts, each with its last delivery.
+//! The receivers of alerts, each with its last delivery, the heartbeat and the group.
 
 use leptos::prelude::*;
 use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::settings::{ListedReceiver, NamedIncident, Settings};
+use zooscope_protocol::settings::{
+    GroupRole, ListedGroup, ListedHeartbeat, ListedReceiver, NamedIncident, Settings,
+};
 
 use super::row::{Cells, headings, moment, second_line};
 use crate::components::{
@@ -26,12 +28,16 @@ pub(super) fn receivers_panel(settings: Fetch<Settings>) -> AnyView {
         _ => headings(&["Receiver", "Gets", "Delivery"]),
     }
     };
+    let heartbeat = memo(move |_| settings.last_value(|settings| settings.heartbeat.clone())?);
+    let group = memo(move |_| settings.last_value(|settings| settings.group.clone())?);
 
     view! {
         <section class="panel receivers" aria-label="Alerts">
             <header class="panel-head"><h2>"Alerts"</h2> <span class="help">"From the configuration file"</span></header>
             {dynamic(head)}
             {keyed_rows(move || (0..count.get()).collect(), move |number, _| row(number, settings))}
+            {dynamic(move || heartbeat.get().map(heartbeat_row))}
+            {dynamic(move || group.get().map(group_row))}
         </section>
     }
     .into_any()
@@ -68,15 +74,12 @@ fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
     };
 
     let cells = Cells {
-        symbol: part(
-            |receiver| match (receiver.failing_since, receiver.delivered_at) {
-                (Some(_), _) => level_mark(Level::Warn).into_any(),
-                (None, Some(_)) => {
-                    view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any()
-                }
-                (None, None) => icon(Icon::UNKNOWN).into_any(),
-            },
-        ),
+        symbol: part(|receiver| {
+            symbol(
+                receiver.failing_since.is_some(),
+                receiver.delivered_at.is_some(),
+            )
+        }),
         subject: part(|receiver| {
             view! { <b>{receiver.host.clone()}</b> {second_line(receiver.format.clone())} }
                 .into_any()
@@ -91,6 +94,67 @@ fn row(number: usize, settings: Fetch<Settings>) -> AnyView {
         ),
     };
     view! { <div class="setting-entry" class:failing=is_failing data-testid="receiver-row">{cells.view()}</div> }.into_any()
+}
+
+fn heartbeat_row(heartbeat: ListedHeartbeat) -> AnyView {
+    let called = heartbeat.called_at;
+    let last_call = || called.map(|at| second_line(view! { "Last call at " {moment(at)} }));
+
+    let state = match (heartbeat.failing_since, called) {
+        _ if heartbeat.is_withheld => view! { <b class="warn">"Stopped: no alert could be delivered"</b> {last_call()} }.into_any(),
+        (Some(since), _) => view! { <b class="warn">"Failing since " {moment(since)}</b> {second_line(text::failure_status(heartbeat.status))} {last_call()} }.into_any(),
+        (None, Some(at)) => view! { "Called at " {moment(at)} }.into_any(),
+        (None, None) => view! { <span class="soft">"Not called yet"</span> }.into_any(),
+    };
+    let is_failing = heartbeat.is_withheld || heartbeat.failing_since.is_some();
+
+    let cells = Cells {
+        symbol: symbol(is_failing, called.is_some()),
+        subject: view! { <b>{heartbeat.host}</b> {second_line("Heartbeat")} }.into_any(),
+        rule: "A call each minute, while an alert could be delivered".into_any(),
+        state,
+        author: ().into_any(),
+        tools: ().into_any(),
+    };
+    view! { <div class="setting-entry" class:failing=is_failing data-testid="heartbeat-row">{cells.view()}</div> }.into_any()
+}
+
+fn group_row(
+    ListedGroup {
+        name,
+        role,
+        is_member,
+    }: ListedGroup,
+) -> AnyView {
+    let is_failing = role != GroupRole::Starting && !is_member;
+    let (state, reason) = match role {
+        GroupRole::Starting => ("Looking for the others".to_owned(), None),
+        GroupRole::CannotTell => (
+            "This console sends".to_owned(),
+            Some("It cannot read the group, so another may send too."),
+        ),
+        GroupRole::Sends => ("This console sends".to_owned(), None),
+        GroupRole::StandsBy { url } => (format!("{url} sends"), None),
+    };
+    let reason = reason.or(is_failing.then_some("This console is no member: it has no live data, cannot deliver, or may not write its znode."));
+
+    let cells = Cells {
+        symbol: symbol(is_failing, is_member),
+        subject: view! { <b>{name}</b> {second_line("Group")} }.into_any(),
+        rule: "One of its consoles sends the alerts of this cluster".into_any(),
+        state: view! { {state} {reason.map(second_line)} }.into_any(),
+        author: ().into_any(),
+        tools: ().into_any(),
+    };
+    view! { <div class="setting-entry" class:failing=is_failing data-testid="group-row">{cells.view()}</div> }.into_any()
+}
+
+fn symbol(is_failing: bool, has_worked: bool) -> AnyView {
+    match (is_failing, has_worked) {
+        (true, _) => level_mark(Level::Warn).into_any(),
+        (false, true) => view! { <span class="mark ok">{icon(Icon::CHECK)}</span> }.into_any(),
+        (false, false) => icon(Icon::UNKNOWN).into_any(),
+    }
 }
 
 fn delivery(receiver: &ListedReceiver) -> AnyView {

@@ -13,10 +13,54 @@ use crate::{Declaration, Finding, FindingCode, Refusal, Severity, Timestamp, Zno
 pub struct Settings {
     /// In the order of the configuration.
     pub receivers: Vec<ListedReceiver>,
+    /// `None` without a `[heartbeat]`.
+    pub heartbeat: Option<ListedHeartbeat>,
+    /// `None` without a `[group]`.
+    pub group: Option<ListedGroup>,
     /// Sorted by path.
     pub paths: Vec<ListedSetting>,
     pub mutes: Vec<ListedMute>,
     pub defaults: DefaultLimits,
+}
+
+/// The `[heartbeat]` without its URL.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ListedHeartbeat {
+    pub host: String,
+    /// The last call that was accepted since the console started.
+    pub called_at: Option<Timestamp>,
+    /// Set while no call has succeeded since one failed.
+    pub failing_since: Option<Timestamp>,
+    /// The HTTP status of the last failure. `None` if there was no answer.
+    pub status: Option<u16>,
+    /// Whether the console makes no calls, because it could not deliver an alert.
+    pub is_withheld: bool,
+}
+
+/// The console's part in its `[group]`, for one cluster.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct ListedGroup {
+    pub name: String,
+    pub role: GroupRole,
+    /// Whether it has its znode. Without one, other consoles do not stand by for it.
+    pub is_member: bool,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "type", rename_all = "snake_case")]
+pub enum GroupRole {
+    /// It has not read the group's znodes yet, and holds back its alerts for a few seconds.
+    Starting,
+    Sends,
+    /// The console at this address sends.
+    StandsBy {
+        url: String,
+    },
+    /// It cannot read the group's znodes, so it sends.
+    CannotTell,
 }
 
 /// An `[[alert]]` without its URL and its secret.

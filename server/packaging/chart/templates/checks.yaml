@@ -19,6 +19,9 @@
     {{- fail "config.alert: the url of Slack, or one with a password, must not be in a ConfigMap; put it into a Secret, and set url_file" -}}
   {{- end -}}
 {{- end -}}
+{{- if ($config.heartbeat | default dict).url -}}
+  {{- fail "config.heartbeat: its url must not be in a ConfigMap; put it into a Secret, and set url_file" -}}
+{{- end -}}
 {{- $fileKey := `\b(\w+_file|ca|certificate|key|keystore|keytab) = "/secrets/([^/"]+)/` -}}
 {{- range regexFindAll $fileKey (include "zooscope.config" .) -1 -}}
   {{- $secret := regexReplaceAll $fileKey . "${2}" -}}

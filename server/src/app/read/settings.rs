@@ -17,6 +17,7 @@ use zooscope_protocol::settings::{
 use zooscope_protocol::{Declaration, PathPattern, Permission, Refusal};
 
 use super::{Read, Source, in_background};
+use crate::alerts::Heartbeat;
 use crate::app::{ClusterContext, VisibleCluster};
 use crate::audit::Filter;
 
@@ -36,7 +37,8 @@ impl Read for SettingsRequest {
                 .find(|record| record.id == id)
                 .map(|record| named(record))
         };
-        let channels = context.app.alerts.channels.iter();
+        let alerts = &context.app.alerts;
+        let channels = alerts.channels.iter();
         let receivers = channels
             .map(|channel| channel.listed(context.name(), &visible.visibility, find))
             .collect();
@@ -44,6 +46,8 @@ impl Read for SettingsRequest {
         let thresholds = &context.app.config.thresholds;
         Ok(Settings {
             receivers,
+            heartbeat: alerts.heartbeat.as_ref().map(Heartbeat::listed),
+            group: alerts.group.as_ref().map(|it| it.listed(context.name())),
             mutes: mutes(&source, &incidents).await,
             defaults: DefaultLimits {
                 hold_s: thresholds.waiting.warn.min(thresholds.held.warn),
