@@ -318,7 +318,7 @@ async fn operator_takes_back_what_an_incident_has_taught() {
     let url = fixture.console.url("");
     let (status, output) = run_command(&["mark-fault", LOCKS[1], "--url", &url]).await;
     assert!(
-        status == Some(1) && output.contains("has ended"),
+        status == Some(2) && output.contains("has ended"),
         "{output}"
     );
 
