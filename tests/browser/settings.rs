@@ -324,28 +324,38 @@ async fn operator_takes_back_what_an_incident_has_taught() {
 
     for lock in LOCKS {
         kazoo.release(&format!("{lock}#first")).await.unwrap();
+        // Incidents are sampled once a second.
         let is_overdue = |lock: &Lock| {
-            let mut findings = lock.findings.iter();
-            lock.waiter_count == 1 && findings.any(|finding| finding.limit().is_some())
+            let held_ms = lock
+                .held_since
+                .map(|since| since.millis_until(harness::clock::now()));
+            lock.waiter_count == 1 && held_ms >= Some(4_000)
         };
         fixture.console.wait_for_lock(lock, is_overdue).await;
         kazoo.release(&format!("{lock}#second")).await.unwrap();
     }
 
-    let messages = receiver.wait_for_messages(4, TIMEOUT * 2).await;
-    let ending = messages
-        .iter()
-        .rfind(|message| message["about"]["lock"] == LOCKS[0])
-        .unwrap();
-    let warn_ms = limit_ms(&fixture.console, LOCKS[0]).await;
-    assert_eq!(ending["event"], "resolved");
-    assert_eq!(ending["lesson"]["warn_ms"], warn_ms, "{ending}");
-    assert!(warn_ms >= 2_000);
+    let mut incidents = Vec::new();
+    for lock in LOCKS {
+        let url = format!("/clusters/test/problems/at?key=lock:{lock}");
+        let has_lesson = |detail: &Value| detail["problem"]["lesson"].is_object();
+        let detail = fixture
+            .console
+            .wait_for_json_within(&url, TIMEOUT * 2, has_lesson)
+            .await;
 
-    let page = format!("incident?id={}", ending["incident"]);
+        let warn_ms = limit_ms(&fixture.console, lock).await;
+        assert!(
+            warn_ms >= 2_000 && detail["problem"]["lesson"]["warn_ms"] == warn_ms,
+            "{detail}"
+        );
+        incidents.push(detail["problem"]["incident"].clone());
+    }
+
+    let page = format!("incident?id={}", incidents[0]);
     open_screen(&browser, &fixture.console, &page).await;
     browser
-        .wait_for_text(LESSON, "raised the limit for a hold from 1 s")
+        .wait_for_text(LESSON, "raised the limit for a hold from 1.0 s")
         .await;
     check_appearance(&browser, "lesson").await;
     browser.click("this-was-a-fault").await;
