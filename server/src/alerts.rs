@@ -141,7 +141,7 @@ impl Alerts {
         Ok(())
     }
 
-    /// Whether somebody would hear of a new problem, or at least that its receiver fails.
+    /// Whether a new alert would be delivered, or a working receiver would report the failure.
     fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
         let is_heard = |severity: Severity| {
             self.channels.iter().any(|channel| {

@@ -143,7 +143,7 @@ impl Group {
         };
         let role = self.role_among(&members, own.znode.as_ref());
         if role.is_none() {
-            // Whoever has changed its znode could show it to the others again, and each would then wait for another.
+            // Another client has changed our znode. Closing the session removes it, so that nobody waits for it.
             *seat = None;
         }
         Ok(role)

@@ -18,7 +18,7 @@ const RETRY_DELAY: Duration = Duration::from_secs(15);
 /// `[heartbeat]` in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatAddress {
-    /// Whoever knows it can hide the death of the console.
+    /// The address is secret, because calls from anyone else would hide a dead console.
     pub url: Secret,
     /// The host of the URL, for logs.
     pub host: String,
