@@ -12,7 +12,7 @@ use base64::Engine as _;
 use serde::Deserialize;
 use serde_json::Value;
 use zooscope_model::{
-    LockWatches, Record, Revision, SessionReport, SeverityLevels, Thresholds, Tree, views,
+    Input, LockWatches, Record, Revision, SessionReport, SeverityLevels, Thresholds, Tree, views,
 };
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{
@@ -172,8 +172,10 @@ impl Recording {
             }
 
             let time = Timestamp(time);
-            revision =
-                revision.with_session_report(Arc::new(servers.report(&revision, time)), time);
+            revision = revision.apply(
+                Input::Sessions(Arc::new(servers.report(&revision, time))),
+                time,
+            );
             revision = revision.tick(time).unwrap_or(revision);
             visit(&revision);
         }

@@ -422,6 +422,7 @@ impl Sighting {
 #[cfg(test)]
 mod tests {
     use serde_json::{Value, json};
+    use zooscope_model::Input;
     use zooscope_model::{Record, SessionReport, Tree, views};
     use zooscope_protocol::remedy::{PodEvidence, Remedy, RemedyKind};
     use zooscope_protocol::{ClientInfo, ClusterInfo, Stat, ZnodePath};
@@ -514,7 +515,7 @@ mod tests {
                 clients: [(SessionId(1), client)].into(),
                 ..SessionReport::default()
             });
-            self.observe(self.revision.with_session_report(report, self.time()));
+            self.observe(self.revision.apply(Input::Sessions(report), self.time()));
         }
 
         /// Answers the next look-ups, and returns the published name. Without `pods` the request fails.
@@ -536,8 +537,8 @@ mod tests {
         }
 
         fn located(&self) -> Revision {
-            let changes = [(SessionId(1), self.location.clone())];
-            self.revision.with_locations(changes, self.time())
+            let changes = vec![(SessionId(1), self.location.clone())];
+            self.revision.apply(Input::Locations(changes), self.time())
         }
 
         fn evidence(&self) -> PodEvidence {

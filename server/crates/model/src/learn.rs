@@ -3,18 +3,16 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use imbl::{OrdMap, OrdSet};
-use zooscope_protocol::fact::Client;
-use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath, Zxid};
+use imbl::OrdMap;
+use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath};
 
 use crate::learn::families::Families;
 use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::{
-    DetectedLock, DetectedQueue, Detection, Symptom, outer_directory, stated_while_empty, within,
+    DetectedLock, DetectedQueue, Detection, Symptom, outer_directory, stated_while_empty,
 };
-use crate::set_entry;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Difference, DifferenceKind, Tree};
 
@@ -38,40 +36,33 @@ mod zxid_ages;
 pub(crate) use change_counts::ChangeCounts;
 use endings::Endings;
 use handovers::Handovers;
-use lock::acquisitions::Acquisitions;
+pub(crate) use lock::acquisitions::Acquisitions;
 pub(crate) use lock::failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
-pub(crate) use lock::holds::ShortTerms;
+pub(crate) use lock::record::{LockRecord, Presence, ShortTerms, Vacancy};
+pub(crate) use lock::table::{LockClass, LockIndex, LockTable, LockTraits, NOT_HELD};
 pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure, hold_key};
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use queue::backlog::BacklogTrend;
 pub(crate) use queue::returning_items::{ReturningItem, ReturningItems, ZnodeId};
 pub(crate) use queue::rhythm::Crawl;
-pub(crate) use queue::{QueueFlow, QueueTrack};
+pub(crate) use queue::{QueueFlow, QueueRecord};
 use queue_roles::QueueRoles;
 use zxid_ages::ZxidAges;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
-    /// One for each lock, idle or not.
-    pub(crate) locks: OrdMap<ZnodePath, Arc<LockTrack>>,
-    /// An index into `locks`.
-    unusual_locks: OrdSet<ZnodePath>,
+    pub(crate) locks: LockTable,
+    /// The number of free locks beyond the limit that could not be forgotten last time.
+    pub(crate) spared_locks: usize,
     /// One for each queue, empty or not.
-    pub(crate) queues: OrdMap<ZnodePath, Arc<QueueTrack>>,
+    pub(crate) queues: OrdMap<ZnodePath, Arc<QueueRecord>>,
     pub(crate) lessons: Lessons,
     pub(crate) endings: Endings,
     pub(crate) handovers: Handovers,
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
-    /// By election. They outlast its directory.
-    pub(crate) short_terms: OrdMap<ZnodePath, ShortTerms>,
-    /// By election.
-    pub(crate) vacancies: OrdMap<ZnodePath, Vacancy>,
-    /// Locks and queues whose directories are empty, for example between two holders. They cannot be recognised from the tree.
-    pub(crate) idle_locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
-    pub(crate) idle_queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
     /// `None` while the mirror is not live.
     pub(crate) change_counts: Option<ChangeCounts>,
@@ -100,29 +91,14 @@ impl ObservedSymptom {
     }
 }
 
-/// An election has lost its last candidate. This outlasts its directory, which may be a container.
-#[derive(Debug, Clone)]
-pub(crate) struct Vacancy {
-    pub(crate) leader: Client,
-    pub(crate) znode: ZnodePath,
-    pub(crate) czxid: Zxid,
-    pub(crate) since: Timestamp,
-    /// Whether the leader's session is known to have expired. The servers tell that only later.
-    pub(crate) has_expired: bool,
-}
-
-impl Vacancy {
-    pub(crate) fn is_outdated(&self, now: Timestamp) -> bool {
-        const MAX_REPORTED_MS: u64 = 3_600_000;
-        const MAX_UNEXPLAINED_MS: u64 = 180_000;
-
-        let max_ms = if self.has_expired {
-            MAX_REPORTED_MS
-        } else {
-            MAX_UNEXPLAINED_MS
-        };
-        self.since.millis_until(now) >= max_ms
-    }
+/// The parts of one revision from which the status of a lock follows.
+pub(crate) struct Scene<'a> {
+    pub(crate) tree: &'a Tree,
+    pub(crate) catalog: &'a Catalog,
+    pub(crate) thresholds: &'a Thresholds,
+    pub(crate) at: Timestamp,
+    /// Whether the revision shows a moment of the recording.
+    pub(crate) is_recorded: bool,
 }
 
 /// A step from one revision to the next.
@@ -141,7 +117,7 @@ pub(crate) struct Change<'a> {
 }
 
 impl Observations {
-    pub(crate) fn update(&mut self, change: &Change<'_>) {
+    pub(crate) fn update(&mut self, change: &Change<'_>, scene: &Scene<'_>) {
         let Change {
             catalog, changed, ..
         } = *change;
@@ -150,7 +126,7 @@ impl Observations {
             .differences
             .iter()
             .filter(|difference| difference.kind == DifferenceKind::Deleted);
-        let orphans = deleted.flat_map(|difference| within(&self.idle_locks, &difference.path));
+        let orphans = deleted.flat_map(|difference| self.locks.idle_within(&difference.path));
         let orphans = orphans
             .map(|(path, _)| path)
             .filter(|path| !changed.contains(*path));
@@ -158,16 +134,21 @@ impl Observations {
 
         for path in changed.iter().chain(&orphans) {
             // Most changed znodes are neither locks nor queues.
-            let is_known = self.locks.contains_key(path)
+            let is_known = self.locks.get(path).is_some()
                 || self.queues.contains_key(path)
                 || catalog.locks.contains_key(path)
                 || catalog.queues.contains_key(path)
                 || catalog.declarations.stated_leaf_kind(path).is_some();
 
-            if is_known || self.observe_unseen_member(path, change) {
-                self.observe_idle(path, change);
-                self.observe_lock(path, change);
-                self.observe_queue(path, change);
+            let remembered = match is_known {
+                true => self.idle_lock(path).cloned(),
+                false => self.unseen_member(path, change),
+            };
+
+            if is_known || remembered.is_some() {
+                let (lock, queue) = self.idle_at(path, remembered.as_ref(), change);
+                self.observe_lock(path, lock, change, scene);
+                self.observe_queue(path, queue, change);
             }
         }
 
@@ -192,8 +173,19 @@ impl Observations {
         }
     }
 
-    /// Remembers the locks and queues whose directories became empty, until they are deleted or recognised again.
-    fn observe_idle(&mut self, path: &ZnodePath, change: &Change<'_>) {
+    fn idle_lock(&self, path: &ZnodePath) -> Option<&Arc<DetectedLock>> {
+        let record = self.locks.get(path)?;
+        (record.presence == Presence::Idle).then_some(&record.detected)
+    }
+
+    /// The lock or queue whose directory is empty. The tree does not show it, so the console remembers it until the directory is deleted
+    /// or recognised again. `remembered` is the idle lock before this change.
+    fn idle_at(
+        &self,
+        path: &ZnodePath,
+        remembered: Option<&Arc<DetectedLock>>,
+        change: &Change<'_>,
+    ) -> (Option<DetectedLock>, Option<DetectedQueue>) {
         let Change {
             old_catalog: before,
             tree,
@@ -227,8 +219,7 @@ impl Observations {
         });
         let lock = lock
             .or_else(|| {
-                self.idle_locks
-                    .get(path)
+                remembered
                     .filter(|lock| lock.rule.shows_waiters() || change.old_tree.get(path).is_some())
             })
             .map(|lock| lock.idle());
@@ -239,7 +230,7 @@ impl Observations {
             .get(path)
             .filter(|queue| queue.recipe.declared.is_none());
         let queue = queue
-            .or_else(|| self.idle_queues.get(path))
+            .or_else(|| Some(&self.queues.get(path).filter(|it| it.is_idle)?.detected))
             .map(|queue| queue.idle());
         let queue = queue.filter(|_| znode.is_some_and(|znode| znode.child_count() == 0));
 
@@ -252,34 +243,35 @@ impl Observations {
                 &catalog.declarations,
             )
         };
-        let (lock, queue) = if is_restated || lock.is_none() && queue.is_none() {
+        if is_restated || lock.is_none() && queue.is_none() {
             match stated() {
                 Some(Detection::Lock(lock)) => (Some(lock), None),
                 Some(Detection::Queue(queue)) => (None, Some(queue)),
-                None => (self.free_single_lock(path, change), None),
+                None => (self.free_single_lock(path, remembered, change), None),
             }
         } else {
             (lock, queue)
-        };
-
-        set_entry(&mut self.idle_locks, path, lock.map(Arc::new));
-        set_entry(&mut self.idle_queues, path, queue.map(Arc::new));
+        }
     }
 
     /// A lock of one znode stays listed between two holders. In a large family its name may never be used again.
-    fn free_single_lock(&self, path: &ZnodePath, change: &Change<'_>) -> Option<DetectedLock> {
+    fn free_single_lock(
+        &self,
+        path: &ZnodePath,
+        remembered: Option<&Arc<DetectedLock>>,
+        change: &Change<'_>,
+    ) -> Option<DetectedLock> {
         /// A declaration may cover any number of names that form no family.
         const MAX_FREE_SIBLINGS: usize = 100;
 
-        let lock = change
-            .old_catalog
-            .locks
-            .get(path)
-            .or_else(|| self.idle_locks.get(path))?;
+        let lock = change.old_catalog.locks.get(path).or(remembered)?;
         let is_single =
             lock.kind == LockKind::Mutex && matches!(lock.rule, HolderRule::Znode { .. });
         let parent = is_single.then(|| path.parent())??;
-        let mut siblings = within(&self.idle_locks, &parent).filter(|(other, _)| *other != path);
+        let mut siblings = self
+            .locks
+            .idle_within(&parent)
+            .filter(|(other, _)| *other != path);
         let parent = change
             .tree
             .get(&parent)
@@ -287,18 +279,21 @@ impl Observations {
 
         let is_free = parent.shows_children() && parent.child(path.name()).is_none();
         let is_listed = change.catalog.is_single_lock(path)
-            && self.families.folded_at(path, change.at).is_none();
+            && self
+                .folded_family_at(path, change.catalog, change.at)
+                .is_none();
         (is_free && is_listed).then(|| lock.idle())
     }
 
     /// Starts the clocks of symptoms and empty directories at the times that the tree shows. Linear in its size, so it runs only once.
-    pub(crate) fn observe_first_scan(
-        &mut self,
-        catalog: &Catalog,
-        tree: &Tree,
-        thresholds: &Thresholds,
-        at: Timestamp,
-    ) {
+    pub(crate) fn observe_first_scan(&mut self, scene: &Scene<'_>) {
+        let Scene {
+            catalog,
+            tree,
+            thresholds,
+            at,
+            ..
+        } = *scene;
         if !catalog.directories.left_over.is_empty() {
             self.zxid_ages = ZxidAges::of(tree, thresholds.left_over, at);
         }
@@ -321,7 +316,9 @@ impl Observations {
         self.first_live = Some(at);
     }
 
-    pub(crate) fn observe_symptoms(&mut self, symptoms: Vec<Symptom>, tree: &Tree, at: Timestamp) {
+    fn observe_symptoms(&mut self, scene: &Scene<'_>) {
+        let Scene { tree, at, .. } = *scene;
+        let symptoms = scene.catalog.symptoms(tree, at);
         let before = Arc::clone(&self.symptoms);
         let mut known: BTreeMap<_, _> = before
             .iter()
@@ -355,9 +352,13 @@ impl Observations {
 
         for observed in &observed {
             let election = &observed.symptom.about;
-            let terms = self.short_terms.get(election);
-            if terms.is_some_and(|terms| observed.explains(terms, tree)) {
-                self.short_terms.remove(election);
+            let terms = self
+                .locks
+                .records()
+                .get(election)
+                .and_then(|it| it.short_terms);
+            if terms.is_some_and(|terms| observed.explains(&terms, tree)) {
+                self.change_lock(election, scene, |record| record.short_terms = None);
             }
         }
         self.symptoms = Arc::new(observed);
@@ -384,38 +385,36 @@ impl Observations {
         }
     }
 
-    /// Called once a second.
-    pub(crate) fn tick(
-        &mut self,
-        catalog: &Catalog,
-        tree: &Tree,
-        at: Timestamp,
-        thresholds: &Thresholds,
-    ) {
-        self.observe_status(true, at);
+    /// Whether a tick at `now` may change anything, if the last revision was made at `before`.
+    pub(crate) fn is_due(&self, before: Timestamp, now: Timestamp) -> bool {
+        /// The page of a free lock shows its limit, which changes when a job becomes due or an example expires.
+        const MAX_LIMIT_AGE_MS: u64 = 60_000;
 
-        for path in &self.unusual_locks.clone() {
-            if let Some(attempts) = self
-                .attempts(path)
-                .filter(|attempts| attempts.have_stopped(at))
-            {
-                let rest = attempts.after_pause().map(Box::new);
-                self.change_lock(path, |track| track.attempts = rest);
+        let counts = self.change_counts.as_ref();
+        self.locks.next_due().is_some_and(|due| due <= now)
+            || self.queues.values().any(|queue| queue.next_due() <= now)
+            || !self.symptoms.is_empty()
+            || self.zxid_ages.last_old(before) != self.zxid_ages.last_old(now)
+            || counts.is_some_and(|counts| counts.are_outdated(now))
+            || self.acquisitions.are_outdated(before, now)
+            || self.missing_sessions.depends_on_time(before)
+            || before.millis_until(now) >= MAX_LIMIT_AGE_MS && self.lessons.have_examples()
+    }
+
+    /// Visits the locks and queues that are due, and returns the locks that have changed. It is called once a second.
+    pub(crate) fn tick(&mut self, scene: &Scene<'_>) -> BTreeSet<ZnodePath> {
+        self.observe_symptoms(scene);
+        self.observe_status(true, scene.at);
+
+        let mut changed = BTreeSet::new();
+        for (path, record) in self.locks.clone().checked() {
+            if let Some(next) = record.after_tick(path, &self.lessons, scene) {
+                self.set_lock(path, Some(next), scene);
+                changed.insert(path.clone());
             }
         }
 
-        for (path, terms) in &self.short_terms.clone() {
-            if terms.have_ended(at) {
-                self.short_terms.remove(path);
-            }
-        }
-
-        for (path, vacancy) in &self.vacancies.clone() {
-            if vacancy.is_outdated(at) {
-                self.vacancies.remove(path);
-            }
-        }
-
-        self.tick_queues(catalog, tree, at, thresholds);
+        self.tick_queues(scene);
+        changed
     }
 }

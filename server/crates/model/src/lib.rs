@@ -5,6 +5,7 @@ mod learn;
 mod plan;
 mod recognize;
 mod revision;
+mod small_map;
 mod state;
 mod tree;
 pub mod views;
@@ -32,7 +33,7 @@ pub use recognize::recipes::{
 };
 pub use recognize::roles::Role;
 pub use revision::{
-    Departure, Departures, LockRecipe, Meanings, MissedContenders, MissedCount, PastClaim,
+    Departure, Departures, Input, LockRecipe, Meanings, MissedContenders, MissedCount, PastClaim,
     RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
 };
 pub use state::locations::ClientAddress;

@@ -15,12 +15,14 @@ use zooscope_protocol::{
     SessionId, Timestamp, ZnodePath, Zxid,
 };
 
-use crate::learn::estimated_holds::{estimated_hold_ms, may_have_estimate};
+use crate::learn::families::Family;
 use crate::learn::lessons::Lessons;
 use crate::learn::rate_meter::RateMeter;
 use crate::learn::released_holders::ReleasedHolder;
 use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
-use crate::learn::{LockTrack, Observations, ReturningItem, StalledWaiter, Timeouts, ZnodeId};
+use crate::learn::{
+    LockRecord, Observations, Presence, ReturningItem, Scene, StalledWaiter, Timeouts, ZnodeId,
+};
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::lock_candidates::lock_candidates;
@@ -92,8 +94,50 @@ impl ClusterState {
 
     /// The pattern of a lock's family, if lists show the family as one row. Takes logarithmic time.
     pub fn family_of(&self, lock: &ZnodePath) -> Option<ZnodePath> {
-        let (pattern, family) = self.observations.families.folded_at(lock, self.at)?;
-        family.members.contains(lock).then(|| pattern.clone())
+        let pattern = self.observations.locks.get(lock)?.family.as_ref()?;
+        self.folded_family(pattern).map(|_| pattern.clone())
+    }
+
+    /// The family with this pattern, if lists show it as one row.
+    pub(crate) fn folded_family(&self, pattern: &ZnodePath) -> Option<&Family> {
+        self.observations
+            .folded_family(pattern, &self.catalog, self.at)
+    }
+
+    /// The families that lists show as one row, by pattern.
+    pub(crate) fn folded_families(&self) -> impl Iterator<Item = (&ZnodePath, &Family)> {
+        let patterns = self.observations.families.foldable.iter();
+        patterns.filter_map(|pattern| Some((pattern, self.folded_family(pattern)?)))
+    }
+
+    pub(crate) fn scene(&self) -> Scene<'_> {
+        Scene {
+            tree: &self.tree,
+            catalog: &self.catalog,
+            thresholds: &self.thresholds,
+            at: self.at,
+            is_recorded: self.is_recorded,
+        }
+    }
+
+    /// Borrows the observations for a change, beside the rest of the state.
+    pub(crate) fn observations_in_scene(&mut self) -> (&mut Observations, Scene<'_>) {
+        let scene = Scene {
+            tree: &self.tree,
+            catalog: &self.catalog,
+            thresholds: &self.thresholds,
+            at: self.at,
+            is_recorded: self.is_recorded,
+        };
+        (&mut self.observations, scene)
+    }
+
+    /// Follows a change of the thresholds or the settings. Linear in the number of locks.
+    pub(crate) fn renew_all_statuses(&mut self) {
+        let (observations, scene) = self.observations_in_scene();
+        for path in observations.locks.records().clone().keys() {
+            observations.change_lock(path, &scene, |_| {});
+        }
     }
 
     /// The holds that have ended since an earlier state of the same mirror, including those that no revision shows. They are
@@ -105,7 +149,7 @@ impl ClusterState {
 
         let families = changed_values(&old.families.by_pattern, &new.families.by_pattern);
         let families = families
-            .filter(|(_, _, family)| family.is_folded(self.at))
+            .filter(|(pattern, ..)| self.folded_family(pattern).is_some())
             .map(|(pattern, old, new)| {
                 (
                     pattern,
@@ -114,8 +158,8 @@ impl ClusterState {
                 )
             });
 
-        let meter = |track: &Arc<LockTrack>| Some(track.meter?.meter);
-        let locks = changed_values(&old.locks, &new.locks)
+        let meter = |record: &Arc<LockRecord>| Some(record.track.meter?.meter);
+        let locks = changed_values(old.locks.records(), new.locks.records())
             .filter(|(path, ..)| self.family_of(path).is_none())
             .map(|(path, old, new)| (path, old.and_then(meter), meter(new)));
 
@@ -176,38 +220,10 @@ impl ClusterState {
         path: &ZnodePath,
         lock: &DetectedLock,
     ) -> (LockKind, KindEvidence) {
-        let is_weak = matches!(
-            lock.kind_evidence,
-            KindEvidence::HolderWrites | KindEvidence::Missing
-        );
-        if !is_weak {
-            return (lock.kind, lock.kind_evidence);
+        match self.observations.locks.get(path) {
+            Some(record) => (record.status.kind, record.status.kind_evidence),
+            None => (lock.kind, lock.kind_evidence),
         }
-
-        // The waiters of a possible election pass through quickly after its release. Until then, the console did not know.
-        let holds = self.lessons().holds(path);
-        let known = holds.filter(|holds| !self.is_recorded || holds.known_since <= Some(self.at));
-
-        if known.is_some_and(|holds| holds.shows_lock(&self.thresholds)) {
-            (LockKind::Mutex, KindEvidence::ShortHolds)
-        } else if self.estimated_hold_ms(path, lock).is_some()
-            || self.had_estimate_before_timeout(path)
-        {
-            (LockKind::Mutex, KindEvidence::Counters)
-        } else {
-            (lock.kind, lock.kind_evidence)
-        }
-    }
-
-    /// There is no estimate between two attempts, because nobody is waiting then.
-    fn had_estimate_before_timeout(&self, path: &ZnodePath) -> bool {
-        self.observations.locks.get(path).is_some_and(|track| {
-            track.has_estimate
-                && track
-                    .attempts
-                    .as_ref()
-                    .is_some_and(|attempts| attempts.timeouts.is_some())
-        })
     }
 
     /// The clients that have waited for the present holder and given up, while attempts recur or a client is in line again. In a
@@ -227,58 +243,17 @@ impl ClusterState {
     }
 
     /// The median of the holds that the console has seen, or else an estimate from the tree.
-    pub(crate) fn usual_hold(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<UsualHold> {
+    pub(crate) fn usual_hold(&self, path: &ZnodePath) -> Option<UsualHold> {
         let seen_ms = self.lessons().usual_ms(path);
+        let estimated_ms = || {
+            let record = self.observations.locks.get(path)?;
+            record.estimated_hold_ms(path, self.lessons(), &self.scene())
+        };
 
         Some(UsualHold {
-            ms: seen_ms.or_else(|| self.estimated_hold_ms(path, lock))?,
+            ms: seen_ms.or_else(estimated_ms)?,
             is_estimate: seen_ms.is_none(),
         })
-    }
-
-    /// Long holds that the console has seen outrank the counters.
-    fn estimated_hold_ms(&self, path: &ZnodePath, lock: &DetectedLock) -> Option<u32> {
-        let track = self.observations.locks.get(path)?;
-        let was_lock = track.has_estimate;
-        if !was_lock && !may_have_estimate(lock) {
-            return None;
-        }
-
-        let tenure = track.tenures.first()?;
-        let directory = self.directory(path)?;
-        let estimate_ms = estimated_hold_ms(
-            &directory,
-            lock,
-            tenure,
-            was_lock,
-            &self.thresholds,
-            self.at,
-        )?;
-
-        let seen_ms = self.lessons().usual_ms(path);
-        let are_long = seen_ms.is_some_and(|ms| u64::from(ms) >= self.thresholds.short_hold_ms());
-        (!are_long).then_some(estimate_ms)
-    }
-
-    /// Notes the locks that have an estimate for the first time in their tenure, and returns whether there are any. Linear in the number
-    /// of held locks.
-    pub(crate) fn note_estimates(&mut self) -> bool {
-        let is_new = |path: &ZnodePath| {
-            self.observations
-                .locks
-                .get(path)
-                .is_some_and(|track| !track.has_estimate)
-        };
-        let estimated = self.catalog.locks.iter().filter(|(path, lock)| {
-            may_have_estimate(lock) && is_new(path) && self.estimated_hold_ms(path, lock).is_some()
-        });
-        let paths: Vec<ZnodePath> = estimated.map(|(path, _)| path.clone()).collect();
-
-        for path in &paths {
-            self.observations
-                .change_lock(path, |track| track.has_estimate = true);
-        }
-        !paths.is_empty()
     }
 
     /// Whether there is a lock at a path, and nothing tells it from an election.
@@ -294,6 +269,12 @@ impl ClusterState {
             LockKind::Election => !self.is_election(path, lock),
             LockKind::Lease | LockKind::Barrier | LockKind::Group => false,
         }
+    }
+
+    /// Whether the lock at a path is a lease whose time is over.
+    pub(crate) fn has_lease_ended(&self, path: &ZnodePath) -> bool {
+        let record = self.observations.locks.get(path);
+        record.is_some_and(|record| record.status.has_lease_ended)
     }
 
     /// Whether the lock at a path is a group of members, who hold nothing.
@@ -319,8 +300,7 @@ impl ClusterState {
 
     /// The locks with contenders of several libraries. Only the servers' watches show whether they exclude each other.
     pub fn locks_of_several_libraries(&self) -> impl Iterator<Item = &ZnodePath> {
-        let locks = self.catalog.locks.iter();
-        locks
+        self.checked_locks()
             .filter(|(_, lock)| lock.rule == HolderRule::SeveralLibraries)
             .map(|(path, _)| path)
     }
@@ -330,7 +310,7 @@ impl ClusterState {
         /// Most such readers wait, and not for long.
         const MIN_AGE_S: u64 = 3;
 
-        let locks = self.observations.unusual_locks().map(|(path, _)| path);
+        let locks = self.checked_locks().map(|(path, _)| path);
         locks.filter(|lock| {
             self.possible_downgrades(lock)
                 .any(|reader| self.seconds_since(reader.created) >= MIN_AGE_S)
@@ -360,9 +340,7 @@ impl ClusterState {
     /// locks and queues.
     pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {
         let locks = self.locks().flat_map(|(path, lock)| lock_paths(path, lock));
-        let queues = self
-            .queues()
-            .flat_map(|(path, queue)| queue_paths(path, queue));
+        let queues = self.queues().flat_map(|(_, queue)| queue_paths(queue));
         locks.chain(queues).collect()
     }
 
@@ -373,22 +351,18 @@ impl ClusterState {
         let mut changes = BTreeMap::new();
 
         count_paths(
-            &earlier.catalog.locks,
-            &self.catalog.locks,
-            lock_paths,
-            &mut changes,
-        );
-        count_paths(&old.idle_locks, &new.idle_locks, lock_paths, &mut changes);
-        count_paths(
-            &earlier.catalog.queues,
-            &self.catalog.queues,
-            queue_paths,
+            old.locks.records(),
+            new.locks.records(),
+            |path, record| match record.exists() {
+                true => lock_paths(path, &record.detected),
+                false => Vec::new(),
+            },
             &mut changes,
         );
         count_paths(
-            &old.idle_queues,
-            &new.idle_queues,
-            queue_paths,
+            &old.queues,
+            &new.queues,
+            |_, record| queue_paths(&record.detected),
             &mut changes,
         );
 
@@ -402,30 +376,32 @@ impl ClusterState {
 
     /// The lock at a path, idle or not.
     pub(crate) fn lock(&self, path: &ZnodePath) -> Option<&DetectedLock> {
-        self.catalog
-            .locks
-            .get(path)
-            .or_else(|| self.observations.idle_locks.get(path))
-            .map(Arc::as_ref)
+        Some(&self.observations.locks.get(path)?.detected)
     }
 
-    /// All locks, the idle ones last.
+    /// All locks, by path.
     pub(crate) fn locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
-        let locks = self
-            .catalog
-            .locks
-            .iter()
-            .chain(&self.observations.idle_locks);
-        locks.map(|(path, lock)| (path, lock.as_ref()))
+        let records = self.observations.locks.iter();
+        records.map(|(path, record)| (path, record.detected.as_ref()))
+    }
+
+    /// The locks in the tree at which a check may find something, by path. They include all that have waiters.
+    pub(crate) fn checked_locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
+        let records = self.observations.locks.checked();
+        records
+            .filter(|(_, record)| record.presence == Presence::Recognised)
+            .map(|(path, record)| (path, record.detected.as_ref()))
+    }
+
+    /// The locks with waiters or standbys, by path.
+    pub(crate) fn locks_with_waiters(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
+        let records = self.observations.locks.with_waiters();
+        records.map(|(path, record)| (path, record.detected.as_ref()))
     }
 
     /// The queue at a path, empty or not.
     pub(crate) fn queue(&self, path: &ZnodePath) -> Option<&DetectedQueue> {
-        self.catalog
-            .queues
-            .get(path)
-            .or_else(|| self.observations.idle_queues.get(path))
-            .map(Arc::as_ref)
+        Some(&self.observations.queues.get(path)?.detected)
     }
 
     /// The queue whose items are the children of a directory, with its path.
@@ -440,14 +416,10 @@ impl ClusterState {
         queue_at(directory.clone()).or_else(|| queue_at(outer_directory(directory)?))
     }
 
-    /// All queues, the empty ones last.
+    /// All queues, by path.
     pub(crate) fn queues(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue)> {
-        let queues = self
-            .catalog
-            .queues
-            .iter()
-            .chain(&self.observations.idle_queues);
-        queues.map(|(path, queue)| (path, queue.as_ref()))
+        let records = self.observations.queues.iter();
+        records.map(|(path, record)| (path, record.detected.as_ref()))
     }
 
     /// The lock whose directory or inner directory contains a znode.
@@ -556,8 +528,9 @@ impl ClusterState {
     fn stalled_waiters(&self) -> impl Iterator<Item = (&ZnodePath, &StalledWaiter)> {
         let is_old = |since: Timestamp| self.seconds_since(since) >= self.thresholds.wedged;
         self.observations
-            .unusual_locks()
-            .filter_map(|(path, track)| Some((path, track.stalled_waiter.as_deref()?)))
+            .locks
+            .checked()
+            .filter_map(|(path, record)| Some((path, record.track.stalled_waiter.as_deref()?)))
             .filter(move |(_, stalled)| is_old(stalled.since))
     }
 
@@ -612,7 +585,7 @@ fn lock_paths(path: &ZnodePath, lock: &DetectedLock) -> Vec<ZnodePath> {
     paths
 }
 
-fn queue_paths(_: &ZnodePath, queue: &DetectedQueue) -> Vec<ZnodePath> {
+fn queue_paths(queue: &DetectedQueue) -> Vec<ZnodePath> {
     let mut paths = vec![queue.items.clone()];
     paths.extend(queue.claims.clone());
     paths

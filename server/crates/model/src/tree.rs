@@ -1,7 +1,7 @@
 //! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees are shared.
 
 use std::cmp::Ordering;
-use std::collections::BTreeMap;
+use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::{Arc, LazyLock};
 
@@ -508,6 +508,15 @@ impl Tree {
 pub struct Difference {
     pub path: ZnodePath,
     pub kind: DifferenceKind,
+}
+
+impl Difference {
+    /// The paths of some differences, and their parents.
+    pub(crate) fn with_parents(differences: &[Self]) -> BTreeSet<ZnodePath> {
+        let paths = differences.iter().map(|difference| &difference.path);
+        let both = paths.flat_map(|path| [Some(path.clone()), path.parent()]);
+        both.flatten().collect()
+    }
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash)]

@@ -21,6 +21,7 @@ mod frames;
 mod hosts;
 mod lines;
 mod list;
+mod lock_selection;
 mod locks;
 mod overview;
 mod queue_state;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use foldhash::fast::RandomState;
 use zooscope_model::{
-    PutResult, Revision, SessionReport, Tree, may_mark_secrets, secrets_marked_by, views,
+    Input, PutResult, Revision, SessionReport, Tree, may_mark_secrets, secrets_marked_by, views,
 };
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::files::Certainty;
@@ -249,7 +249,7 @@ impl<'a> Replay<'a> {
 
         revision
             .next(self.tree, info, at)
-            .with_session_report(Arc::new(report), at)
+            .apply(Input::Sessions(Arc::new(report)), at)
     }
 
     fn is_live(&self) -> bool {
@@ -399,17 +399,13 @@ impl<'a> Replay<'a> {
         let expired = ends
             .iter()
             .filter(|(_, end)| **end == ContenderEnd::Expired)
-            .filter_map(|(path, _)| Some((path, before.get(path)?.stat().czxid)));
-        let with_expiries = expired.clone().next().map(|_| {
-            let czxids = expired.clone().map(|(_, czxid)| czxid);
-            revision.with_forced_ends(czxids, at)
-        });
-        let with_vacancies = with_expiries
-            .as_ref()
-            .and_then(|revision| revision.with_expired_znodes(expired, at));
+            .filter_map(|(path, _)| Some((path.clone(), before.get(path)?.stat().czxid)));
+        let expired: Vec<_> = expired.collect();
+        let with_expiries =
+            (!expired.is_empty()).then(|| revision.apply(Input::Expiries(expired), at));
 
         self.set_revision(revision, ends);
-        for revision in with_expiries.into_iter().chain(with_vacancies) {
+        if let Some(revision) = with_expiries {
             self.set_revision(revision, Ends::new());
         }
     }

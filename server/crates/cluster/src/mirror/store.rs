@@ -9,7 +9,7 @@ use tokio::sync::watch;
 use tokio::time::Instant;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_model::{
-    Declarations, Difference, DifferenceKind, Lessons, Record, ReleasedHolder, Revision,
+    Declarations, Difference, DifferenceKind, Input, Lessons, Record, ReleasedHolder, Revision,
     SessionReport, StallPeriod, Tree, Znode, diff,
 };
 use zooscope_protocol::connection_test::ConnectCause;
@@ -446,15 +446,20 @@ impl Mirror {
     /// Recognizes locks and queues by these declared recipes from now on.
     pub fn declare(&self, declarations: &Arc<Declarations>) {
         self.publish(|newest| {
-            (newest.declarations() != declarations)
-                .then(|| newest.with_declarations(declarations.clone(), self.clock().now()))
+            (newest.declarations() != declarations).then(|| {
+                newest.apply(
+                    Input::Declarations(declarations.clone()),
+                    self.clock().now(),
+                )
+            })
         });
     }
 
     /// Continues with the holds that an earlier run has learned.
     pub(crate) fn restore_lessons(&self, holds: Lessons) {
         self.publish(|newest| {
-            (*newest.lessons() != holds).then(|| newest.with_lessons(holds, self.clock().now()))
+            (*newest.lessons() != holds)
+                .then(|| newest.apply(Input::Lessons(holds), self.clock().now()))
         });
     }
 
@@ -462,7 +467,8 @@ impl Mirror {
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
             let all = [newest.released_holders.as_slice(), holders].concat();
-            (!holders.is_empty()).then(|| newest.with_released_holders(all, self.clock().now()))
+            (!holders.is_empty())
+                .then(|| newest.apply(Input::ReleasedHolders(all), self.clock().now()))
         });
     }
 
@@ -471,30 +477,36 @@ impl Mirror {
         self.publish(|newest| {
             let mut holders = newest.released_holders.to_vec();
             holders.retain(|holder| holder.lock != *lock);
-            Some(newest.with_released_holders(holders, self.clock().now()))
+            Some(newest.apply(Input::ReleasedHolders(holders), self.clock().now()))
         });
     }
 
     /// Notes that a znode was deleted because its session expired, which may have left an election without a leader.
     pub(crate) fn record_expiry(&self, znode: &ZnodePath, czxid: Zxid) {
-        self.record_forced_ends([czxid]);
-        self.publish(|newest| newest.with_expired_znodes([(znode, czxid)], self.clock().now()));
+        let expiry = Input::Expiries(vec![(znode.clone(), czxid)]);
+        self.publish(|newest| Some(newest.apply(expiry, self.clock().now())));
     }
 
     /// Notes that the znodes with these czxids did not end by themselves, so that their durations do not become ordinary.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
-        self.publish(|newest| Some(newest.with_forced_ends(czxids, self.clock().now())));
+        self.publish(|newest| {
+            Some(newest.apply(
+                Input::ForcedEnds(Vec::from_iter(czxids)),
+                self.clock().now(),
+            ))
+        });
     }
 
-    /// See [`Revision::without_examples`].
+    /// See [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
-        self.publish(|newest| Some(newest.without_examples(stalls, lesson, self.clock().now())));
+        self.publish(|newest| Some(newest.apply(Input::Fault(stalls, lesson), self.clock().now())));
     }
 
     /// Names these sessions by their pods or hosts from now on. `None` removes a location.
     pub fn set_locations(&self, changes: Vec<(SessionId, Option<Location>)>) {
         self.publish(|newest| {
-            (!changes.is_empty()).then(|| newest.with_locations(changes, self.clock().now()))
+            (!changes.is_empty())
+                .then(|| newest.apply(Input::Locations(changes), self.clock().now()))
         });
     }
 
@@ -669,9 +681,9 @@ impl Writer {
         *self.mirror.state.scan_duration.lock() = None;
 
         let now = self.mirror.clock().now();
-        let published = self
-            .mirror
-            .publish(|newest| Some(newest.without_tree(self.info_after(newest), now)));
+        let published = self.mirror.publish(|newest| {
+            Some(newest.apply(Input::NoTree(Box::new(self.info_after(newest))), now))
+        });
         self.tree = published.tree.clone();
     }
 
@@ -803,7 +815,7 @@ impl Writer {
     pub(super) fn publish_session_report(&self, report: Arc<SessionReport>) {
         self.mirror.publish(|newest| {
             (*newest.session_report != *report)
-                .then(|| newest.with_session_report(report, self.mirror.clock().now()))
+                .then(|| newest.apply(Input::Sessions(report), self.mirror.clock().now()))
         });
     }
 

@@ -226,7 +226,8 @@ impl Parts {
     /// Renews child watches, and lets the model update its rates.
     fn keep_up(&mut self, step: &mut Step<'_>) {
         if step.repeats(&mut self.next_upkeep, UPKEEP_INTERVAL) {
-            self.backlog.keep_up(step);
+            self.backlog
+                .keep_up(step, |path| self.lock_polls.follows(path));
             step.publish(News::SecondPassed);
         }
     }

@@ -11,6 +11,8 @@ use super::tenures::OpenTenures;
 
 /// Limits the memory of a column.
 const MAX_SUMS: usize = 100_000;
+/// While the database takes no writes, older columns are dropped, and charts show a gap.
+const MAX_FINISHED: usize = 3_600;
 /// After a longer step, the clock was set or the console was suspended.
 const MAX_STEP_MS: i64 = 5_000;
 /// How often all waiters are listed again. An election can turn out to be a lock without any change of its znodes.
@@ -137,6 +139,10 @@ impl BlockedTime {
         if ended.recorded_ms > 0 || !ended.sums.is_empty() || !ended.families.is_empty() {
             ended.items = self.revision.as_deref().map(views::item_count);
             self.finished.push(ended);
+
+            if self.replay_end.is_none() && self.finished.len() > MAX_FINISHED {
+                self.finished.remove(0);
+            }
         }
 
         self.now = at;

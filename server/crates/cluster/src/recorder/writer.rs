@@ -788,6 +788,7 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
 
 #[cfg(test)]
 mod tests {
+    use zooscope_model::Input;
     use zooscope_protocol::location::{AddressSource, Location};
 
     use super::super::reader::read_moment;
@@ -806,8 +807,8 @@ mod tests {
             (SessionId(session), Some(location))
         };
         let at = Timestamp(2_000);
-        let locations = [located(1, "/secret/a"), located(2, "/l/a")];
-        let revision = Revision::default().with_locations(locations, at);
+        let locations = vec![located(1, "/secret/a"), located(2, "/l/a")];
+        let revision = Revision::default().apply(Input::Locations(locations), at);
 
         let folder = tempfile::tempdir().unwrap();
         let db = folder.path().join("000001.db");

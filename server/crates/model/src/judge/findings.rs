@@ -73,7 +73,7 @@ pub(crate) struct Findings {
 
 impl Findings {
     pub(crate) fn of(state: &ClusterState, waits: &WaitAnalysis) -> Self {
-        let locks = state.catalog.locks.values().flat_map(|lock| &lock.findings);
+        let locks = state.checked_locks().flat_map(|(_, lock)| &lock.findings);
         let queues = state
             .catalog
             .queues

@@ -47,7 +47,7 @@ impl<'a> JudgedLock<'a> {
         self.state
             .observations
             .locks
-            .get(self.path)
+            .track(self.path)
             .map_or(&[], |track| &track.tenures)
     }
 
@@ -66,9 +66,7 @@ impl<'a> JudgedLock<'a> {
         };
 
         let mut past = Past::of(state, &key, since);
-        let estimate = state
-            .usual_hold(path, lock)
-            .filter(|usual| usual.is_estimate);
+        let estimate = state.usual_hold(path).filter(|usual| usual.is_estimate);
         past.ordinary = past
             .ordinary
             .or(estimate.map(|usual| (usual.ms.into(), LimitBasis::Estimate)));
@@ -108,7 +106,7 @@ impl<'a> JudgedLock<'a> {
     }
 
     pub(crate) fn doubt(self) -> Option<HoldDoubt> {
-        let track = self.state.observations.locks.get(self.path)?;
+        let track = self.state.observations.locks.track(self.path)?;
         if self.lock.is_guess(
             self.path,
             track.tenures.first().map(|tenure| &tenure.holder),
@@ -142,7 +140,7 @@ impl<'a> JudgedLock<'a> {
             return Some(Victims::Unknown);
         }
 
-        let track = state.observations.locks.get(path)?;
+        let track = state.observations.locks.track(path)?;
         let tried_since = track
             .attempts
             .as_ref()

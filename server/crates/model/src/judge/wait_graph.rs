@@ -57,10 +57,9 @@ impl WaitAnalysis {
         &self.waits
     }
 
-    pub(crate) fn are_deadlocks_confirmed(&self) -> bool {
-        self.deadlocks
-            .iter()
-            .all(|tracked| tracked.deadlock.confirmed)
+    /// Includes those that are not confirmed yet.
+    pub(crate) fn has_deadlocks(&self) -> bool {
+        !self.deadlocks.is_empty()
     }
 
     /// The deadlocks without hidden waiters and masked identities. `waits` has only the shown contenders.

@@ -206,6 +206,12 @@ impl Baseline {
         self.has_proved_lock || self.are_short(thresholds.short_hold_ms())
     }
 
+    /// Whether the median of the last holds is not short.
+    pub(crate) fn are_usually_long(&self, thresholds: &Thresholds) -> bool {
+        let median_ms = self.median_ms();
+        median_ms.is_some_and(|ms| u64::from(ms) >= thresholds.short_hold_ms())
+    }
+
     /// Whether most of the last durations were shorter than a limit.
     fn are_short(&self, limit_ms: u64) -> bool {
         let short = self

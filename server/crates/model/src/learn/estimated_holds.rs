@@ -35,23 +35,30 @@ struct Past {
     waiter_created: Timestamp,
 }
 
-/// Rules out most locks without a look at the tree, because the chains of waits ask for the kind of each lock many times.
+#[derive(Debug, Clone, Copy)]
+pub(crate) struct Estimate {
+    /// An upper bound for the mean hold.
+    pub(crate) hold_ms: u32,
+    /// From when the lock counts as stopped. Until then, its contenders may be standbys.
+    pub(crate) valid_from: Timestamp,
+}
+
+/// Rules out most locks without a look at the tree.
 pub(crate) fn may_have_estimate(lock: &DetectedLock) -> bool {
     let waiters = u64::from(lock.counts.waiter_count);
     waiters > 0 && u64::from(lock.children_created) > MIN_ROUNDS * waiters
 }
 
-/// An upper bound for the mean hold of a lock that was busy and has stopped. `None` unless the tree tells that from an election.
+/// The estimate for a lock that was busy. `None` unless the tree tells that from an election.
 ///
 /// With `was_lock`, it has told so earlier in this tenure. Waiters that have come or gone since then say nothing about the past.
-pub(crate) fn estimated_hold_ms(
+pub(crate) fn estimate_hold(
     directory: &Directory<'_>,
     lock: &DetectedLock,
     tenure: &Tenure,
     was_lock: bool,
     thresholds: &Thresholds,
-    now: Timestamp,
-) -> Option<u32> {
+) -> Option<Estimate> {
     let past = Past::of(directory, lock)?;
 
     // A holder that the console saw waiting for long may have been a standby.
@@ -60,7 +67,10 @@ pub(crate) fn estimated_hold_ms(
 
     let is_lock =
         was_lock || !has_waited_long && past.was_busy(short_ms) && past.rules_out_restarts();
-    (is_lock && past.has_stopped(thresholds, now)).then(|| round_up(past.interval_ms()))
+    is_lock.then(|| Estimate {
+        hold_ms: round_up(past.interval_ms()),
+        valid_from: past.stopped_from(thresholds),
+    })
 }
 
 impl Past {
@@ -111,16 +121,17 @@ impl Past {
         !is_raised && self.attempts >= MIN_ROUNDS * self.contenders && self.interval_ms() < short_ms
     }
 
-    /// False while standbys poll, time out or crash at the earlier pace.
-    fn has_stopped(&self, thresholds: &Thresholds, now: Timestamp) -> bool {
+    /// The time stays in the future while standbys poll, time out or crash at the earlier pace.
+    fn stopped_from(&self, thresholds: &Thresholds) -> Timestamp {
         let overdue_ms = |attempts: u64| self.interval_ms().saturating_mul(SLOWDOWN * attempts);
 
         // Clients may keep arriving at a stuck lock, so a long line must not raise the limit.
         let min_wait_ms = overdue_ms(self.contenders.min(CROWD))
             .max(thresholds.waiting.info.saturating_mul(1_000));
 
-        self.waiter_created.millis_until(now) >= min_wait_ms
-            && self.holder_created.millis_until(now) >= overdue_ms(self.abandoned)
+        let has_waited = self.waiter_created.0.saturating_add_unsigned(min_wait_ms);
+        let held_ms = overdue_ms(self.abandoned);
+        Timestamp(has_waited.max(self.holder_created.0.saturating_add_unsigned(held_ms)))
     }
 
     /// Whether the attempts cannot be those of daemons in a crash loop that has ended.

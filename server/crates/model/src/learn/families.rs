@@ -1,18 +1,21 @@
 //! Families of locks: siblings whose names differ only in a number or an id. Lists show a large family as one row.
+//!
+//! The table of locks has the present members of each family. This module has what outlasts them.
 
 use std::sync::Arc;
 
-use imbl::ordset::DiffItem;
 use imbl::{OrdMap, OrdSet};
-use zooscope_protocol::{LockKind, Timestamp, ZnodePath};
+use zooscope_protocol::{Timestamp, ZnodePath};
 
+use super::Observations;
+use super::lock::table::{LockIndex, MIN_FOLDED};
 use crate::learn::rate_meter::RateMeter;
+use crate::recognize::catalog::Catalog;
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::recipes::DetectedLock;
+use crate::saturating_u32;
 
-/// Fewer locks, such as a few shards, keep their own rows.
-const MIN_FOLDED: usize = 10;
-/// How long a removed lock still counts for that. ZooKeeper removes all empty containers at once, by default each minute.
+/// How long a removed lock still counts for folding. ZooKeeper removes all empty containers at once, by default each minute.
 const REMEMBER_MS: u64 = 600_000;
 /// Limits the memory if an application uses a new parent for each lock.
 const MAX_EMPTY_FAMILIES: usize = 1_000;
@@ -21,15 +24,18 @@ const MAX_EMPTY_FAMILIES: usize = 1_000;
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Families {
     pub(crate) by_pattern: OrdMap<ZnodePath, Arc<Family>>,
-    /// The families without members, by the time at which the last one was removed.
-    empty: OrdSet<(Timestamp, ZnodePath)>,
+    /// The families without members, by the time at which they lost the last one.
+    pub(crate) empty: OrdSet<(Timestamp, ZnodePath)>,
+    /// The families that were large enough for folding when their members last changed. No other family is folded.
+    pub(crate) foldable: OrdSet<ZnodePath>,
 }
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Family {
-    pub(crate) members: OrdSet<ZnodePath>,
     /// The last [`MIN_FOLDED`] locks that were removed and have not come back, the oldest first.
-    removed: Vec<(Timestamp, ZnodePath)>,
+    pub(crate) removed: Vec<(Timestamp, ZnodePath)>,
+    /// When it lost its last member. `None` while it has any.
+    pub(crate) emptied: Option<Timestamp>,
     /// How the newest member was recognised.
     pub(crate) example: Arc<DetectedLock>,
     /// `None` if the acquisitions of its locks cannot be counted.
@@ -37,95 +43,6 @@ pub(crate) struct Family {
 }
 
 impl Families {
-    /// Adds a lock to its family, or removes it if `lock` is `None`. Elections and groups belong to no family.
-    pub(crate) fn update(
-        &mut self,
-        path: &ZnodePath,
-        lock: Option<&Arc<DetectedLock>>,
-        at: Timestamp,
-    ) {
-        let pattern = family_pattern(path);
-        if pattern == *path {
-            return;
-        }
-
-        let lock = lock.filter(|lock| !matches!(lock.kind, LockKind::Election | LockKind::Group));
-        let family = self.by_pattern.get(&pattern);
-        let is_member = family.is_some_and(|family| family.members.contains(path));
-
-        match lock {
-            Some(lock) if !is_member => self.add(pattern, path, lock),
-            None if is_member => self.remove(pattern, path, at),
-            _ => {}
-        }
-    }
-
-    fn add(&mut self, pattern: ZnodePath, path: &ZnodePath, lock: &Arc<DetectedLock>) {
-        let family = self.by_pattern.entry(pattern.clone()).or_insert_with(|| {
-            Arc::new(Family {
-                members: OrdSet::new(),
-                removed: Vec::new(),
-                example: Arc::clone(lock),
-                acquisitions: None,
-            })
-        });
-        let family = Arc::make_mut(family);
-
-        if family.members.is_empty()
-            && let Some((emptied, _)) = family.removed.last()
-        {
-            self.empty.remove(&(*emptied, pattern));
-        }
-
-        family.members.insert(path.clone());
-        family.removed.retain(|(_, removed)| removed != path);
-        family.example = Arc::clone(lock);
-    }
-
-    fn remove(&mut self, pattern: ZnodePath, path: &ZnodePath, at: Timestamp) {
-        let Some(family) = self.by_pattern.get_mut(&pattern).map(Arc::make_mut) else {
-            return;
-        };
-
-        family.members.remove(path);
-        family.removed.push((at, path.clone()));
-        if family.removed.len() > MIN_FOLDED {
-            family.removed.remove(0);
-        }
-
-        if family.members.is_empty() {
-            self.empty.insert((at, pattern));
-            self.forget_empty(at);
-        }
-    }
-
-    fn forget_empty(&mut self, now: Timestamp) {
-        while let Some((emptied, pattern)) = self.empty.get_min().cloned()
-            && (emptied.millis_until(now) >= REMEMBER_MS || self.empty.len() > MAX_EMPTY_FAMILIES)
-        {
-            self.by_pattern.remove(&pattern);
-            self.empty.remove(&(emptied, pattern));
-        }
-    }
-
-    /// Lets the locks of a later state count for folding, as if they had just been removed. Linear in the number of families.
-    pub(crate) fn remember(&mut self, later: &Self, at: Timestamp) {
-        for (pattern, known) in &later.by_pattern {
-            let Some(family) = self.by_pattern.get_mut(pattern).map(Arc::make_mut) else {
-                continue;
-            };
-
-            let removed = known.removed.iter().map(|(_, path)| path);
-            let others = removed
-                .chain(&known.members)
-                .filter(|path| !family.members.contains(*path));
-            family.removed = others
-                .take(MIN_FOLDED)
-                .map(|path| (at, path.clone()))
-                .collect();
-        }
-    }
-
     /// Adds to the acquisitions of a lock's family. The first call starts its measurement.
     pub(crate) fn count(&mut self, path: &ZnodePath, count: u32, at: Timestamp) {
         let pattern = family_pattern(path);
@@ -138,64 +55,143 @@ impl Families {
         }
     }
 
-    /// The folded family to which a path would belong, with its pattern.
-    pub(crate) fn folded_at(
-        &self,
-        path: &ZnodePath,
-        now: Timestamp,
-    ) -> Option<(&ZnodePath, &Family)> {
-        let (pattern, family) = self.by_pattern.get_key_value(&family_pattern(path))?;
-        (pattern != path && family.is_folded(now)).then_some((pattern, family.as_ref()))
-    }
-
-    /// Linear in the number of families.
-    pub(crate) fn folded(&self, now: Timestamp) -> impl Iterator<Item = (&ZnodePath, &Family)> {
-        let families = self.by_pattern.iter();
-        families
-            .filter(move |(_, family)| family.is_folded(now))
-            .map(|(pattern, family)| (pattern, family.as_ref()))
+    fn forget_empty(&mut self, now: Timestamp) {
+        while let Some((emptied, pattern)) = self.empty.get_min().cloned()
+            && (emptied.millis_until(now) >= REMEMBER_MS || self.empty.len() > MAX_EMPTY_FAMILIES)
+        {
+            self.by_pattern.remove(&pattern);
+            self.foldable.remove(&pattern);
+            self.empty.remove(&(emptied, pattern));
+        }
     }
 }
 
-impl Family {
-    /// Whether lists show it as one row.
-    pub(crate) fn is_folded(&self, now: Timestamp) -> bool {
-        let removed = self.removed.iter();
-        let recent = removed.filter(|(at, _)| at.millis_until(now) < REMEMBER_MS);
-        self.members.len() + recent.count() >= MIN_FOLDED
+impl Observations {
+    /// Notes that a lock has joined its family. The table must have it already.
+    pub(super) fn add_to_family(
+        &mut self,
+        pattern: &ZnodePath,
+        path: &ZnodePath,
+        lock: &Arc<DetectedLock>,
+        catalog: &Catalog,
+    ) {
+        let entry = self.families.by_pattern.entry(pattern.clone());
+        let family = Arc::make_mut(entry.or_insert_with(|| {
+            Arc::new(Family {
+                removed: Vec::new(),
+                emptied: None,
+                example: Arc::clone(lock),
+                acquisitions: None,
+            })
+        }));
+
+        family.removed.retain(|(_, removed)| removed != path);
+        family.example = Arc::clone(lock);
+        if let Some(emptied) = family.emptied.take() {
+            self.families.empty.remove(&(emptied, pattern.clone()));
+        }
+        self.update_foldable(pattern, catalog);
     }
 
-    /// The family without its hidden locks, and so without a rate. `None` if all are hidden.
-    ///
-    /// `earlier` is an earlier state of the family and its result. With it, only the members that differ are visited.
-    pub(crate) fn restricted(
-        &self,
-        earlier: Option<(&Self, Option<&Self>)>,
-        is_visible: impl Fn(&ZnodePath) -> bool,
-    ) -> Option<Self> {
-        let mut family = Self {
-            acquisitions: None,
-            ..self.clone()
+    /// Notes that a lock has left its family. `removed` is `None` if its empty directory still counts.
+    pub(super) fn remove_from_family(
+        &mut self,
+        pattern: &ZnodePath,
+        removed: Option<&ZnodePath>,
+        catalog: &Catalog,
+        at: Timestamp,
+    ) {
+        let Some(family) = self.families.by_pattern.get_mut(pattern).map(Arc::make_mut) else {
+            return;
         };
-        family.removed.retain(|(_, path)| is_visible(path));
 
-        if let Some((before, visible)) = earlier {
-            family.members = visible
-                .map(|visible| visible.members.clone())
-                .unwrap_or_default();
-            for change in before.members.diff(&self.members) {
-                match change {
-                    DiffItem::Add(path) if is_visible(path) => family.members.insert(path.clone()),
-                    DiffItem::Add(_) => None,
-                    DiffItem::Remove(path) => family.members.remove(path),
-                };
-            }
-        } else {
-            for hidden in self.members.iter().filter(|path| !is_visible(path)) {
-                family.members.remove(hidden);
-            }
+        family
+            .removed
+            .extend(removed.map(|path| (at, path.clone())));
+        if family.removed.len() > MIN_FOLDED {
+            family.removed.remove(0);
         }
 
-        (!family.members.is_empty() || !family.removed.is_empty()).then_some(family)
+        if self.locks.family(pattern).is_none() {
+            family.emptied = Some(at);
+            self.families.empty.insert((at, pattern.clone()));
+            self.families.forget_empty(at);
+        }
+        self.update_foldable(pattern, catalog);
+    }
+
+    fn update_foldable(&mut self, pattern: &ZnodePath, catalog: &Catalog) {
+        let is_foldable = self.families.by_pattern.get(pattern).is_some_and(|family| {
+            self.family_size(pattern, catalog) as usize + family.removed.len() >= MIN_FOLDED
+        });
+
+        match (self.families.foldable.contains(pattern), is_foldable) {
+            (false, true) => self.families.foldable.insert(pattern.clone()),
+            (true, false) => self.families.foldable.remove(pattern),
+            _ => None,
+        };
+    }
+
+    /// Lets the locks of a later state count for folding, as if they had just been removed. Linear in the number of families.
+    pub(crate) fn remember_families(&mut self, later: &Self, catalog: &Catalog, at: Timestamp) {
+        for (pattern, known) in &later.families.by_pattern {
+            let Some(family) = self.families.by_pattern.get_mut(pattern) else {
+                continue;
+            };
+
+            let removed = known.removed.iter().map(|(_, path)| path);
+            let members = later.locks.family(pattern).into_iter();
+            let others = removed
+                .chain(members.flat_map(LockIndex::paths))
+                .filter(|path| self.locks.get(path).is_none());
+            Arc::make_mut(family).removed = others
+                .take(MIN_FOLDED)
+                .map(|path| (at, path.clone()))
+                .collect();
+            self.update_foldable(pattern, catalog);
+        }
+    }
+
+    /// The number of a family's members and of its other empty directories.
+    pub(crate) fn family_size(&self, pattern: &ZnodePath, catalog: &Catalog) -> u32 {
+        let members = self.locks.family(pattern).map_or(0, LockIndex::len);
+        saturating_u32(members).saturating_add(self.unlisted_directories(pattern, catalog))
+    }
+
+    /// The number of a family's empty directories that the console has forgotten, or has never seen in use.
+    pub(crate) fn unlisted_directories(&self, pattern: &ZnodePath, catalog: &Catalog) -> u32 {
+        let members = self.locks.family(pattern);
+        let listed = members.map_or(0, |members| members.count(|lock| lock.is_left_over));
+        let all = catalog.directories.left_over_by_family.count(pattern);
+        all.saturating_sub(listed)
+    }
+
+    /// The family with this pattern, if lists show it as one row.
+    pub(crate) fn folded_family(
+        &self,
+        pattern: &ZnodePath,
+        catalog: &Catalog,
+        now: Timestamp,
+    ) -> Option<&Family> {
+        if !self.families.foldable.contains(pattern) {
+            return None;
+        }
+
+        let family = self.families.by_pattern.get(pattern)?;
+        let removed = family.removed.iter();
+        let recent = removed.filter(|(at, _)| at.millis_until(now) < REMEMBER_MS);
+        let size = self.family_size(pattern, catalog) as usize + recent.count();
+        (size >= MIN_FOLDED).then_some(family)
+    }
+
+    /// The folded family to which a path would belong.
+    pub(crate) fn folded_family_at(
+        &self,
+        path: &ZnodePath,
+        catalog: &Catalog,
+        now: Timestamp,
+    ) -> Option<&Family> {
+        let pattern = Some(family_pattern(path)).filter(|pattern| pattern != path)?;
+        self.folded_family(&pattern, catalog, now)
     }
 }

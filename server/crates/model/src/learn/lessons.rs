@@ -1,7 +1,6 @@
 //! Everything that is learned about paths, and saved for the next start. It outlasts their directories.
 
 use std::cmp::Reverse;
-use std::collections::BTreeMap;
 use std::ops::{Range, RangeInclusive};
 use std::sync::Arc;
 
@@ -11,7 +10,7 @@ use serde::{Deserialize, Serialize};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::baseline::{Baseline, BaselineKey, DAY_MS, MEMORY_MS, Measure};
-use crate::recognize::family_patterns::{family_pattern, without_ids};
+use crate::recognize::family_patterns::{Crowds, family_pattern};
 use crate::recognize::roles::{Role, Roles};
 use crate::set_entry;
 
@@ -201,7 +200,7 @@ impl Lessons {
         }
     }
 
-    /// Short-lived paths differ only in their ids, or share a parent. Such crowds lose their one-off members first, and others only if
+    /// [`Crowds`] lose their one-off members first, and others only if
     /// that makes too little room.
     fn forget_some(&mut self) {
         const MIN_CROWD: usize = 100;
@@ -209,19 +208,9 @@ impl Lessons {
         let mut all: Vec<_> = std::mem::take(&mut self.by_path).into_iter().collect();
         all.sort_by_cached_key(|(_, lessons)| Reverse(lessons.worth()));
 
-        let mut counts: BTreeMap<String, usize> = BTreeMap::new();
-        let mut rank_in = |crowd: &str| {
-            *counts
-                .entry(crowd.to_owned())
-                .and_modify(|count| *count += 1)
-                .or_default()
-        };
+        let mut crowds = Crowds::default();
         let rank = |entry: (ZnodePath, Arc<PathLessons>)| {
-            let pattern = without_ids(entry.0.as_str());
-            let rank = match rank_in(&pattern) {
-                0 => rank_in(pattern.trim_end_matches(|c| c != '/')),
-                rank => rank,
-            };
+            let rank = crowds.rank(&entry.0);
             let is_spare = rank >= MIN_CROWD && entry.1.is_one_off();
             ((is_spare, rank), entry)
         };

@@ -1,5 +1,6 @@
-//! One record for each lock. Its holders are compared once in each change, and all its parts follow from that step.
+//! Updates the record of each lock. Its holders are compared once in each change, and all its parts follow from that step.
 
+use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdSet;
@@ -10,19 +11,25 @@ use zooscope_protocol::{
 use self::acquisitions::LockMeter;
 use self::downgrades::possible_downgrades;
 pub(crate) use self::labels::Labels;
-use super::baseline::BaselineKey;
-use super::{Change, FailedAttempts, Observations};
+use self::record::{LockRecord, Presence};
+use super::baseline::{Baseline, BaselineKey, Measure};
+use super::lessons::Lessons;
+use super::{Change, FailedAttempts, Observations, Scene};
+use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
+use crate::saturating_u32;
 use crate::tree::Name;
-use crate::{saturating_u32, set_entry};
+use crate::tree::thresholds::Thresholds;
 
 pub(super) mod acquisitions;
 pub(super) mod downgrades;
 pub(super) mod failed_attempts;
 pub(super) mod holds;
 mod labels;
+pub(super) mod record;
+pub(super) mod table;
 
 /// Further holders of a shared lock are followed from when they move up.
 pub(crate) const MAX_TENURES: usize = 16;
@@ -47,6 +54,8 @@ pub(crate) struct LockTrack {
     pub(crate) labels: Option<Box<Labels>>,
     /// `None` if its acquisitions cannot be counted, or may include hidden ones.
     pub(crate) meter: Option<LockMeter>,
+    /// Whether the console could not read one of its holders.
+    pub(crate) has_had_private_members: bool,
 }
 
 /// One holder's hold.
@@ -88,6 +97,7 @@ pub(super) struct LockStep<'a> {
     pub(super) after: Vec<Tenure>,
     /// Those whose znode is gone. Others may only have lost their place, because the directory is recognised differently.
     pub(super) released: Vec<&'a Tenure>,
+    has_private_holder: bool,
 }
 
 impl LockTrack {
@@ -165,7 +175,10 @@ impl<'a> LockStep<'a> {
                 ..Tenure::new(holder, is_seen.then_some(change.at))
             }
         };
-        let after: Vec<Tenure> = holders.into_iter().flatten().map(tenure).collect();
+        let holders = holders.unwrap_or_default();
+        let has_private_holder = !holders.iter().all(Member::has_stat);
+        let mut after: Vec<Tenure> = holders.into_iter().map(tenure).collect();
+        after.shrink_to_fit();
 
         let has_left = |tenure: &&Tenure| {
             !after.iter().any(|other| other.is_same(tenure))
@@ -183,6 +196,7 @@ impl<'a> LockStep<'a> {
             before,
             released: before.iter().filter(has_left).collect(),
             after,
+            has_private_holder,
         }
     }
 
@@ -215,29 +229,41 @@ impl<'a> LockStep<'a> {
 }
 
 impl Observations {
-    /// The idle locks must be up to date.
-    pub(super) fn observe_lock(&mut self, path: &ZnodePath, change: &Change<'_>) {
-        let known = self.locks.get(path).cloned();
-        let listed = change
-            .catalog
-            .locks
-            .get(path)
-            .or_else(|| self.idle_locks.get(path))
-            .cloned();
-        if known.is_none() && listed.is_none() {
-            return;
+    /// `idle` is the lock that the console remembers at the path, if the tree shows none.
+    pub(super) fn observe_lock(
+        &mut self,
+        path: &ZnodePath,
+        idle: Option<DetectedLock>,
+        change: &Change<'_>,
+        scene: &Scene<'_>,
+    ) {
+        let earlier = self.locks.records().get(path).cloned();
+        let known = earlier.as_deref().filter(|record| record.exists());
+        let (detected, presence) = match (change.catalog.locks.get(path), idle, known) {
+            (Some(lock), ..) => (Arc::clone(lock), Presence::Recognised),
+            (None, Some(lock), _) => (Arc::new(lock), Presence::Idle),
+            (None, None, Some(known)) => (Arc::new(known.detected.idle()), Presence::Gone),
+            (None, None, None) => return,
+        };
+
+        let mut record = LockRecord::new(path, detected, presence);
+        if let Some(earlier) = &earlier {
+            record.short_terms = earlier.short_terms;
+            record.vacancy.clone_from(&earlier.vacancy);
         }
 
-        let step = LockStep::new(path, known.as_deref(), change);
-        let old = known.clone().unwrap_or_default();
-        self.families.update(path, listed.as_ref(), change.at);
+        let without_past = LockTrack::default();
+        let old = known.map_or(&without_past, |record| &record.track);
+        let step = LockStep::new(path, known.map(|record| &record.track), change);
+        let listed = record.exists().then_some(record.detected.as_ref());
+        let (meter, acquisitions) = self.count_acquisitions(old.meter, listed, &step);
 
         let track = LockTrack {
-            meter: self.count_acquisitions(old.meter, listed.as_deref(), &step),
-            standbys_until: self.learn_holds(old.standbys_until, &step),
+            meter,
+            standbys_until: self.learn_holds(old.standbys_until, &mut record.short_terms, &step),
             contended_since: step.contended_since(old.contended_since),
             has_estimate: old.has_estimate && step.keeps_first_holder(),
-            attempts: FailedAttempts::after(&old, &step).map(Box::new),
+            attempts: FailedAttempts::after(old, &step).map(Box::new),
             stalled_waiter: step
                 .stalled_waiter(old.stalled_waiter.as_deref())
                 .map(Box::new),
@@ -245,55 +271,136 @@ impl Observations {
                 possible_downgrades(old.possible_downgrades.as_ref(), &directory, change)
             }),
             labels: Labels::after(old.labels.as_deref(), &step, &mut self.lessons).map(Box::new),
+            has_had_private_members: old.has_had_private_members || step.has_private_holder,
             tenures: step.after,
         };
+        if record.exists() {
+            record.track = track;
+        }
 
-        let track = listed.map(|_| track);
-        if track.as_ref() != known.as_deref() {
-            self.set_lock(path, track);
+        self.set_lock(path, Some(record), scene);
+        if let Some(count) = acquisitions {
+            self.families.count(path, count, change.at);
         }
     }
 
-    pub(crate) fn set_lock(&mut self, path: &ZnodePath, track: Option<LockTrack>) {
-        let is_unusual = track.as_ref().is_some_and(LockTrack::is_unusual);
-        if is_unusual {
-            self.unusual_locks.insert(path.clone());
-        } else if self.unusual_locks.contains(path) {
-            self.unusual_locks.remove(path);
+    /// Stores a record with its present status, and updates its family. A lock that is gone and has left nothing behind is removed.
+    pub(crate) fn set_lock(
+        &mut self,
+        path: &ZnodePath,
+        record: Option<LockRecord>,
+        scene: &Scene<'_>,
+    ) {
+        let mut record = record.filter(|it| it.exists() || it.is_unstable_election());
+        if let Some(record) = &mut record {
+            record.status = record.present_status(path, &self.lessons, scene);
+
+            // The members of a family share the allocation of its pattern.
+            if let Some(pattern) = &mut record.family
+                && let Some((shared, _)) = self.families.by_pattern.get_key_value(pattern)
+            {
+                pattern.clone_from(shared);
+            }
         }
 
-        set_entry(&mut self.locks, path, track.map(Arc::new));
+        let earlier = self.locks.records().get(path).cloned();
+        if record.as_ref() == earlier.as_deref() {
+            return;
+        }
+
+        let record = record.map(Arc::new);
+        self.locks.set(path, record.as_ref());
+
+        let [old, new] = [&earlier, &record].map(|it| it.as_ref()?.family.as_ref());
+        if old != new {
+            if let Some(pattern) = old {
+                self.remove_from_family(pattern, Some(path), scene.catalog, scene.at);
+            }
+            if let Some((pattern, record)) = new.zip(record.as_ref()) {
+                self.add_to_family(pattern, path, &record.detected, scene.catalog);
+            }
+        }
     }
 
-    pub(crate) fn change_lock(&mut self, path: &ZnodePath, change: impl FnOnce(&mut LockTrack)) {
-        if let Some(mut track) = self.locks.get(path).map(|track| LockTrack::clone(track)) {
-            change(&mut track);
-            self.set_lock(path, Some(track));
+    /// Does nothing if the path has no record.
+    pub(crate) fn change_lock(
+        &mut self,
+        path: &ZnodePath,
+        scene: &Scene<'_>,
+        change: impl FnOnce(&mut LockRecord),
+    ) {
+        if let Some(mut record) = self
+            .locks
+            .records()
+            .get(path)
+            .map(|it| LockRecord::clone(it))
+        {
+            change(&mut record);
+            self.set_lock(path, Some(record), scene);
         }
+    }
+
+    /// Removes the record of a free lock. Its directory stays, so its family has not lost a lock.
+    pub(crate) fn forget_lock(&mut self, path: &ZnodePath, scene: &Scene<'_>) {
+        let family = self.locks.get(path).and_then(|it| it.family.clone());
+        self.locks.set(path, None);
+
+        if let Some(pattern) = family {
+            self.remove_from_family(&pattern, None, scene.catalog, scene.at);
+        }
+    }
+
+    /// Renews the statuses that the time, or the lessons since `earlier`, have changed. Returns the paths of those locks.
+    pub(crate) fn renew_statuses(
+        &mut self,
+        earlier: &Lessons,
+        scene: &Scene<'_>,
+    ) -> BTreeSet<ZnodePath> {
+        let mut paths: BTreeSet<ZnodePath> = self.locks.outdated(scene.at).cloned().collect();
+        let mut with_other_estimates = BTreeSet::new();
+
+        for (key, lessons) in self.lessons.changes_since(earlier) {
+            let old = earlier.baseline(key, Measure::Hold);
+            let new = lessons.map(|lessons| &lessons.hold);
+            let differs = |test: fn(&Baseline, &Thresholds) -> bool| {
+                let [old, new] =
+                    [old, new].map(|it| it.is_some_and(|it| test(it, scene.thresholds)));
+                old != new
+            };
+
+            if differs(Baseline::shows_lock) {
+                paths.extend(self.locks.sharing_lessons(key).cloned());
+            }
+            if differs(Baseline::are_usually_long) {
+                with_other_estimates.insert(key);
+            }
+        }
+
+        // Only a lock with waiters has an estimate.
+        if !with_other_estimates.is_empty() {
+            let contended = self.locks.with_waiters().map(|(path, _)| path);
+            let affected =
+                contended.filter(|it| with_other_estimates.contains(&family_pattern(it)));
+            paths.extend(affected.cloned());
+        }
+
+        for path in &paths {
+            self.change_lock(path, scene, |_| {});
+        }
+        paths
     }
 
     /// That of the first holder.
     pub(crate) fn tenure(&self, lock: &ZnodePath) -> Option<&Tenure> {
-        self.locks.get(lock)?.tenures.first()
+        self.locks.track(lock)?.tenures.first()
     }
 
     pub(crate) fn attempts(&self, lock: &ZnodePath) -> Option<&FailedAttempts> {
-        self.locks.get(lock)?.attempts.as_deref()
+        self.locks.track(lock)?.attempts.as_deref()
     }
 
     pub(crate) fn possible_downgrades(&self, lock: &ZnodePath) -> Option<&OrdSet<Name>> {
-        self.locks.get(lock)?.possible_downgrades.as_ref()
-    }
-
-    /// The locks with failed attempts, a stalled waiter or a possible downgrade.
-    pub(crate) fn unusual_locks(&self) -> impl Iterator<Item = (&ZnodePath, &LockTrack)> {
-        let paths = self.unusual_locks.iter();
-        paths.filter_map(|path| Some((path, self.locks.get(path)?.as_ref())))
-    }
-
-    pub(crate) fn all_attempts(&self) -> impl Iterator<Item = (&ZnodePath, &FailedAttempts)> {
-        self.unusual_locks()
-            .filter_map(|(path, track)| Some((path, track.attempts.as_deref()?)))
+        self.locks.track(lock)?.possible_downgrades.as_ref()
     }
 }
 

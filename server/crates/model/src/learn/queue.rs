@@ -7,11 +7,10 @@ use zooscope_protocol::{DeadLetterOrigin, Item, QueueKind, SessionId, Timestamp,
 
 use self::growth::QueueGrowth;
 use self::rhythm::{QueueRhythm, QueueTick};
-use super::{Change, Observations, ReturningItems};
-use crate::recognize::catalog::Catalog;
+use super::lock::record::ALWAYS;
+use super::{Change, Observations, ReturningItems, Scene};
 use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::{DetectedQueue, OrphanedClaim};
-use crate::tree::thresholds::Thresholds;
 use crate::tree::{Tree, names_by_parent};
 use crate::{saturating_u32, set_entry};
 
@@ -20,18 +19,34 @@ pub(super) mod growth;
 pub(super) mod returning_items;
 pub(super) mod rhythm;
 
-#[derive(Debug, Clone, Default)]
-pub(crate) struct QueueTrack {
+#[derive(Debug, Clone, PartialEq)]
+pub(crate) struct QueueRecord {
+    /// How the queue was last recognised, with its kind.
+    pub(crate) detected: Arc<DetectedQueue>,
+    /// Whether its directory is empty, so that only the console remembers the queue.
+    pub(crate) is_idle: bool,
+    /// Whether the console could not read one of its first items.
+    pub(crate) has_had_private_items: bool,
     /// `None` until its first tick.
-    flow: Option<Arc<QueueFlow>>,
+    pub(crate) flow: Option<Arc<QueueFlow>>,
     /// Each with the time when it was first seen.
     pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
     pub(crate) returning_items: ReturningItems,
     /// When each session last had an item. It is forgotten when it no longer counts for the rates.
-    consumers: HashMap<SessionId, Timestamp>,
+    pub(crate) consumers: HashMap<SessionId, Timestamp>,
 }
 
-impl QueueTrack {
+impl QueueRecord {
+    /// Whether the queue has no items, and nothing to report.
+    pub(crate) fn is_unused(&self) -> bool {
+        self.detected.depth == 0 && self.orphans.is_empty() && self.returning_items.is_empty()
+    }
+
+    /// When the queue next needs a tick. Its rates and its trend need a sample from each one, also while it is empty.
+    pub(crate) fn next_due(&self) -> Timestamp {
+        ALWAYS
+    }
+
     fn observe_consumers(&mut self, queue: &DetectedQueue, at: Timestamp) {
         const MAX_CONSUMERS: usize = 1_000;
 
@@ -225,33 +240,52 @@ impl Observations {
         let recent = self
             .queues
             .get(path)
-            .map_or(0, |track| track.consumers.len());
+            .map_or(0, |record| record.consumers.len());
         Some(saturating_u32(present.max(recent)))
     }
 
-    fn queue_mut(&mut self, queue: &ZnodePath) -> Option<&mut QueueTrack> {
+    fn queue_mut(&mut self, queue: &ZnodePath) -> Option<&mut QueueRecord> {
         self.queues.get_mut(queue).map(Arc::make_mut)
     }
 
-    /// The idle queues must be up to date.
-    pub(super) fn observe_queue(&mut self, path: &ZnodePath, change: &Change<'_>) {
-        let Some(queue) = change
-            .catalog
-            .queues
-            .get(path)
-            .or_else(|| self.idle_queues.get(path))
-        else {
+    /// `idle` is the queue that the console remembers at the path, if the tree shows none.
+    pub(super) fn observe_queue(
+        &mut self,
+        path: &ZnodePath,
+        idle: Option<DetectedQueue>,
+        change: &Change<'_>,
+    ) {
+        let recognised = change.catalog.queues.get(path).cloned();
+        let is_idle = recognised.is_none();
+        let Some(queue) = &recognised.or(idle.map(Arc::new)) else {
             set_entry(&mut self.queues, path, None);
             return;
         };
 
-        let track = Arc::make_mut(self.queues.entry(path.clone()).or_default());
+        let record = Arc::make_mut(self.queues.entry(path.clone()).or_insert_with(|| {
+            Arc::new(QueueRecord {
+                detected: Arc::clone(queue),
+                is_idle,
+                has_had_private_items: false,
+                flow: None,
+                orphans: Vec::new(),
+                returning_items: ReturningItems::default(),
+                consumers: HashMap::new(),
+            })
+        }));
+        record.detected = Arc::clone(queue);
+        record.is_idle = is_idle;
+
+        let items = change.tree.get(&queue.items);
+        let first = items.and_then(|items| items.children().next());
+        record.has_had_private_items |= first.is_some_and(|(_, item)| !item.stat().is_known());
+
         let orphans = queue.taken_items.orphans.iter().map(|orphan| {
-            let known = track.orphans.iter().find(|(other, _)| other == orphan);
+            let known = record.orphans.iter().find(|(other, _)| other == orphan);
             (orphan.clone(), known.map_or(change.at, |(_, since)| *since))
         });
-        track.orphans = orphans.collect();
-        track.observe_consumers(queue, change.at);
+        record.orphans = orphans.collect();
+        record.observe_consumers(queue, change.at);
     }
 
     /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
@@ -266,8 +300,8 @@ impl Observations {
             .filter_map(|path| serde_json::from_slice(change.tree.get(path)?.data()).ok());
 
         for DeadLetterOrigin { queue, czxid, .. } in origins {
-            if let Some(track) = self.queue_mut(&queue) {
-                track.returning_items.forget(czxid);
+            if let Some(record) = self.queue_mut(&queue) {
+                record.returning_items.forget(czxid);
             }
         }
     }
@@ -284,8 +318,13 @@ impl Observations {
 
         // Some queues are known to have claims only while there is one.
         let queue_at = |path: &ZnodePath| {
-            let known = [&catalog.queues, &old_catalog.queues, &self.idle_queues];
-            let known = known.into_iter().filter_map(|queues| queues.get(path));
+            let idle = self.queues.get(path).filter(|record| record.is_idle);
+            let known = [
+                catalog.queues.get(path),
+                old_catalog.queues.get(path),
+                idle.map(|record| &record.detected),
+            ];
+            let known = known.into_iter().flatten();
             known.min_by_key(|queue| queue.claims.is_none()).cloned()
         };
 
@@ -308,13 +347,13 @@ impl Observations {
             let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
                 || queue.recipe.application.is_some()
                 || queue.kind == QueueKind::DeadLetter;
-            let Some(track) = self.queue_mut(path) else {
+            let Some(record) = self.queue_mut(path) else {
                 continue;
             };
             if is_ignored || tree.get(&queue.items).is_none() {
-                track.returning_items = ReturningItems::default();
+                record.returning_items = ReturningItems::default();
             } else {
-                track
+                record
                     .returning_items
                     .update(&queue, &names, old_tree, tree, change.at);
             }
@@ -324,27 +363,32 @@ impl Observations {
     /// At the start of a gap.
     pub(super) fn interrupt_queues(&mut self) {
         for path in self.queues.clone().keys() {
-            if let Some(flow) = self.queue_mut(path).and_then(|track| track.flow.as_mut()) {
+            if let Some(flow) = self.queue_mut(path).and_then(|record| record.flow.as_mut()) {
                 Arc::make_mut(flow).rhythm.interrupt();
             }
         }
     }
 
-    pub(super) fn tick_queues(
-        &mut self,
-        catalog: &Catalog,
-        tree: &Tree,
-        at: Timestamp,
-        thresholds: &Thresholds,
-    ) {
-        for (path, queue) in catalog.queues.iter().chain(&self.idle_queues) {
-            let track = Arc::make_mut(self.queues.entry(path.clone()).or_default());
-            track.observe_consumers(queue, at);
-            if track.returning_items.has_old(at) {
-                track.returning_items.forget_old(at);
+    pub(super) fn tick_queues(&mut self, scene: &Scene<'_>) {
+        let Scene {
+            catalog,
+            tree,
+            thresholds,
+            at,
+            ..
+        } = *scene;
+
+        for (path, earlier) in &self.queues.clone() {
+            let queue = &earlier.detected;
+            let Some(record) = self.queues.get_mut(path).map(Arc::make_mut) else {
+                continue;
+            };
+            record.observe_consumers(queue, at);
+            if record.returning_items.has_old(at) {
+                record.returning_items.forget_old(at);
             }
 
-            let flow = Arc::make_mut(track.flow.get_or_insert_default());
+            let flow = Arc::make_mut(record.flow.get_or_insert_default());
             let items = QueueItems::of(tree, &catalog.member_indexes, queue);
             let first = items.as_ref().and_then(QueueItems::first);
             let backlog = items.map_or(0, |items| backlog::backlog(queue, &items, at));

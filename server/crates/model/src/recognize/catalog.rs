@@ -29,12 +29,11 @@ mod directories;
 mod ephemerals;
 mod sizes;
 
-pub(crate) use directories::is_left_over;
+pub(crate) use directories::{Directories, FamilyCounts, count_left_over, is_left_over};
 pub(crate) use ephemerals::EphemeralIndex;
 pub(crate) use sizes::list_bytes;
 
 use claim_places::ClaimPlaces;
-use directories::Directories;
 use sizes::Sizes;
 
 /// The locks, queues and sessions of a tree. A clone costs a few pointers.
@@ -42,10 +41,12 @@ use sizes::Sizes;
 pub struct Catalog {
     pub(crate) declarations: Arc<Declarations>,
     /// By directory, with the transaction that created it. It outlasts the directory's index, which has a copy.
-    evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
+    pub(crate) evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
     pub(crate) roles: Roles,
     pub(crate) claim_places: ClaimPlaces,
     pub(crate) member_indexes: MemberIndexes,
+    /// The directories with members whose names leave open whether they contend for a lock.
+    pub(crate) undecided: OrdMap<ZnodePath, ()>,
     pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
     pub(crate) ephemerals: EphemeralIndex,
@@ -506,6 +507,12 @@ impl Catalog {
 
         for path in directories.iter() {
             let directory = Directory::at(tree, &self.member_indexes, path);
+            let index = directory.and_then(|directory| directory.member_index);
+            let is_undecided = index.is_some_and(MemberIndex::has_undecided_members);
+            if is_undecided != self.undecided.contains_key(path) {
+                set_entry(&mut self.undecided, path, is_undecided.then_some(()));
+            }
+
             let detected = directory.and_then(|directory| {
                 let detection = detect(
                     &directory,

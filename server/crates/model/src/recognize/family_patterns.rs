@@ -1,5 +1,7 @@
 //! The pattern that siblings share if their names differ only in a number or an id.
 
+use std::collections::BTreeMap;
+
 use zooscope_protocol::ZnodePath;
 
 use crate::recognize::members::is_uuid;
@@ -15,6 +17,26 @@ pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
         .parent()
         .and_then(|parent| parent.child(&without_ids(name)).ok());
     family.unwrap_or_else(|| lock.clone())
+}
+
+/// Counts the paths that differ only in their ids, or share a parent. Short-lived paths come in such crowds.
+#[derive(Debug, Default)]
+pub(crate) struct Crowds(BTreeMap<String, usize>);
+
+impl Crowds {
+    /// Adds a path, and returns how many of its crowd came before it.
+    pub(crate) fn rank(&mut self, path: &ZnodePath) -> usize {
+        let pattern = without_ids(path.as_str());
+        match self.join(&pattern) {
+            0 => self.join(pattern.trim_end_matches(|c| c != '/')),
+            rank => rank,
+        }
+    }
+
+    fn join(&mut self, crowd: &str) -> usize {
+        let count = self.0.entry(crowd.to_owned());
+        *count.and_modify(|count| *count += 1).or_default()
+    }
 }
 
 /// Replaces each UUID, id and number by `*`.

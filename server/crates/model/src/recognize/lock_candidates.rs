@@ -22,11 +22,9 @@ const MAX_REMEMBERED: usize = 1_000;
 
 /// The paths whose watches decide what they are: directories of ephemeral children whose names leave that open, and single znodes.
 pub(crate) fn lock_candidates(tree: &Tree, catalog: &Catalog) -> Vec<ZnodePath> {
-    let candidates = catalog.member_indexes.iter().filter_map(|(path, index)| {
-        let mut kinds = MemberKind::REGISTRATIONS.iter().chain(&SINGLE_KINDS);
-        kinds.find_map(|kind| index.members(*kind))?;
-
+    let candidates = catalog.undecided.keys().filter_map(|path| {
         let directory = catalog.directory(tree, path)?;
+        let index = directory.member_index?;
         let has_siblings = index.members.iter().any(|(_, members)| members.len() > 1);
         if pattern::is_decisive(catalog, &directory)
             || has_siblings && directory.has_watched_znodes()

@@ -117,6 +117,13 @@ impl MemberIndex {
         self.members.is_empty() && self.declared.is_none()
     }
 
+    /// Whether it has members whose names leave open whether they contend for a lock, or are locks themselves.
+    pub(crate) fn has_undecided_members(&self) -> bool {
+        self.members.iter().any(|(kind, _)| {
+            MemberKind::REGISTRATIONS.contains(kind) || *kind == MemberKind::LockZnode
+        })
+    }
+
     pub(crate) fn classify(
         &self,
         directory: &ZnodePath,

@@ -21,7 +21,7 @@ impl Revision {
         let tenures = self
             .observations
             .locks
-            .get(lock)
+            .track(lock)
             .into_iter()
             .flat_map(|track| &track.tenures);
         let blockers = tenures.filter_map(|tenure| {

@@ -107,11 +107,13 @@ impl MissedContenders {
             let is_due = |at: Timestamp| !exists || at.millis_until(now) >= MAX_READ_DELAY_MS;
             counts.extend(directory.settle(is_due));
 
-            if !exists {
+            // The console may have forgotten the lock. Its next contender starts a new count.
+            let is_settled = directory.pending.is_empty();
+            if !exists || is_settled && counted_lock(newest, path).is_none() {
                 self.directories.remove(path);
                 return false;
             }
-            !directory.pending.is_empty() || counted_lock(newest, path).is_none()
+            !is_settled
         });
 
         counts

@@ -17,7 +17,8 @@ use zooscope_protocol::{
 use super::Revision;
 use crate::learn::lessons::Lessons;
 use crate::learn::{
-    FailedAttempts, Labels, LockTrack, MAX_TENURES, Observations, StalledWaiter, Tenure,
+    FailedAttempts, Labels, LockRecord, LockTrack, MAX_TENURES, Observations, Presence, Scene,
+    StalledWaiter, Tenure,
 };
 use crate::recognize::catalog::Catalog;
 use crate::recognize::holders::HolderRule;
@@ -25,6 +26,7 @@ use crate::recognize::members::Declarations;
 use crate::recognize::recipes::{DetectedLock, outer_directory};
 use crate::state::{ClusterState, RecordedName};
 use crate::tree::session_report::SessionReport;
+use crate::tree::thresholds::Thresholds;
 use crate::tree::{Record, Tree, Znode, diff};
 
 /// The directory of a lock, a child of it, a claim, or any ephemeral znode.
@@ -130,37 +132,32 @@ impl RecordedChanges {
         let claims = changed_entries(&before.queue_by_claim, &after.queue_by_claim);
         paths.extend(claims.map(|(claim, _)| claim.clone()));
 
-        let old = &before.observations;
-        let new = &after.observations;
-        let locks = changed_entries(&before.catalog.locks, &after.catalog.locks);
-        let locks = locks
-            .chain(changed_entries(&old.idle_locks, &new.idle_locks))
-            .map(|(path, _)| path);
+        let [old, new] = [before, after].map(|state| state.observations.locks.records());
+        for (path, records) in changed_entries(old, new) {
+            let records = records.map(|record| record.filter(|record| record.exists()));
 
-        // The children of a directory that is recognised differently have changed, too.
-        for path in locks.filter(|path| recognition(before, path) != recognition(after, path)) {
-            for state in [before, after] {
-                if let Some(lock) = state.lock(path) {
-                    add_znodes(state, path, lock, &mut paths);
+            // The children of a directory that is recognised differently have changed, too.
+            if recognition(before, path) != recognition(after, path) {
+                for state in [before, after] {
+                    if let Some(lock) = state.lock(path) {
+                        add_znodes(state, path, lock, &mut paths);
+                    }
                 }
             }
-        }
 
-        for (path, _) in changed_entries(&before.catalog.locks, &after.catalog.locks) {
-            paths.extend(
-                before
-                    .holders_out_of_turn(path)
-                    .chain(after.holders_out_of_turn(path)),
-            );
+            if records[0].map(|it| &it.detected) != records[1].map(|it| &it.detected) {
+                paths.extend(before.holders_out_of_turn(path));
+                paths.extend(after.holders_out_of_turn(path));
 
-            // An earlier timeout counts again when a client is in line.
-            let tried = new.attempts(path).and(new.tenure(path));
-            paths.extend(tried.map(|tenure| tenure.holder.clone()));
-        }
+                // An earlier timeout counts again when a client is in line.
+                let observations = &after.observations;
+                let tried = observations.attempts(path).and(observations.tenure(path));
+                paths.extend(tried.map(|tenure| tenure.holder.clone()));
+            }
 
-        for (_, [old, new]) in changed_entries(&old.locks, &new.locks) {
-            let parts = [old, new].map(|track| {
-                track.map(|track| (&track.tenures, &track.attempts, &track.stalled_waiter))
+            let parts = records.map(|record| {
+                let track = &record?.track;
+                Some((&track.tenures, &track.attempts, &track.stalled_waiter))
             });
             for (tenures, _, stalled) in
                 parts.into_iter().flatten().filter(|_| parts[0] != parts[1])
@@ -211,7 +208,7 @@ impl RecordedZnode {
 
         let contender = state.contender(path).filter(|_| consumer.is_none());
         let lock = contender.as_ref().map(|(lock, ..)| lock);
-        let track = lock.and_then(|lock| state.observations.locks.get(lock));
+        let track = lock.and_then(|lock| state.observations.locks.track(lock));
         let first = track
             .and_then(|track| track.tenures.first())
             .filter(|tenure| tenure.holder == *path);
@@ -309,8 +306,14 @@ impl Revision {
             clients: clients.collect(),
             ..SessionReport::default()
         };
-        let mut observations = recorded_observations(&tree, &catalog, &znodes);
-        observations.lessons = lessons;
+        let scene = Scene {
+            tree: &tree,
+            catalog: &catalog,
+            thresholds: &Thresholds::default(),
+            at,
+            is_recorded: true,
+        };
+        let observations = recorded_observations(&scene, lessons, &znodes);
 
         let state = ClusterState {
             at,
@@ -386,17 +389,17 @@ fn named_by(state: &ClusterState, path: &ZnodePath) -> Vec<ZnodePath> {
 }
 
 fn recorded_observations(
-    tree: &Tree,
-    catalog: &Catalog,
+    scene: &Scene<'_>,
+    lessons: Lessons,
     znodes: &BTreeMap<ZnodePath, RecordedZnode>,
 ) -> Observations {
-    let mut observations = Observations::default();
-    for (path, lock) in &catalog.locks {
-        observations
-            .families
-            .update(path, Some(lock), Timestamp::default());
+    let mut observations = Observations {
+        lessons,
+        ..Observations::default()
+    };
 
-        let Some(directory) = catalog.directory(tree, path) else {
+    for (path, lock) in &scene.catalog.locks {
+        let Some(directory) = scene.catalog.directory(scene.tree, path) else {
             continue;
         };
 
@@ -435,7 +438,9 @@ fn recorded_observations(
             };
             track.stalled_waiter = Some(Box::new(stalled));
         }
-        observations.set_lock(path, Some(track));
+
+        let record = LockRecord::new(path, Arc::clone(lock), Presence::Recognised);
+        observations.set_lock(path, Some(LockRecord { track, ..record }), scene);
     }
 
     observations

@@ -1,45 +1,29 @@
 //! Follows the elections that have lost their last candidate. Known applications have their own rules for a missing leader.
 
 use std::collections::BTreeSet;
+use std::sync::Arc;
 
-use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ZnodePath, Zxid};
 
 use super::Revision;
-use crate::learn::Vacancy;
+use crate::learn::{LockRecord, Presence, Vacancy};
 use crate::tree::Znode;
 
-/// Limits the memory if an application holds an election for each piece of work.
-const MAX_VACANCIES: usize = 10_000;
-
 impl Revision {
-    /// The next revision, which knows that these znodes were deleted because their sessions expired. Each comes with its czxid.
-    /// `None` if no election is empty because of them.
-    pub fn with_expired_znodes<'a>(
-        &self,
-        znodes: impl IntoIterator<Item = (&'a ZnodePath, Zxid)>,
-        at: Timestamp,
-    ) -> Option<Self> {
-        let mut next = None;
+    /// Notes that these znodes were deleted because their sessions expired. Each comes with its czxid.
+    pub(super) fn explain_vacancies(&mut self, znodes: &[(ZnodePath, Zxid)]) {
+        let (observations, scene) = self.state.observations_in_scene();
 
         for (znode, czxid) in znodes {
             // Some elections are a single znode.
             for election in znode.parent().iter().chain([znode]) {
-                if let Some(vacancy) = self.observations.vacancies.get(election)
-                    && (&vacancy.znode, vacancy.czxid) == (znode, czxid)
-                {
-                    let expired = Vacancy {
-                        has_expired: true,
-                        ..vacancy.clone()
-                    };
-                    let state = &mut next.get_or_insert_with(|| self.successor(at)).state;
-                    state
-                        .observations
-                        .vacancies
-                        .insert(election.clone(), expired);
-                }
+                observations.change_lock(election, &scene, |record| {
+                    if let Some(vacancy) = &mut record.vacancy {
+                        vacancy.has_expired |= (&vacancy.znode, vacancy.czxid) == (znode, *czxid);
+                    }
+                });
             }
         }
-        next
     }
 
     pub(super) fn update_vacancies(
@@ -49,21 +33,31 @@ impl Revision {
         is_complete: bool,
     ) {
         for path in changed {
-            let vacancies = &self.observations.vacancies;
+            let locks = &self.observations.locks;
+            let known = locks.records().get(path);
 
-            if vacancies.contains_key(path) {
-                if self.may_have_candidate(path) {
-                    self.state.observations.vacancies.remove(path);
+            let vacancy = if known.is_some_and(|record| record.vacancy.is_some()) {
+                if !self.may_have_candidate(path) {
+                    continue;
                 }
+                None
             } else if is_complete
-                && vacancies.len() < MAX_VACANCIES
+                && locks.has_room_for_unstable_election()
                 && let Some(vacancy) = self.new_vacancy(old, path)
             {
-                self.state
-                    .observations
-                    .vacancies
-                    .insert(path.clone(), vacancy);
-            }
+                Some(Box::new(vacancy))
+            } else {
+                continue;
+            };
+
+            // The directory of the election may have gone with its last candidate.
+            let record = known.map(|record| LockRecord::clone(record)).or_else(|| {
+                let election = Arc::new(old.lock(path)?.idle());
+                Some(LockRecord::new(path, election, Presence::Gone))
+            });
+
+            let (observations, scene) = self.state.observations_in_scene();
+            observations.set_lock(path, record.map(|it| LockRecord { vacancy, ..it }), &scene);
         }
     }
 

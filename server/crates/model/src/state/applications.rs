@@ -4,8 +4,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
 
-use zooscope_protocol::{LockKind, ZnodePath};
+use zooscope_protocol::ZnodePath;
 
+use crate::learn::LockClass;
 use crate::recognize::recipes::{Extent, KnownApplication};
 use crate::state::ClusterState;
 use crate::tree::{Tree, Znode};
@@ -31,10 +32,13 @@ pub(crate) struct DetectedApplication {
     pub(crate) bytes: u64,
     /// The number of its subtrees that are left out.
     pub(crate) left_out: u64,
+    subtrees: Vec<ZnodePath>,
+    /// The subtrees that lie directly within its own ones.
+    inner_subtrees: Vec<ZnodePath>,
 }
 
 impl Applications {
-    /// Linear in the number of roots, of locks, and of the children of `/`.
+    /// Linear in the number of roots, and of the children of `/`.
     pub(crate) fn of(state: &ClusterState) -> Self {
         let mut applications = Self::default();
         applications.add_known(state);
@@ -48,6 +52,36 @@ impl Applications {
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&str> {
         let mut ancestors = successors(Some(path.clone()), ZnodePath::parent);
         ancestors.find_map(|top| self.subtrees.get(&top).map(String::as_str))
+    }
+
+    /// The number of an application's locks of one class.
+    pub(crate) fn lock_count(&self, state: &ClusterState, key: &str, class: LockClass) -> u32 {
+        let Some(application) = self.all.get(key) else {
+            return 0;
+        };
+        let count = |tops: &[ZnodePath]| -> u32 {
+            let locks = &state.observations.locks;
+            tops.iter().map(|top| locks.count_within(top, class)).sum()
+        };
+        count(&application.subtrees).saturating_sub(count(&application.inner_subtrees))
+    }
+
+    /// Up to `limit` locks of one class from each subtree of an application, by path within the subtree.
+    pub(crate) fn first_locks<'a>(
+        &self,
+        state: &'a ClusterState,
+        key: &str,
+        class: LockClass,
+        limit: usize,
+    ) -> BTreeSet<&'a ZnodePath> {
+        let tops = self.all.get(key).into_iter().flat_map(|it| &it.subtrees);
+        let first_below = |top| {
+            let locks = state.observations.locks.all.within(class, top);
+            locks
+                .filter(|path| self.owner(path) == Some(key))
+                .take(limit)
+        };
+        tops.flat_map(first_below).collect()
     }
 
     fn add_known(&mut self, state: &ClusterState) {
@@ -74,20 +108,9 @@ impl Applications {
     }
 
     fn add_libraries(&mut self, state: &ClusterState) {
-        for (path, lock) in state.locks() {
-            let Some(name) = lock.recipe.used_by else {
-                continue;
-            };
-
-            // The other locks of these applications are single znodes.
-            let directory = match lock.kind {
-                LockKind::Group => Some(path.clone()),
-                _ => path.parent(),
-            };
-            if let Some(directory) = directory {
-                self.add(name.to_owned(), directory.clone(), vec![directory])
-                    .name = Some(name);
-            }
+        for (name, directory) in state.observations.locks.libraries() {
+            let application = self.add(name.to_owned(), directory.clone(), vec![directory.clone()]);
+            application.name = Some(name);
         }
     }
 
@@ -147,11 +170,13 @@ impl Applications {
             application.znodes += znodes;
             application.bytes += znode.subtree_bytes();
             application.left_out += znode.left_out_count();
+            application.subtrees.push(top.clone());
 
             let outer = top
                 .parent()
                 .and_then(|parent| self.owner(&parent).map(str::to_owned));
             if let Some(outer) = outer.and_then(|key| self.all.get_mut(&key)) {
+                outer.inner_subtrees.push(top.clone());
                 outer.znodes = outer.znodes.saturating_sub(znodes);
                 outer.bytes = outer.bytes.saturating_sub(znode.subtree_bytes());
                 outer.left_out = outer.left_out.saturating_sub(znode.left_out_count());

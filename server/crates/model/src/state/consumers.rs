@@ -9,10 +9,8 @@ use crate::recognize::members::{
     MemberKind, claimed_item, decode_identity, displayable, is_payload,
 };
 use crate::state::ClusterState;
+use crate::tree::thresholds::LONG_HOLD_MS;
 use crate::tree::{Difference, Tree, names_by_parent};
-
-/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
-pub(crate) const LONG_HOLD_MS: u64 = 10_000;
 
 impl ClusterState {
     /// A claim as a holder, with the name in its own data. `None` for other znodes.

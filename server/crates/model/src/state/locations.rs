@@ -58,12 +58,9 @@ impl ClusterState {
     }
 
     /// At most `limit` sessions: the first holders of locks with waiters, the longest hold first, and then consumers with long claims.
-    /// Linear in the number of locks and claims.
+    /// Linear in the number of such locks and of claims.
     pub fn blocking_sessions(&self, limit: usize) -> Vec<SessionId> {
-        let locks = self.catalog.locks.iter();
-        let mut contended: Vec<_> = locks
-            .filter(|(_, lock)| lock.counts.waiter_count > 0)
-            .collect();
+        let mut contended: Vec<_> = self.locks_with_waiters().collect();
         contended.sort_by_cached_key(|(path, _)| {
             let tenure = self.observations.tenure(path);
             tenure.map_or(self.at, |tenure| tenure.since)

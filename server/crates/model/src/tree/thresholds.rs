@@ -13,6 +13,9 @@ pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 /// A leader that stays for less than this counts towards the threshold for leader changes.
 pub(crate) const SHORT_TERM_MS: u64 = 60_000;
 
+/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
+pub(crate) const LONG_HOLD_MS: u64 = 10_000;
+
 /// The thresholds of findings, in seconds unless stated otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Thresholds {
@@ -123,6 +126,12 @@ impl Thresholds {
             .jute_maxbuffer
             .map(|bytes| bytes.max(Self::MIN_JUTE_MAXBUFFER));
         configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
+    }
+
+    /// No shorter hold has a finding. `stated_s` is the limit that a setting gives the lock.
+    pub(crate) fn min_judged_hold_s(&self, stated_s: Option<u32>) -> u64 {
+        let stated_s = stated_s.map_or(u64::MAX, u64::from);
+        self.held.info.min(self.waiting.warn).min(stated_s)
     }
 
     /// Nothing is overdue sooner, however quick it usually is.

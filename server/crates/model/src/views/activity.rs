@@ -40,15 +40,15 @@ impl Query for ActivityQuery<'_> {
         };
 
         let mut has_strangers = false;
-        let locks =
-            within(&full.catalog.locks, &top).chain(within(&full.observations.idle_locks, &top));
+        let locks = within(full.observations.locks.records(), &top);
+        let locks = locks.filter_map(|(path, _)| Some((path, full.lock(path)?)));
         for (path, lock) in locks.filter(|(path, _)| matches(path) && !full.is_group(path)) {
             has_strangers |= !is_named(path);
             survey.add_lock(path, lock, reader);
         }
 
-        let queues =
-            within(&full.catalog.queues, &top).chain(within(&full.observations.idle_queues, &top));
+        let queues = within(&full.observations.queues, &top);
+        let queues = queues.map(|(path, record)| (path, &record.detected));
         for (path, queue) in queues.filter(|(path, _)| matches(path)) {
             has_strangers |= top != *named;
             survey.add_queue(path, queue, revision.hidden_children(&queue.items) == 0);

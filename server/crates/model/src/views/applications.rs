@@ -11,11 +11,12 @@ use zooscope_protocol::view::{
     Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
     Usage,
 };
-use zooscope_protocol::{Finding, LockKind, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
 use super::Query;
 use super::locks::lock;
 use super::queues::{all_queues, queue};
+use crate::learn::LockClass;
 use crate::recognize::members::{MemberKind, address_in, decode_identity};
 use crate::recognize::recipes::Mode;
 use crate::revision::Revision;
@@ -27,9 +28,6 @@ use crate::state::applications::{Applications, DetectedApplication};
 struct Contents<'a> {
     /// Each with the creation of its oldest znode here.
     sessions: BTreeMap<SessionId, Timestamp>,
-    elections: Vec<&'a ZnodePath>,
-    groups: Vec<&'a ZnodePath>,
-    locks: Vec<&'a ZnodePath>,
     queues: Vec<&'a ZnodePath>,
     /// Sorted from worst to mildest.
     problems: Vec<Finding>,
@@ -45,7 +43,7 @@ impl Query for ApplicationsQuery<'_> {
 
         let row = |(key, application): (&String, _)| {
             let contents = contents.remove(key.as_str()).unwrap_or_default();
-            summary(revision, key, application, &contents)
+            summary(revision, &applications, key, application, &contents)
         };
         let mut items: Vec<Application> = applications.all.iter().map(row).collect();
         items.sort_by_cached_key(|application| {
@@ -89,8 +87,16 @@ impl Query for ApplicationQuery<'_> {
         members.sort_by_cached_key(Process::label);
         members.truncate(ApplicationDetail::MAX_ROWS);
 
-        let locks = |paths| {
-            first_rows(revision, paths)
+        let locks = |class| {
+            let mut paths =
+                applications.first_locks(revision, self.0, class, ApplicationDetail::MAX_ROWS);
+            paths.extend(revision.causes().paths().filter(|path| {
+                let record = revision.observations.locks.get(path);
+                record.is_some_and(|record| LockClass::of(record.status.kind) == class)
+                    && applications.owner(path) == Some(self.0)
+            }));
+
+            first_rows(revision, &Vec::from_iter(paths))
                 .filter_map(|path| lock(revision, path, MAX_MEMBERS))
                 .collect()
         };
@@ -99,7 +105,7 @@ impl Query for ApplicationQuery<'_> {
 
         let mode = mode(revision, application);
         Some(ApplicationDetail {
-            application: summary(revision, self.0, application, &contents),
+            application: summary(revision, &applications, self.0, application, &contents),
             mode: mode.map(|mode| RecipeText::new(mode.summary)),
             protection: application.known.map(|known| known.protection(mode).into()),
             problems: contents
@@ -109,9 +115,9 @@ impl Query for ApplicationQuery<'_> {
                 .cloned()
                 .collect(),
             members,
-            elections: locks(&contents.elections),
-            groups: locks(&contents.groups),
-            locks: locks(&contents.locks),
+            elections: locks(LockClass::Election),
+            groups: locks(LockClass::Group),
+            locks: locks(LockClass::Lock),
             queues: queues.collect(),
         })
     }
@@ -139,13 +145,6 @@ fn contents<'a>(
         }
     }
 
-    for (path, lock) in revision.locks() {
-        add(path, &|contents| match revision.kind_of(path, lock).0 {
-            LockKind::Election => contents.elections.push(path),
-            LockKind::Group => contents.groups.push(path),
-            _ => contents.locks.push(path),
-        });
-    }
     for path in all_queues(revision) {
         add(path, &|contents| contents.queues.push(path));
     }
@@ -174,6 +173,7 @@ fn contents<'a>(
 
 fn summary(
     revision: &Revision,
+    applications: &Applications,
     key: &str,
     application: &DetectedApplication,
     contents: &Contents<'_>,
@@ -186,16 +186,18 @@ fn summary(
         None => contents.sessions.len(),
     };
 
+    let elections = applications.first_locks(revision, key, LockClass::Election, 2);
+
     Application {
         key: key.to_owned(),
         name: application.name.map(str::to_owned),
-        leader: leader(revision, application, contents),
+        leader: leader(revision, application, &Vec::from_iter(elections)),
         is_leader_unchecked: application
             .known
             .is_some_and(|known| known.unchecked_leader.is_some()),
         members: saturating_u32(member_count),
-        elections: saturating_u32(contents.elections.len()),
-        locks: saturating_u32(contents.locks.len()),
+        elections: applications.lock_count(revision, key, LockClass::Election),
+        locks: applications.lock_count(revision, key, LockClass::Lock),
         queues: saturating_u32(contents.queues.len()),
         usage: Usage {
             znodes: application.znodes,
@@ -247,10 +249,11 @@ fn members(
     members
 }
 
+/// `elections` are the first ones of the application.
 fn leader(
     revision: &Revision,
     application: &DetectedApplication,
-    contents: &Contents<'_>,
+    elections: &[&ZnodePath],
 ) -> Option<Process> {
     let root = if application.roots.len() == 1 {
         application.roots.first()
@@ -262,7 +265,7 @@ fn leader(
         .zip(root)
         .and_then(|(known, root)| known.leader_znodes(&revision.tree, root));
 
-    let znode = match (of_role, contents.elections.as_slice()) {
+    let znode = match (of_role, elections) {
         (Some(znodes), _) => znodes.into_iter().next()?,
         (None, [only]) => (*only).clone(),
         (None, _) => return None,

@@ -2,15 +2,16 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::lock::{LockSection, LockSort};
+use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{FamiliesQuery, LockList, LockListQuery, LockScope, SectionCounts};
 use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
 use super::Query;
-use super::locks::{lock, matching_locks, summary};
+use super::lock_selection::{candidates, summary, with_problem};
+use super::locks::{lock, matching_locks};
 use crate::learn::families::Family;
-use crate::recognize::family_patterns::family_pattern;
+use crate::learn::{LockClass, LockIndex, LockTraits};
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -22,7 +23,7 @@ impl Query for FamiliesQuery {
     type Answer = Vec<LockFamily>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        folded_families(revision)
+        with_member_details(revision, folded_families(revision))
     }
 }
 
@@ -31,49 +32,48 @@ impl Query for LockListQuery<'_> {
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
         let mut families = matching_families(revision, self.text, self.scope);
-        let mut counts = SectionCounts {
-            families: saturating_u32(families.len()),
-            ..SectionCounts::default()
-        };
+        let family_count = saturating_u32(families.len());
         families.sort_by(|first, second| first.order(second, self.sort));
         families.truncate(self.limit);
 
-        let mut positions = Vec::new();
-        for (path, lock) in matching_locks(revision, self.text, self.scope) {
-            if lock.kind == LockKind::Group {
-                continue;
-            }
-
-            let mut row = summary(revision, path, lock);
-            if revision.is_election(path, lock) {
-                row.kind = LockKind::Election;
-            }
-            count(&mut counts, &row);
-            positions.push((row.section(), row.sort_key(self.sort), path));
-        }
+        let index = matching_locks(revision, self.text, self.scope);
+        let position = |path| {
+            let row = summary(revision, path, revision.observations.locks.get(path)?);
+            (row.kind != LockKind::Group).then(|| (row.section(), row.sort_key(self.sort), path))
+        };
+        let paths = candidates(revision, &index, self.sort, None, self.limit);
+        let mut positions: Vec<_> = paths.into_iter().filter_map(position).collect();
         positions.sort_unstable();
 
         let first = positions.iter().take(self.limit);
         LockList {
             sort: self.sort,
-            total: saturating_u32(positions.len()),
+            total: index.count(|lock| lock.class() != LockClass::Group),
             rows: first
                 .filter_map(|(_, _, path)| listed_lock(revision, path))
                 .collect(),
-            families,
-            counts,
+            families: with_member_details(revision, families),
+            counts: SectionCounts {
+                families: family_count,
+                ..section_counts(revision, &index)
+            },
         }
     }
 }
 
-fn count(counts: &mut SectionCounts, lock: &Lock) {
-    match lock.section() {
-        LockSection::Attention => counts.attention += 1,
-        LockSection::Other => counts.other += 1,
-        LockSection::Elections => {
-            counts.elections += 1;
-            counts.without_leader += u32::from(lock.is_free());
-        }
+fn section_counts(revision: &Revision, index: &LockIndex) -> SectionCounts {
+    let mut quiet = index.clone();
+    for (path, record) in with_problem(revision).filter(|(path, it)| index.contains(path, it)) {
+        quiet.update(path, [Some(record), None]);
+    }
+
+    let is_listed = |lock: LockTraits| lock.class() != LockClass::Group;
+    SectionCounts {
+        attention: index.count(is_listed) - quiet.count(is_listed),
+        other: quiet.count(|lock| lock.class() == LockClass::Lock),
+        elections: quiet.count(|lock| lock.class() == LockClass::Election),
+        without_leader: quiet.count(|lock| lock.class() == LockClass::Election && !lock.is_held),
+        ..SectionCounts::default()
     }
 }
 
@@ -85,29 +85,47 @@ fn listed_lock(revision: &Revision, path: &ZnodePath) -> Option<Lock> {
 
 /// A family that is asked for by its pattern need not be folded.
 fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> Vec<LockFamily> {
-    let families = &revision.observations.families;
     if let LockScope::Family(pattern) = scope {
-        let family = families.by_pattern.get(pattern);
+        let observations = &revision.observations;
+        let family = observations.families.by_pattern.get(pattern);
+
+        // All its locks may be hidden.
+        let has_members = observations.locks.family(pattern).is_some();
+        let family = family.filter(|family| has_members || !family.removed.is_empty());
         return rows(
             revision,
-            family.map(|family| (pattern, family.as_ref())).into_iter(),
+            family.map(|it| (pattern, it.as_ref())).into_iter(),
         );
     }
 
     let text = text.to_lowercase();
-    let folded = families.folded(revision.at);
+    let folded = revision.folded_families();
     rows(
         revision,
         folded.filter(|(pattern, _)| pattern.as_str().to_lowercase().contains(&text)),
     )
 }
 
-/// By pattern.
+/// By pattern. Their contended members still lack [the details](with_member_details).
 pub(super) fn folded_families(revision: &Revision) -> Vec<LockFamily> {
-    rows(revision, revision.observations.families.folded(revision.at))
+    rows(revision, revision.folded_families())
 }
 
-/// Linear in the number of locks that are in use. Most members of a family are empty directories, which are not visited.
+/// Adds the holders and waiters of the contended members, once it is known which rows are shown.
+pub(super) fn with_member_details(
+    revision: &Revision,
+    mut rows: Vec<LockFamily>,
+) -> Vec<LockFamily> {
+    for row in &mut rows {
+        let members = row.contended_members.iter();
+        row.contended_members = members
+            .filter_map(|it| lock(revision, &it.path, 1))
+            .collect();
+    }
+    rows
+}
+
+/// Visits only the members that have waiters or are part of a problem. The others are in the totals of their family.
 fn rows<'a>(
     revision: &Revision,
     families: impl Iterator<Item = (&'a ZnodePath, &'a Family)>,
@@ -119,43 +137,48 @@ fn rows<'a>(
         return Vec::new();
     }
 
-    for (path, lock) in &revision.catalog.locks {
-        if let Some((family, in_use)) = families.get_mut(&family_pattern(path))
-            && family.members.contains(path)
-        {
-            in_use.push(summary(revision, path, lock));
+    let locks = &revision.observations.locks;
+    let troubled = revision.causes().paths();
+    let troubled = troubled.filter_map(|path| Some((path, locks.get(path)?)));
+    let notable = troubled.filter(|(_, record)| !record.has_waiters());
+
+    for (path, record) in notable.chain(locks.with_waiters()) {
+        if let Some((_, members)) = record.family.as_ref().and_then(|it| families.get_mut(it)) {
+            members.push(summary(revision, path, record));
         }
     }
 
     let families = families.into_iter();
     families
-        .map(|(pattern, (family, in_use))| row(revision, pattern, family, &in_use))
+        .map(|(pattern, (family, notable))| row(revision, pattern, family, notable))
         .collect()
 }
 
-fn row(revision: &Revision, pattern: &ZnodePath, family: &Family, in_use: &[Lock]) -> LockFamily {
-    let mut contended: Vec<&Lock> = in_use.iter().filter(|lock| lock.waiter_count > 0).collect();
+fn row(
+    revision: &Revision,
+    pattern: &ZnodePath,
+    family: &Family,
+    notable: Vec<Lock>,
+) -> LockFamily {
+    let harm_level = notable.iter().map(|lock| lock.harm_level).max();
+    let mut contended = notable;
+    contended.retain(|lock| lock.waiter_count > 0);
     contended.sort_by(|first, second| first.order(second, LockSort::Waiting));
 
+    let observations = &revision.observations;
+    let members = observations.locks.family(pattern);
     let waiter_counts = contended.iter().map(|lock| lock.waiter_count);
-    let longest = contended.iter().take(MAX_CONTENDED_MEMBERS);
 
     LockFamily {
         pattern: pattern.clone(),
-        locks: saturating_u32(family.members.len()),
-        held: saturating_u32(in_use.iter().filter(|lock| !lock.is_free()).count()),
+        locks: observations.family_size(pattern, &revision.catalog),
+        held: members.map_or(0, |members| members.count(|lock| lock.is_held)),
         contended: saturating_u32(contended.len()),
         waiter_count: waiter_counts.fold(0, u32::saturating_add),
         waiters_are_known: family.example.rule.shows_waiters(),
         waiting_since: contended.first().and_then(|lock| lock.waiting_since),
         rate: revision.rate(family.acquisitions.as_ref()),
-        harm_level: in_use
-            .iter()
-            .map(|lock| lock.harm_level)
-            .max()
-            .unwrap_or_default(),
-        contended_members: longest
-            .filter_map(|member| lock(revision, &member.path, 1))
-            .collect(),
+        harm_level: harm_level.unwrap_or_default(),
+        contended_members: contended.into_iter().take(MAX_CONTENDED_MEMBERS).collect(),
     }
 }

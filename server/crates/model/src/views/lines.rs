@@ -3,7 +3,6 @@
 use zooscope_protocol::znode::{ChildMark, ChildRole};
 use zooscope_protocol::{LockKind, Member, MemberState, QueueKind, ZnodePath};
 
-use super::locks::has_lease_ended;
 use super::queues::visible_claimant;
 use crate::judge::holds::JudgedLock;
 use crate::recognize::holders::HolderRule;
@@ -161,7 +160,7 @@ fn contender_marks<'a>(
     let full = revision.full();
     let is_doubtful = lock.rule == HolderRule::SeveralLibraries
         || JudgedLock::at(full, path).is_some_and(|lock| lock.doubt().is_some());
-    if is_doubtful || has_lease_ended(revision, path, lock) {
+    if is_doubtful || revision.has_lease_ended(path) {
         return None;
     }
 

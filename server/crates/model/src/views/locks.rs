@@ -9,15 +9,15 @@ use zooscope_protocol::view::{
     IsLockQuery, ListPage, LockDetail, LockQuery, LockScope, LocksQuery, MemberQuery,
 };
 use zooscope_protocol::{
-    Finding, FindingFact, Lock, LockKind, LockMode, Member, MemberState, SessionId, Severity,
-    Timestamp, ZnodePath,
+    Finding, FindingFact, Lock, LockKind, Member, MemberState, SessionId, Severity, ZnodePath,
 };
 
 use super::list::{ListPosition, page};
+use super::lock_selection::{candidates, filtered, in_scope, summary};
 use super::{Query, protection, remedies};
 use crate::judge::holds::JudgedLock;
+use crate::learn::LockIndex;
 use crate::recognize::directory_findings::lock_finding;
-use crate::recognize::holders::HolderRule;
 use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
 use crate::revision::Revision;
@@ -26,17 +26,45 @@ impl Query for LocksQuery<'_> {
     type Answer = ListPage<Lock>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        let mut positions = lock_positions(revision, self.list.text, self.list.sort, self.scope);
-        if self.without_groups {
-            positions.retain(|(_, path)| !revision.is_group(path));
+        let list = &self.list;
+        let mut index = matching_locks(revision, list.text, self.scope);
+        if let Some(patterns) = list.paths {
+            index = filtered(revision, &index, |path, _| {
+                patterns.iter().any(|pattern| pattern.matches(path))
+            });
         }
 
-        page(&self.list, positions, |path| {
+        let is_listed = |kind| !self.without_groups || kind != LockKind::Group;
+        let position = |path: &ZnodePath| {
+            let record = revision.observations.locks.get(path)?;
+            (index.contains(path, record) && is_listed(record.status.kind)).then(|| {
+                (
+                    summary(revision, path, record).sort_key(list.sort),
+                    path.clone(),
+                )
+            })
+        };
+        let start = list.after.map(|cursor| {
+            let key = cursor.key.or_else(|| Some(position(&cursor.path)?.0));
+            (key.unwrap_or_default(), cursor.path.clone())
+        });
+
+        // The page needs the row of the cursor, and one more row shows whether another page follows.
+        let limit = list.limit.saturating_add(2);
+        let paths = candidates(revision, &index, list.sort, start.as_ref(), limit);
+        let mut positions: Vec<ListPosition> = paths.into_iter().filter_map(position).collect();
+        positions.sort_unstable();
+
+        let page = page(list, positions, |path| {
             let mut lock = lock(revision, path, self.max_holders.max(self.max_waiters))?;
             lock.holders.truncate(self.max_holders);
             lock.waiters.truncate(self.max_waiters);
             Some(lock)
-        })
+        });
+        ListPage {
+            total: index.count(|lock| is_listed(lock.kind)),
+            ..page
+        }
     }
 }
 
@@ -95,7 +123,8 @@ pub fn lock_detection_reason(
 
 /// The lock at a path, with at most `max_members` holders and as many waiters.
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
-    let lock = revision.lock(path)?;
+    let record = revision.observations.locks.get(path)?;
+    let lock = &record.detected;
 
     // A free lock of one znode is not in the tree.
     let directory = revision.full().directory(path);
@@ -103,7 +132,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let waiters = directory.map(|directory| lock.rule.waiters(&directory, max_members));
 
     let mut holders = revision.visible_members(holders.unwrap_or_default());
-    if has_lease_ended(revision, path, lock) {
+    if record.status.has_lease_ended {
         // The last holder is worth showing only by its name.
         holders.retain(|holder| holder.identity.is_some());
         holders
@@ -114,19 +143,12 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let mut findings = revision.findings().at(path);
     findings.extend(directory.and_then(|directory| lease_finding(revision, lock, &directory)));
 
-    let (kind, kind_evidence) = revision.kind_of(path, lock);
-    let meter = revision
-        .observations
-        .locks
-        .get(path)
-        .and_then(|track| track.meter.as_ref());
+    let meter = record.track.meter.as_ref();
     let usual = revision
-        .usual_hold(path, lock)
+        .usual_hold(path)
         .filter(|_| revision.changes_hands(path, lock));
     Some(Lock {
         family: revision.family_of(path),
-        kind,
-        kind_evidence,
         waiters_unknown: !lock.rule.shows_waiters(),
         rate: revision.rate(meter.map(|lock| &lock.meter)),
         usual_hold_ms: usual.map(|usual| usual.ms),
@@ -139,70 +161,8 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         holders,
         waiters: revision.visible_members(waiters.unwrap_or_default()),
         findings,
-        ..summary(revision, path, lock)
+        ..summary(revision, path, record)
     })
-}
-
-pub(super) fn has_lease_ended(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> bool {
-    lock.kind == LockKind::Lease
-        && revision
-            .full()
-            .directory(path)
-            .is_some_and(|directory| lock.rule.lease_ended_at(&directory, revision.at).is_some())
-}
-
-/// Fills in only the sort fields, because this runs for every lock.
-pub(super) fn summary(revision: &Revision, path: &ZnodePath, lock: &DetectedLock) -> Lock {
-    let has_ended = has_lease_ended(revision, path, lock);
-    // Listed holders share one znode, so their tenures cannot be told apart.
-    let tenure = if has_ended || lock.rule == HolderRule::Listed {
-        None
-    } else {
-        revision.observations.tenure(path)
-    };
-    let written = anonymous_lease_written(revision, path, lock);
-    let waiter_count = revision.waiter_count(path, lock);
-
-    Lock {
-        path: path.clone(),
-        confidence: lock.recipe.confidence,
-        capacity: lock.capacity,
-        held_by: if has_ended { 0 } else { lock.counts.held_by },
-        waiter_count,
-        blocked_total: revision
-            .waits()
-            .blocked_by_lock(path)
-            .max(revision.blocked_count(path, lock)),
-        deadlocked: revision.causes().is_deadlocked(path),
-        harm_level: revision.causes().level(path),
-        held_since: tenure.map(|tenure| written.unwrap_or(tenure.since)),
-        held_seen: written.is_none() && tenure.is_some_and(|tenure| tenure.seen),
-        waiting_since: if waiter_count > 0 && !revision.is_election(path, lock) {
-            lock.counts.waiting_since
-        } else {
-            None
-        },
-        ..Lock::default()
-    }
-}
-
-/// A lease that names no holder keeps its znode from one hold to the next, as ShedLock's does. So a hold begins with a write.
-fn anonymous_lease_written(
-    revision: &Revision,
-    path: &ZnodePath,
-    lock: &DetectedLock,
-) -> Option<Timestamp> {
-    if lock.rule
-        != (HolderRule::Znode {
-            mode: LockMode::Lease,
-        })
-    {
-        return None;
-    }
-
-    let directory = revision.full().directory(path)?;
-    let holder = lock.rule.holders(&directory, 1).pop()?;
-    (holder.identity.is_none() && holder.session.is_none()).then(|| directory.znode.stat().mtime)
 }
 
 /// Says when a lease ends or has ended.
@@ -248,55 +208,29 @@ pub fn lock_of(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
     revision.lock_of(path).map(|(lock, _)| lock)
 }
 
+/// All locks that match a query. Linear in the number of locks.
 pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<ZnodePath> {
-    lock_positions(revision, query, sort, LockScope::All)
-        .into_iter()
-        .map(|(_, path)| path)
-        .collect()
-}
-
-fn lock_positions(
-    revision: &Revision,
-    query: &str,
-    sort: LockSort,
-    scope: LockScope<'_>,
-) -> Vec<ListPosition> {
-    let position = |(path, lock): (&ZnodePath, _)| {
-        (summary(revision, path, lock).sort_key(sort), path.clone())
-    };
-
-    let locks = matching_locks(revision, query, scope);
-    let mut positions: Vec<ListPosition> = locks.into_iter().map(position).collect();
-    positions.sort_unstable();
-    positions
+    let index = matching_locks(revision, query, LockScope::All);
+    let mut paths: Vec<ZnodePath> = index.paths().cloned().collect();
+    paths.sort_by_cached_key(|path| {
+        let record = revision.observations.locks.get(path);
+        let key = record.map(|record| summary(revision, path, record).sort_key(sort));
+        (key, path.clone())
+    });
+    paths
 }
 
 /// The locks in a scope whose path, or an identity or a session in them, contains the query, ignoring case.
-pub(super) fn matching_locks<'a>(
-    revision: &'a Revision,
-    query: &str,
-    scope: LockScope<'_>,
-) -> Vec<(&'a ZnodePath, &'a DetectedLock)> {
-    let mut locks: Vec<_> = match scope {
-        LockScope::All => revision.locks().collect(),
-        LockScope::Folded => {
-            let locks = revision.locks();
-            locks
-                .filter(|(path, _)| !is_folded(revision, path))
-                .collect()
-        }
-        LockScope::Family(pattern) => {
-            let family = revision.observations.families.by_pattern.get(pattern);
-            let members = family.into_iter().flat_map(|family| &family.members);
-            members
-                .filter_map(|path| Some((path, revision.lock(path)?)))
-                .collect()
-        }
-    };
+pub(super) fn matching_locks(revision: &Revision, query: &str, scope: LockScope<'_>) -> LockIndex {
+    let index = in_scope(revision, scope);
+    if query.is_empty() {
+        return index;
+    }
 
     let query = query.to_lowercase();
-    locks.retain(|(path, lock)| matches(revision, path, lock, &query));
-    locks
+    filtered(revision, &index, |path, record| {
+        matches(revision, path, &record.detected, &query)
+    })
 }
 
 /// Whether the row of its family stands for a lock.

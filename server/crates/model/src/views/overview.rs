@@ -6,15 +6,19 @@ use std::collections::BTreeSet;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::view::{FindingsQuery, Overview, OverviewQuery, QueueTotals, StatusQuery};
+use zooscope_protocol::view::{
+    FindingsQuery, LockScope, Overview, OverviewQuery, QueueTotals, StatusQuery,
+};
 use zooscope_protocol::{
     ClusterInfo, Lock, LockFamily, LockKind, Queue, QueueKind, QueueState, ZnodePath,
 };
 
-use super::families::folded_families;
-use super::locks::{has_problem, is_folded, matches, summary};
+use super::families::{folded_families, with_member_details};
+use super::lock_selection::{filtered, in_scope};
+use super::locks::{has_problem, is_folded, matches};
 use super::queues::{all_queues, item_count};
 use super::{Query, deadlocks, lock, queue};
+use crate::learn::LockClass;
 use crate::revision::Revision;
 use crate::saturating_u32;
 
@@ -73,8 +77,8 @@ impl Filter<'_> {
 fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Overview {
     let is_filtered = !filter.text.is_empty();
 
-    let in_use = || revision.catalog.locks.iter();
-    let contended: Vec<(&ZnodePath, u32)> = in_use()
+    let contended: Vec<(&ZnodePath, u32)> = revision
+        .locks_with_waiters()
         .map(|(path, lock)| (path, revision.blocked_count(path, lock)))
         .filter(|(path, blocked)| *blocked > 0 && filter.has_lock(path))
         .collect();
@@ -91,28 +95,30 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let mut blocking = contended.clone();
     blocking.retain(|(path, _)| with_problem.contains(path));
 
-    let (elections, others): (Vec<_>, Vec<_>) = revision
-        .locks()
-        .filter(|(path, lock)| lock.kind != LockKind::Group && filter.has_lock(path))
-        .partition(|(path, lock)| revision.is_election(path, lock));
-    let held = others
-        .iter()
-        .filter(|(path, lock)| lock.counts.held_by > 0 && !summary(revision, path, lock).is_free());
+    let all = &revision.observations.locks.all;
+    let locks = match is_filtered {
+        true => filtered(revision, all, |path, _| filter.has_lock(path)),
+        false => all.clone(),
+    };
+    let elections = locks.count(|lock| lock.class() == LockClass::Election);
+    let others = locks.count(|lock| lock.class() == LockClass::Lock);
 
-    let recipes = others
-        .iter()
-        .chain(&elections)
-        .map(|(_, lock)| &lock.recipe);
-    let mut recipes = recipes.chain(revision.queues().map(|(_, queue)| &queue.recipe));
+    let families = revision.folded_families().map(|(pattern, _)| pattern);
+    let unlisted = families
+        .filter(|pattern| filter.has_path(pattern))
+        .map(|pattern| {
+            revision
+                .observations
+                .unlisted_directories(pattern, &revision.catalog)
+        });
+
+    let mut queue_recipes = revision.queues().map(|(_, queue)| &queue.recipe);
+    let has_own_locks = locks.count(|it| it.class() != LockClass::Group && !it.has_application) > 0
+        || queue_recipes.any(|recipe| recipe.application.is_none());
 
     // Zero would be wrong if there are only locks that cannot be counted.
     let acquisitions = &revision.observations.acquisitions;
-    let is_countable = others.is_empty()
-        || revision
-            .observations
-            .locks
-            .values()
-            .any(|track| track.meter.is_some());
+    let is_countable = others == 0 || all.count(|lock| lock.has_meter) > 0;
     let rate = revision.rate(acquisitions.total.as_ref());
 
     let query = FindingsQuery {
@@ -128,11 +134,11 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let queue_paths = all_queues(revision).filter(|path| filter.has_path(path));
 
     Overview {
-        locks: saturating_u32(elections.len() + others.len()),
-        elections: saturating_u32(elections.len()),
-        held: saturating_u32(held.count()),
+        locks: unlisted.fold(elections + others, u32::saturating_add),
+        elections,
+        held: locks.count(|lock| lock.class() == LockClass::Lock && lock.is_held),
         rate: rate.filter(|rate| !is_filtered && (is_countable || *rate > 0.0)),
-        has_own_locks: recipes.any(|recipe| recipe.application.is_none()),
+        has_own_locks,
         contended: saturating_u32(contended.len()),
         waiter_count,
         with_problem: saturating_u32(with_problem.len()),
@@ -171,8 +177,9 @@ fn top_locks(
     troubled.sort_by_cached_key(|path| Reverse((causes.level(path), waits.blocked_by_lock(path))));
     contended
         .sort_by_key(|(path, blocked)| (Reverse((waits.blocked_by_lock(path), *blocked)), *path));
-    let held = revision.catalog.locks.iter();
-    let held = held.filter(|(_, lock)| lock.counts.held_by > 0);
+    let unfolded = in_scope(revision, LockScope::Folded);
+    let held = unfolded.by_path(LockClass::Lock, ZnodePath::root());
+    let held = held.filter(|path| revision.lock(path).is_some_and(|it| it.counts.held_by > 0));
 
     let has_own_row = |path: &ZnodePath| {
         revision.lock(path).is_some_and(|lock| {
@@ -184,7 +191,7 @@ fn top_locks(
 
     let candidates = troubled.iter().copied();
     let candidates = candidates.chain(contended.iter().map(|(path, _)| *path));
-    let candidates = candidates.chain(held.map(|(path, _)| path));
+    let candidates = candidates.chain(held);
     let mut known = BTreeSet::new();
     let top = candidates
         .filter(|path| has_own_row(path) && filter.has_lock(path) && known.insert(*path))
@@ -220,7 +227,7 @@ fn top_families(revision: &Revision, filter: &Filter<'_>) -> Vec<LockFamily> {
     });
     families.truncate(MAX_FAMILIES);
     families.sort_by(|first, second| first.pattern.cmp(&second.pattern));
-    families
+    with_member_details(revision, families)
 }
 
 fn worst_first(revision: &Revision, filter: &Filter<'_>) -> Vec<Queue> {

@@ -42,16 +42,19 @@ impl Redact for Statistics {
 }
 
 pub fn statistics(revision: &Revision) -> Statistics {
+    let table = &revision.observations.locks;
+    let mut uncontended = table.all.clone();
     let mut locks = BTreeMap::new();
-    for (path, lock) in revision.locks() {
-        let state = match (revision.blocked_count(path, lock), lock.counts.held_by) {
-            (1.., _) => "contended",
-            (0, 1..) => "held",
-            (0, 0) => "free",
-        };
-        *locks
-            .entry((revision.kind_of(path, lock).0, state))
-            .or_default() += 1;
+
+    for (path, record) in table.with_waiters() {
+        if revision.blocked_count(path, &record.detected) > 0 {
+            uncontended.update(path, [Some(record), None]);
+            *locks.entry((record.status.kind, "contended")).or_default() += 1;
+        }
+    }
+    for (lock, count) in uncontended.totals() {
+        let state = if lock.is_held { "held" } else { "free" };
+        *locks.entry((lock.kind, state)).or_default() += count;
     }
 
     let contended = || {

@@ -12,7 +12,6 @@ use zooscope_protocol::{Bytes, Child, ChildRange, LeftOut, Node, RecipeNames, Zn
 
 use super::Query;
 use super::lines::{Line, marks};
-use super::locks::has_lease_ended;
 use super::queues::visible_depth;
 use crate::recognize::recipes::{DetectedRecipe, outer_directory};
 use crate::revision::Revision;
@@ -137,7 +136,7 @@ fn recipe_state(revision: &Revision, path: &ZnodePath) -> Option<RecipeState> {
     };
 
     let (kind, _) = revision.kind_of(path, lock);
-    let has_ended = has_lease_ended(revision, path, lock);
+    let has_ended = revision.has_lease_ended(path);
     // Counting without the hidden waiters would take the wait graph of the whole cluster.
     let shows_waiters = lock.rule.shows_waiters() && !revision.hides_znodes_below(path);
 

@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Catalog, DeclaredRecipe, Revision, plan, views};
+use zooscope_model::{Catalog, DeclaredRecipe, Input, Revision, plan, views};
 use zooscope_protocol::action::{SessionTarget, WarningCode};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::recipe::DeclaredKind;
@@ -36,7 +36,7 @@ fn with_note(path: &str) -> Declaration {
 fn declare(zk: &TestTree, declaration: Declaration) -> Revision {
     let later = Timestamp(zk.now().0 + 700_000);
     zk.revision()
-        .with_declarations(declarations([declaration]), later)
+        .apply(Input::Declarations(declarations([declaration])), later)
 }
 
 fn release(revision: &Revision, lock: &str) -> Action {
@@ -204,7 +204,7 @@ fn mark_decides_whether_a_long_wait_is_a_problem() {
         Catalog::of(&zk.tree, election.declarations().clone())
     );
 
-    let removed = election.with_declarations(Arc::default(), election.at);
+    let removed = election.apply(Input::Declarations(Arc::default()), election.at);
     assert_eq!(lock_at(&removed, "/locks/a").kind, LockKind::Mutex);
 }
 
@@ -314,7 +314,7 @@ fn state_kind(zk: &TestTree, path: &str, kind: DeclaredKind) -> Revision {
         Catalog::of(&zk.tree, now.declarations().clone())
     );
 
-    let removed = now.with_declarations(Arc::default(), now.at);
+    let removed = now.apply(Input::Declarations(Arc::default()), now.at);
     assert_eq!(removed.catalog, zk.revision().catalog);
     assert_eq!(
         removed.coordination_paths(),

@@ -1,7 +1,7 @@
 //! Causes: which findings belong together, and their order.
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{ReleasedHolder, Revision, ensemble_causes, views};
+use zooscope_model::{Input, ReleasedHolder, Revision, ensemble_causes, views};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{QuorumAtRisk, ServerUnavailable};
 use zooscope_protocol::finding::{FixKind, HarmLevel};
@@ -234,7 +234,7 @@ fn released_holder_that_acquires_again_is_an_info() {
     let released =
         ReleasedHolder::of_plan(&before, &try_plan(&before, &release).unwrap(), before.at);
 
-    let mut revision = before.with_released_holders(released, before.at);
+    let mut revision = before.apply(Input::ReleasedHolders(released), before.at);
     let mut hand_over = |zk: &mut TestTree| {
         zk.delete(&zk.nth_child("/l", 0));
         revision = zk.after(&revision);

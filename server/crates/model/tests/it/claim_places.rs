@@ -3,7 +3,7 @@
 use std::ops::Range;
 use std::sync::Arc;
 
-use zooscope_model::{Catalog, DeclaredRecipe, Revision, views};
+use zooscope_model::{Catalog, DeclaredRecipe, Input, Revision, views};
 use zooscope_protocol::action::Requeue;
 use zooscope_protocol::{Action, Declaration, Plan, RefusalCode, SessionId, Step, Target};
 
@@ -69,7 +69,9 @@ impl Scene {
     }
 
     fn declare(&mut self, all: impl IntoIterator<Item = Declaration>) {
-        self.now = self.now.with_declarations(declarations(all), self.now.at);
+        self.now = self
+            .now
+            .apply(Input::Declarations(declarations(all)), self.now.at);
     }
 }
 
@@ -90,7 +92,10 @@ fn three_items_show_the_place_which_outlasts_a_restart() {
             assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
 
             let saved = scene.now.lessons().clone();
-            scene.now = scene.zk.revision().with_lessons(saved, scene.zk.now());
+            scene.now = scene
+                .zk
+                .revision()
+                .apply(Input::Lessons(saved), scene.zk.now());
             assert_eq!(scene.consumer("/jobs"), expected, "{prefix}");
         }
     }

@@ -2,7 +2,9 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{RecordedChanges, RecordedMoment, ReleasedHolder, Revision, plan, views};
+use zooscope_model::{
+    Input, RecordedChanges, RecordedMoment, ReleasedHolder, Revision, plan, views,
+};
 use zooscope_protocol::event::ContenderStep;
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::location::{AddressSource, Location, Pod};
@@ -220,7 +222,10 @@ fn with_pod(zk: &TestTree, lock: &str) -> Revision {
     };
 
     let revision = zk.revision();
-    revision.with_locations([(SessionId(1), Some(location))], revision.at)
+    revision.apply(
+        Input::Locations(vec![(SessionId(1), Some(location))]),
+        revision.at,
+    )
 }
 
 fn stop_command(revision: &Revision) -> Option<String> {

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{Departures, RecordedChanges, RecordedMoment, Revision, views};
+use zooscope_model::{Departures, Input, RecordedChanges, RecordedMoment, Revision, views};
 use zooscope_protocol::location::{AddressSource, Location};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::remedy::RemedyKind;
@@ -52,7 +52,10 @@ fn stuck_consumer_is_the_located_blocker() {
         host: Some("billing-0".to_owned()),
         pod: None,
     };
-    let located = revision.with_locations([(SessionId(7), Some(location))], revision.at);
+    let located = revision.apply(
+        Input::Locations(vec![(SessionId(7), Some(location))]),
+        revision.at,
+    );
     assert!(item(&located, "/q", 0).location.is_some());
     assert_eq!(views::causes(&located), []);
 

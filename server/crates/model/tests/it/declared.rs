@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{
-    Catalog, Declarations, DeclaredRecipe, Revision, Tree, built_in_recipes, plan, views,
+    Catalog, Declarations, DeclaredRecipe, Input, Revision, Tree, built_in_recipes, plan, views,
 };
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::lock::LockSort;
@@ -35,8 +35,8 @@ fn tree(znodes: &[(&str, i64, &str)]) -> Tree {
 
 pub(crate) fn declared_revision(tree: Tree, declarations: Arc<Declarations>) -> Revision {
     let at = Timestamp(1_000_000);
-    let first =
-        Revision::first(info(ClusterStatus::Scanning), at).with_declarations(declarations, at);
+    let first = Revision::first(info(ClusterStatus::Scanning), at)
+        .apply(Input::Declarations(declarations), at);
     first.next(tree, info(ClusterStatus::Live), at)
 }
 
@@ -473,7 +473,7 @@ fn likely_lock_is_certain_once_declared() {
         DeclaredKind::Mutex,
         r".*-(?<sequence>\d{10})",
     );
-    let declared = recorded.with_declarations(declarations([ours]), recorded.at);
+    let declared = recorded.apply(Input::Declarations(declarations([ours])), recorded.at);
     let after = views::lock(&declared, &lock, 10).unwrap();
     assert_eq!(after.confidence, Confidence::Declared);
     assert_eq!(
@@ -482,7 +482,7 @@ fn likely_lock_is_certain_once_declared() {
     );
 
     plan(&declared, "c", &action).unwrap();
-    let again = declared.with_declarations(Arc::default(), declared.at);
+    let again = declared.apply(Input::Declarations(Arc::default()), declared.at);
     assert_eq!(
         views::lock(&again, &lock, 10).unwrap().confidence,
         Confidence::Likely
@@ -600,7 +600,7 @@ fn empty_lock_is_forgotten_with_its_declaration() {
         declarations([mutex]),
     );
     assert_eq!(views::lock_paths(&live, "", LockSort::Path), [at("/l/a")]);
-    let without = live.with_declarations(Arc::default(), live.at);
+    let without = live.apply(Input::Declarations(Arc::default()), live.at);
     assert!(views::lock_paths(&without, "", LockSort::Path).is_empty());
 }
 
@@ -684,13 +684,13 @@ mod heavy {
             first in any_declarations(),
         ) {
             let mut tree = Tree::default();
-            let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).with_declarations(first, Timestamp(0));
+            let mut revision = Revision::first(info(ClusterStatus::Live), Timestamp(0)).apply(Input::Declarations(first), Timestamp(0));
             for (batch, declarations) in steps {
                 apply(&mut tree, &batch);
                 revision = revision.next(tree.clone(), info(ClusterStatus::Live), Timestamp(1));
                 prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
                 if let Some(declarations) = declarations {
-                    revision = revision.with_declarations(declarations, Timestamp(2));
+                    revision = revision.apply(Input::Declarations(declarations), Timestamp(2));
                     prop_assert_eq!(&revision.catalog, &Catalog::of(&tree, revision.declarations().clone()));
                 }
             }

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_model::{Revision, built_in_recipes};
+use zooscope_model::{Input, Revision, built_in_recipes};
 use zooscope_protocol::recipe::{DeclaredKind, RecipeKind};
 use zooscope_protocol::{Declaration, FindingCode, LockKind, Severity};
 
@@ -150,7 +150,7 @@ impl Scene {
         };
         let now = zk
             .revision()
-            .with_declarations(declarations([slots]), zk.now());
+            .apply(Input::Declarations(declarations([slots])), zk.now());
 
         Self {
             case,

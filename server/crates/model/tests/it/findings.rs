@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, left_over_locks, plan, views};
+use zooscope_model::{Input, Revision, left_over_locks, plan, views};
 use zooscope_protocol::action::{EffectCode, WarningCode};
 use zooscope_protocol::duration::Bound;
 use zooscope_protocol::summary::Phrase;
@@ -220,7 +220,10 @@ fn disconnected_holder_is_reported_with_its_end() {
         };
 
         find(
-            &now.with_session_report(Arc::new(client_report(now.at, 1, client)), now.at),
+            &now.apply(
+                Input::Sessions(Arc::new(client_report(now.at, 1, client))),
+                now.at,
+            ),
             FindingCode::HolderDisconnected,
         )
     };
@@ -582,7 +585,11 @@ fn item_of_disconnected_consumer_is_reported() {
             ..ClientInfo::default()
         };
         let time = Timestamp(now.at.0 + seconds * 1_000);
-        findings(&now.with_session_report(Arc::new(client_report(time, 7, client)), time)).pop()
+        findings(&now.apply(
+            Input::Sessions(Arc::new(client_report(time, 7, client))),
+            time,
+        ))
+        .pop()
     };
 
     assert_eq!(finding_with(Some(true), "PING", 10), None);

@@ -1,6 +1,6 @@
 //! Locks that are known only by how they change hands, and the healthy things that resemble them. All thresholds are the defaults.
 
-use zooscope_model::{Revision, views};
+use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, ClusterStatus, Confidence, FindingCode, Severity, Step, Timestamp,
@@ -98,7 +98,7 @@ impl Scene {
         let first = Revision::first(info(ClusterStatus::Scanning), at);
         self.now = self
             .zk
-            .after(&first.with_lessons(self.now.lessons().clone(), at));
+            .after(&first.apply(Input::Lessons(self.now.lessons().clone()), at));
     }
 }
 
@@ -212,7 +212,7 @@ fn declared_lock_needs_no_handovers() {
         let job = declaration("job", "/job", DeclaredKind::SingleZnode, "job");
         scene.now = scene
             .now
-            .with_declarations(declarations([job]), scene.zk.now());
+            .apply(Input::Declarations(declarations([job])), scene.zk.now());
 
         scene.take_turns("/job", &[1], turns);
         scene.create("/job", 1);

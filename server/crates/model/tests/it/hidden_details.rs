@@ -1,7 +1,7 @@
 //! What the console says about details that the servers withhold.
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{Revision, SessionReport, views};
+use zooscope_model::{Input, Revision, SessionReport, views};
 use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::problem::{Caveats, CaveatsQuery};
 use zooscope_protocol::redact::Unrestricted;
@@ -68,7 +68,7 @@ fn watches_are_hidden_until_the_servers_list_them() {
 
     let report = watches(&unasked, "/l", 1, &[]);
     let refused = with_report(&unasked, incomplete(report.clone()));
-    let discarded = refused.with_session_report(SessionReport::default().into(), refused.at);
+    let discarded = refused.apply(Input::Sessions(SessionReport::default().into()), refused.at);
     assert!(caveats(&discarded, 0, false).watches_unknown);
     assert!(!caveats(&with_report(&discarded, report), 0, true).watches_unknown);
 

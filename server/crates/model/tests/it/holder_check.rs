@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
-use zooscope_model::{Revision, unchecked_locks};
+use zooscope_model::{Input, Revision, unchecked_locks};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::remedy::RemedyKind;
@@ -59,7 +59,7 @@ fn release_is_refused_when_holder_waits() {
         DeclaredKind::Mutex,
         r".*__(?<sequence>\d{10})",
     );
-    let declared = now.with_declarations(declarations([ours]), now.at);
+    let declared = now.apply(Input::Declarations(declarations([ours])), now.at);
     assert_eq!(
         outcome(&declared, &first),
         Ok(vec!["holder_waits".to_owned()])

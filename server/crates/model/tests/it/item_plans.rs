@@ -1,7 +1,7 @@
 //! Plans for items of recorded queues: their steps and refusals.
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{Revision, Tree, views};
+use zooscope_model::{Input, Revision, Tree, views};
 use zooscope_protocol::action::ReturnPosition::{Same, Tail};
 use zooscope_protocol::action::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition,
@@ -376,8 +376,10 @@ fn offered_return_is_forced_only_if_it_must_be() {
             connected: Some(connected),
             ..ClientInfo::default()
         };
-        let revision =
-            recorded.with_session_report(client_report(later, session, client).into(), later);
+        let revision = recorded.apply(
+            Input::Sessions(client_report(later, session, client).into()),
+            later,
+        );
 
         let causes = CausesQuery.answer(&revision, &Unrestricted);
         let mut fixes = causes.into_iter().filter_map(|cause| cause.fix);
@@ -416,7 +418,7 @@ fn taken_item_is_returned_if_owner_is_gone_or_forced() {
                     ..ClientInfo::default()
                 },
             );
-            recorded.with_session_report(report.into(), recorded.at)
+            recorded.apply(Input::Sessions(report.into()), recorded.at)
         };
 
         assert_eq!(

@@ -2,7 +2,7 @@
 
 use std::collections::VecDeque;
 
-use zooscope_model::{Record, Revision, Tree, views};
+use zooscope_model::{Input, Record, Revision, Tree, views};
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{ClusterStatus, FindingCode, Severity, Stat, Timestamp, Zxid};
 
@@ -385,7 +385,7 @@ fn long_holds_that_the_console_saw_outrank_the_counters() {
     let lessons = serde_json::json!({"hold": {"recent_ms": vec![3_600_000; 5]}});
     let long_holds = serde_json::from_value(lessons).unwrap();
     let known = [(at(PATH), long_holds)].into_iter().collect();
-    let restarted = first.with_lessons(known, first.at);
+    let restarted = first.apply(Input::Lessons(known), first.at);
     assert_eq!(verdicts(&restarted), [], "it may have waited until now");
     let later = restarted.tick(Timestamp(lock.now + 70 * SECOND)).unwrap();
     assert_eq!(verdicts(&later), [UNSURE]);

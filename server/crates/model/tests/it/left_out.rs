@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{LeaveOut, LeaveOutError, Place, Revision, Tree, views};
+use zooscope_model::{Input, LeaveOut, LeaveOutError, Place, Revision, Tree, views};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     ChildRange, ClientInfo, FindingCode, LeftOut, SessionId, Severity, Timestamp, ZnodePath,
@@ -174,7 +174,7 @@ fn lock_with_a_left_out_part_is_not_shown_as_free() {
     let locks = |patterns: &[&str]| {
         let declared = declaration("own", "/declared", DeclaredKind::Mutex, "member-.*");
         let revision = revision(&whole, patterns);
-        let revision = revision.with_declarations(declarations([declared]), revision.at);
+        let revision = revision.apply(Input::Declarations(declarations([declared])), revision.at);
         Vec::from_iter(
             all_locks(&revision)
                 .iter()

@@ -4,7 +4,7 @@ use std::time::{Duration, Instant};
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{Revision, views};
+use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 
@@ -136,7 +136,7 @@ mod heavy {
         let all = declarations([semaphore, ranked]);
 
         let declared = |(now, zk): (Revision, TestTree)| {
-            let now = now.with_declarations(all.clone(), now.at);
+            let now = now.apply(Input::Declarations(all.clone()), now.at);
             (now, zk)
         };
 

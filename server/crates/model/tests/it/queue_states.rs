@@ -2,7 +2,7 @@
 
 use std::collections::{BTreeSet, VecDeque};
 
-use zooscope_model::{Revision, views};
+use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::QueueState::{
     CatchingUp, DrainingInBatches, Empty, FallingBehind, KeepingUp, NotKnownYet, PoisonItem,
     Scheduled, Stopped, Stuck,
@@ -133,7 +133,10 @@ impl Run {
 
     fn restart_console(&mut self) {
         let saved = self.now.lessons().clone();
-        self.now = self.zk.revision().with_lessons(saved, self.zk.now());
+        self.now = self
+            .zk
+            .revision()
+            .apply(Input::Lessons(saved), self.zk.now());
         self.had_finding = false;
     }
 

@@ -5,7 +5,9 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, views};
+use zooscope_model::{
+    Input, RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, views,
+};
 use zooscope_protocol::finding::items::OrphanedClaim;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::queue::QueueSort;
@@ -249,7 +251,7 @@ fn declared_lock_is_recorded_with_its_declaration() {
     );
 
     let live = zk.revision();
-    let live = live.with_declarations(declarations([mutex]), live.at);
+    let live = live.apply(Input::Declarations(declarations([mutex])), live.at);
     assert_eq!(lock_at(&live, "/jobs").holders[0].name, "b-7");
     assert_same_views(&live, &recorded_znodes(&live), "declared");
 }

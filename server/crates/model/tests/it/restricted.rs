@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use proptest::collection::vec;
 use proptest::prelude::*;
-use zooscope_model::{Revision, Tree, TreeRules, views};
+use zooscope_model::{Input, Revision, Tree, TreeRules, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, SessionId, Timestamp, ZnodePath};
 
@@ -121,7 +121,7 @@ fn released_holder_is_listed_as_far_as_its_znode_was_visible() {
         newest_czxid: Default::default(),
         has_reacquired: false,
     };
-    let full = Arc::new(revision.with_released_holders(vec![holder], revision.at));
+    let full = Arc::new(revision.apply(Input::ReleasedHolders(vec![holder]), revision.at));
 
     let matches = |revision: &Revision| {
         ["worker-1", "10.0.0.7", "0x1"].map(|query| views::sessions(revision, query, 9).total)

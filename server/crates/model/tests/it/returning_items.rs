@@ -1,6 +1,6 @@
 //! Items that keep coming back: their findings, and actions that follow them.
 
-use zooscope_model::{Revision, is_item_away, is_item_free, plan_following};
+use zooscope_model::{Input, Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, Requeue};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
@@ -410,7 +410,7 @@ impl ClaimedQueue {
         (0..10).for_each(|number| zk.create(&path(self.item, number), 0, &self.data));
         let mut now = zk
             .revision()
-            .with_declarations(declarations([declared]), zk.now());
+            .apply(Input::Declarations(declarations([declared])), zk.now());
 
         for pair in numbers.windows(2) {
             let claim = path(self.claim, pair[0]);

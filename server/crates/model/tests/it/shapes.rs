@@ -1,6 +1,6 @@
 //! Queues, locks and leases of unknown applications, which are recognised by their shape.
 
-use zooscope_model::{Revision, views};
+use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, Confidence, FindingCode, LockKind, RefusalCode, SessionId, Severity, Step, Target,
@@ -221,7 +221,7 @@ fn declared_single_znode_can_be_released() {
     let declared = declaration("cache", "/cache/*", DeclaredKind::SingleZnode, ".*lock");
     let revision = zk
         .revision()
-        .with_declarations(declarations([declared]), zk.now());
+        .apply(Input::Declarations(declarations([declared])), zk.now());
     let [lock] = all_locks(&revision).try_into().unwrap();
     assert_eq!(
         (lock.path.as_str(), lock.confidence),
@@ -243,7 +243,7 @@ fn declared_queue_keeps_its_claims() {
     let declared = declaration("orders", "/orders", DeclaredKind::Queue, members);
     let revision = zk
         .revision()
-        .with_declarations(declarations([declared]), zk.now());
+        .apply(Input::Declarations(declarations([declared])), zk.now());
 
     let queue = views::queue(&revision, &at("/orders")).unwrap();
     assert_eq!(

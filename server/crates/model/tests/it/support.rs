@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use zooscope_model::views::Query;
 use zooscope_model::{
-    Coverage, Declarations, DeclaredRecipe, LockWatches, Record, Revision, SessionReport, Tree,
-    plan, views,
+    Coverage, Declarations, DeclaredRecipe, Input, LockWatches, Record, Revision, SessionReport,
+    Tree, plan, views,
 };
 use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::lock::LockSort;
@@ -95,7 +95,7 @@ pub(crate) fn info(status: ClusterStatus) -> ClusterInfo {
 
 pub(crate) fn with_report(revision: &Revision, report: SessionReport) -> Revision {
     let at = report.at;
-    revision.with_session_report(Arc::new(report), at)
+    revision.apply(Input::Sessions(Arc::new(report)), at)
 }
 
 /// The revision after two reports, a few seconds apart.

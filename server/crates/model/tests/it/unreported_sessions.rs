@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Record, Revision, SessionReport, views};
+use zooscope_model::{Input, Record, Revision, SessionReport, views};
 use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{ClientInfo, FindingCode, RefusalCode, SessionId, Stat, Timestamp, Zxid};
 
@@ -182,7 +182,10 @@ fn old_report_does_not_prove_a_disconnect() {
             ..ClientInfo::default()
         };
         let report = client_report(Timestamp(created.0 + reported_ms), 1, client);
-        let now = now.with_session_report(Arc::new(report), Timestamp(created.0 + now_ms));
+        let now = now.apply(
+            Input::Sessions(Arc::new(report)),
+            Timestamp(created.0 + now_ms),
+        );
         let is_found = find(&now, FindingCode::HolderDisconnected).is_some();
         assert_eq!(
             remedy(&now, &at("/l"), RemedyKind::Stop)

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
-use zooscope_model::{ReleasedHolder, Revision, SessionReport, views};
+use zooscope_model::{Input, ReleasedHolder, Revision, SessionReport, views};
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::lock::KindEvidence;
@@ -283,7 +283,9 @@ fn declaration_outranks_name_and_short_holds() {
         mark("a", "/jobs", DeclaredKind::Election),
         mark("b", "/leader", DeclaredKind::Mutex),
     ];
-    run.now = run.now.with_declarations(declarations(marks), run.now.at);
+    run.now = run
+        .now
+        .apply(Input::Declarations(declarations(marks)), run.now.at);
     assert_eq!(run.verdicts(), [STUCK]);
     assert_eq!(run.causes()[0].key().as_str(), "lock:/leader");
 }
@@ -609,12 +611,9 @@ fn expire(run: &mut Run, znode: &str) {
     run.leave(znode);
     run.wait(3);
 
-    if let Some(next) = run
+    run.now = run
         .now
-        .with_expired_znodes([(&at(znode), czxid)], run.now.at)
-    {
-        run.now = next;
-    }
+        .apply(Input::Expiries(vec![(at(znode), czxid)]), run.now.at);
 }
 
 #[test]
@@ -920,7 +919,7 @@ fn released_leader_is_named_until_its_session_ends() {
     let plan = try_plan(&run.now, &Action::Release(target(&run.now, &old))).unwrap();
     let released = ReleasedHolder::of_plan(&run.now, &plan, run.now.at);
     run.leave(&old);
-    run.now = run.now.with_released_holders(released, run.now.at);
+    run.now = run.now.apply(Input::ReleasedHolders(released), run.now.at);
 
     let cause = run.causes().remove(0);
     assert_eq!(cause.key().as_str(), "released_holder_alive:/leader");
@@ -951,7 +950,7 @@ fn released_leader_is_named_until_its_session_ends() {
     };
 
     run.now = report(&run.now, &[1, 2], true);
-    run.now = run.now.with_session_report(Arc::default(), run.now.at);
+    run.now = run.now.apply(Input::Sessions(Arc::default()), run.now.at);
     assert_contains(
         &run.sentence(),
         "Its session is still alive, so it may still be acting as the leader",

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zooscope_model::views::deadlocks;
-use zooscope_model::{Revision, views};
+use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::{Deadlock, WaitGraph};
 use zooscope_protocol::{
@@ -550,8 +550,8 @@ fn session_shows_locks_client_and_ephemerals() {
         ..Default::default()
     };
     let revision = zk.revision();
-    let revision = revision.with_session_report(
-        std::sync::Arc::new(client_report(revision.at, 2, client)),
+    let revision = revision.apply(
+        Input::Sessions(std::sync::Arc::new(client_report(revision.at, 2, client))),
         revision.at,
     );
     let detail = views::session(&revision, SessionId(2));

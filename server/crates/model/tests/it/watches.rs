@@ -2,6 +2,7 @@
 
 use std::sync::Arc;
 
+use zooscope_model::Input;
 use zooscope_protocol::recipe::DeclaredKind;
 use zooscope_protocol::{FindingCode, SessionId, Severity};
 
@@ -57,7 +58,7 @@ fn declared_lock_has_no_silent_waiters() {
     );
 
     let now = zk.revision();
-    let declared = now.with_declarations(declarations([ours]), now.at);
+    let declared = now.apply(Input::Declarations(declarations([ours])), now.at);
     let silent = zk.nth_child("/l", 0);
     let silent: Watches<'_> = &[(&silent, &[2])];
     expect_finding(
@@ -203,14 +204,14 @@ fn predecessor_that_just_left_is_not_a_problem() {
     assert_eq!(findings(&after), []);
 
     // One late report is not enough, and the next one shows the new watch of session 3.
-    let late = after.with_session_report(
-        Arc::new(watches(&after, "/l", 8, &[(&second, &[3])])),
+    let late = after.apply(
+        Input::Sessions(Arc::new(watches(&after, "/l", 8, &[(&second, &[3])]))),
         after.at,
     );
     assert_eq!(findings(&late), []);
 
-    let next = late.with_session_report(
-        Arc::new(watches(&late, "/l", 13, &[(&first, &[3])])),
+    let next = late.apply(
+        Input::Sessions(Arc::new(watches(&late, "/l", 13, &[(&first, &[3])]))),
         late.at,
     );
     assert_eq!(findings(&next), []);
@@ -240,12 +241,12 @@ fn repeated_report_counts_once() {
     let now = zk.revision();
     let [first, second] = [2, 5].map(|seconds| Arc::new(watches(&now, "/l", seconds, &[])));
     let once = now
-        .with_session_report(first.clone(), first.at)
-        .with_session_report(first.clone(), first.at);
+        .apply(Input::Sessions(first.clone()), first.at)
+        .apply(Input::Sessions(first.clone()), first.at);
     assert_eq!(find(&once, FindingCode::NeverWakes), None);
 
-    let both = once.with_session_report(second.clone(), second.at);
-    let repeated = both.with_session_report(second.clone(), second.at);
+    let both = once.apply(Input::Sessions(second.clone()), second.at);
+    let repeated = both.apply(Input::Sessions(second.clone()), second.at);
     let finding = expect_finding(&repeated, FindingCode::NeverWakes);
     assert_eq!(finding, expect_finding(&both, FindingCode::NeverWakes));
     assert_eq!(finding.severity, Severity::Critical);

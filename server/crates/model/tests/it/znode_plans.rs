@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_model::{Revision, TreeLimit, deletable_tree, new_children};
+use zooscope_model::{Input, Revision, TreeLimit, deletable_tree, new_children};
 use zooscope_protocol::action::{Create, CreateMode, EffectCode, SetData};
 use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::{Action, Bytes, Plan, RefusalCode, Step, Target};
@@ -123,7 +123,7 @@ fn set_data_checks_version_and_content() {
         1,
         &[("/app/config", &[4, 5]), ("/app/config/db", &[6])],
     );
-    let watched = revision.with_session_report(Arc::new(report), revision.at);
+    let watched = revision.apply(Input::Sessions(Arc::new(report)), revision.at);
     let plan = set_data(&watched, "/app/config", b"").unwrap();
     let watchers = plan
         .effects

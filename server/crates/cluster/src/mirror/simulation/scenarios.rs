@@ -178,6 +178,63 @@ async fn watched_lock_follows_after_a_silent_recreation() {
 }
 
 #[tokio::test(start_paused = true)]
+async fn forgotten_lock_loses_its_watch_and_returns_with_its_next_contender() {
+    const LOCKS: usize = 1_400;
+
+    let simulation = Simulation::start_settled(Setting {
+        idle_locks: LOCKS,
+        ..Setting::PLAIN
+    })
+    .await;
+    let is_followed = |lock| simulation.mirror.current().is_part_of_lock(lock);
+    let is_watched = |lock| {
+        simulation
+            .network
+            .0
+            .lock()
+            .server
+            .child_watches
+            .contains(lock)
+    };
+    let [readable, private, kept] = [0, 1, LOCKS - 1].map(lock);
+    sleep(30 * SECOND).await;
+    assert!(is_followed(&readable) && is_watched(&readable));
+
+    for number in 0..LOCKS {
+        simulation.commit([Write::Delete(member(&lock(number), 0))]);
+    }
+    sleep(30 * SECOND).await;
+    assert!(is_followed(&kept) && is_watched(&kept));
+    assert!(
+        [&readable, &private]
+            .iter()
+            .all(|lock| !is_followed(lock) && !is_watched(lock))
+    );
+
+    simulation.commit([create(member(&readable, 1), false)]);
+    assert!(simulation.shows_within(&member(&readable, 1), SECOND).await);
+    assert!(is_followed(&readable));
+
+    // The lock is polled again, so its private waiter appears although the event explains the zxid.
+    let visible_write = Write::SetData(path("/app/a"), 1);
+    simulation.commit([visible_write, create(member(&readable, 2), true)]);
+    assert!(
+        simulation
+            .shows_within(&member(&readable, 2), 2 * SECOND)
+            .await
+    );
+
+    // Only the search of the whole tree finds a forgotten lock whose members are all private.
+    simulation.commit([create(member(&private, 1), true)]);
+    assert!(
+        simulation
+            .shows_within(&member(&private, 1), 30 * SECOND)
+            .await
+    );
+    assert!(is_followed(&private));
+}
+
+#[tokio::test(start_paused = true)]
 async fn refresh_sees_a_large_directory_whose_listing_pauses() {
     let simulation = Simulation::start_settled(Setting::PLAIN).await;
     let long_name = |number| path(&format!("/app/a/{number:x<200}"));

@@ -106,8 +106,8 @@ impl Backlog {
         !self.private_parents.is_empty()
     }
 
-    /// Runs once a second.
-    pub(super) fn keep_up(&mut self, step: &Step<'_>) {
+    /// Runs once a second. `is_followed` says whether a known lock or queue depends on a path.
+    pub(super) fn keep_up(&mut self, step: &Step<'_>, is_followed: impl Fn(&ZnodePath) -> bool) {
         let tops = std::mem::take(&mut self.changed_tops);
         self.mark_all(tops, step);
 
@@ -121,7 +121,7 @@ impl Backlog {
         self.private_parents
             .retain(|path| step.tree.get(path).is_some_and(has_private_child));
 
-        self.watches.wanted = self.directories_to_watch(step);
+        self.watches.wanted = self.directories_to_watch(step, is_followed);
         for directory in &self.watches.wanted {
             if self.watches.lacks_watch(directory) {
                 self.listings.request(directory, step.now);
@@ -130,21 +130,21 @@ impl Backlog {
     }
 
     /// The directories of locks and queues whose members no recursive watch reports.
-    fn directories_to_watch(&self, step: &Step<'_>) -> BTreeSet<ZnodePath> {
-        let has_recursive_watch = step.setup.has_recursive_watch;
-        if has_recursive_watch && !self.has_private_znodes() {
-            return BTreeSet::new();
-        }
-
-        let mut paths = step.moment.revision.coordination_paths();
-        if has_recursive_watch {
+    fn directories_to_watch(
+        &self,
+        step: &Step<'_>,
+        is_followed: impl Fn(&ZnodePath) -> bool,
+    ) -> BTreeSet<ZnodePath> {
+        let mut paths: BTreeSet<ZnodePath> = if step.setup.has_recursive_watch {
             // Before 3.9, a second watch on the root would change the mode of the recursive one (ZOOKEEPER-4466).
-            paths.retain(|path| self.private_parents.contains(path) && !path.is_root());
+            let parents = self.private_parents.iter().filter(|path| !path.is_root());
+            parents.filter(|path| is_followed(path)).cloned().collect()
         } else {
             // Curator's lock directories are deleted while nobody holds the lock.
+            let paths = step.moment.revision.coordination_paths();
             let parents: Vec<ZnodePath> = paths.iter().filter_map(ZnodePath::parent).collect();
-            paths.extend(parents);
-        }
+            paths.into_iter().chain(parents).collect()
+        };
 
         paths.retain(|path| step.tree.get(path).is_some_and(Znode::shows_children));
         paths

@@ -126,6 +126,11 @@ impl LockPolls {
         covered
     }
 
+    /// Whether a known lock or queue depended on a path at the last round.
+    pub(super) fn follows(&self, path: &ZnodePath) -> bool {
+        self.directories.uses.contains_key(path)
+    }
+
     /// The reply to a ping has told whether the zxid has moved.
     pub(super) fn start_round(
         &mut self,

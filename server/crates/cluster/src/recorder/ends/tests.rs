@@ -1,6 +1,6 @@
 use std::sync::Arc;
 
-use zooscope_model::{Record, RecordedChanges, Tree};
+use zooscope_model::{Input, Record, RecordedChanges, Tree};
 use zooscope_protocol::{ClientInfo, ClusterInfo, ClusterStatus, Stat};
 
 use super::*;
@@ -69,7 +69,9 @@ impl Run {
         };
 
         self.tracker.observe(&report);
-        self.now = self.now.with_session_report(Arc::new(report), second(at));
+        self.now = self
+            .now
+            .apply(Input::Sessions(Arc::new(report)), second(at));
     }
 
     fn end_hold(&mut self, at: i64) {

@@ -11,7 +11,10 @@ use crate::state::ClusterState;
 pub(super) const CHECKS: &[Check] = &[released_holder_alive, leader_expired, leader_flapping];
 
 fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, vacancy) in &state.observations.vacancies {
+    for (path, record) in state.observations.locks.checked() {
+        let Some(vacancy) = &record.vacancy else {
+            continue;
+        };
         let is_due = state
             .thresholds
             .outage_severity(state.seconds_since(vacancy.since))
@@ -32,7 +35,11 @@ fn leader_expired(state: &ClusterState, found: &mut Vec<Finding>) {
 fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     let threshold = state.thresholds.leader_changes.max(1);
 
-    for (path, terms) in &state.observations.short_terms {
+    for (path, record) in state.observations.locks.checked() {
+        let Some(terms) = &record.short_terms else {
+            continue;
+        };
+
         // Between two terms the election may have no znode.
         let is_election = state
             .lock(path)

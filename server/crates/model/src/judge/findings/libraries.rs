@@ -41,7 +41,7 @@ fn two_libraries(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 fn mutex_and_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
-    let locks = state.catalog.locks.iter();
+    let locks = state.checked_locks();
     for (path, lock) in locks
         .filter(|(_, lock)| lock.rule == HolderRule::CuratorSemaphore && lock.counts.held_by > 1)
     {

@@ -35,29 +35,21 @@ pub(super) const CHECKS: &[Check] = &[
 pub(crate) fn contended_locks(
     state: &ClusterState,
 ) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
-    let locks = state
-        .catalog
-        .locks
-        .iter()
-        .map(|(path, lock)| (path, lock.as_ref()));
-
-    locks.filter(|(path, lock)| lock.counts.waiter_count > 0 && state.changes_hands(path, lock))
+    let locks = state.locks_with_waiters();
+    locks.filter(|(path, lock)| state.changes_hands(path, lock))
 }
 
 fn long_holds(state: &ClusterState, found: &mut Vec<Finding>) {
-    let may_have_victims =
-        |lock: &DetectedLock| lock.counts.waiter_count > 0 || lock.may_have_unseen_waiters();
+    let may_have_victims = |path, lock: &DetectedLock| {
+        lock.counts.waiter_count > 0
+            || lock.may_have_unseen_waiters()
+            || state.observations.attempts(path).is_some()
+    };
+
     let wanted = state
-        .catalog
-        .locks
-        .iter()
-        .filter(|(_, lock)| may_have_victims(lock));
-
-    let tried = state.observations.all_attempts().map(|(path, _)| path);
-    let between_attempts = tried.filter(|path| !state.lock(path).is_some_and(may_have_victims));
-
-    let paths = wanted.map(|(path, _)| path).chain(between_attempts);
-    for lock in paths.filter_map(|path| JudgedLock::at(state, path)) {
+        .checked_locks()
+        .filter(|(path, lock)| may_have_victims(path, lock));
+    for lock in wanted.filter_map(|(path, _)| JudgedLock::at(state, path)) {
         let hold = long_hold(state, lock);
         found.extend(long_wait(state, lock, hold.as_ref()));
         found.extend(hold);
@@ -69,15 +61,7 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let JudgedLock { path, lock, .. } = judged;
     let thresholds = &state.thresholds;
 
-    let stated_s = state
-        .declarations()
-        .limit(path, Limit::Hold)
-        .map_or(u64::MAX, u64::from);
-    let min_seconds = thresholds
-        .held
-        .info
-        .min(thresholds.waiting.warn)
-        .min(stated_s);
+    let min_seconds = thresholds.min_judged_hold_s(state.declarations().limit(path, Limit::Hold));
     let old = judged
         .tenures()
         .iter()
@@ -103,7 +87,7 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
         ),
     };
 
-    let usual = state.usual_hold(path, lock);
+    let usual = state.usual_hold(path);
     let hold = LongHold {
         lock: path.into(),
         holder: state.client(&holder),
@@ -168,7 +152,7 @@ fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 1_000;
     const MAX_REPORTED: usize = 10;
 
-    let locks = state.catalog.locks.iter();
+    let locks = state.checked_locks();
     for (path, lock) in locks.filter(|(_, lock)| lock.rule == HolderRule::KazooSemaphore) {
         let Some(directory) = state.directory(path) else {
             continue;
@@ -214,12 +198,7 @@ fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
         return;
     }
 
-    for (path, lock) in state
-        .catalog
-        .locks
-        .iter()
-        .filter(|(_, lock)| lock.counts.waiter_count > 0)
-    {
+    for (path, lock) in state.locks_with_waiters() {
         let Some(directory) = state.directory(path) else {
             continue;
         };

@@ -52,8 +52,8 @@ fn queue_finding(
 fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
-    for (path, track) in &state.observations.queues {
-        let old = track
+    for (path, record) in &state.observations.queues {
+        let old = record
             .orphans
             .iter()
             .filter(|(_, since)| since.millis_until(state.at) >= GRACE_PERIOD_MS);
@@ -481,8 +481,8 @@ fn consumer_activity(client: Option<&ClientInfo>) -> ConsumerActivity {
 
 /// Items that consumers take and return again and again.
 fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
-    for (path, track) in &state.observations.queues {
-        let items = &track.returning_items;
+    for (path, record) in &state.observations.queues {
+        let items = &record.returning_items;
         let Some(queue) = state.queue(path).filter(|_| !items.is_empty()) else {
             continue;
         };

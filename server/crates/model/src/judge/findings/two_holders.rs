@@ -11,7 +11,7 @@ use crate::state::ClusterState;
 pub(super) const CHECKS: &[Check] = &[two_holders];
 
 fn two_holders(state: &ClusterState, found: &mut Vec<Finding>) {
-    let locks = state.catalog.locks.iter();
+    let locks = state.checked_locks();
     for (path, _) in locks.filter(|(_, lock)| lock.kind == LockKind::ReadWrite) {
         found.extend(shown_by_watches(state, path).or_else(|| unchecked_downgrade(state, path)));
     }

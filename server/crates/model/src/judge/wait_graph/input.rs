@@ -78,8 +78,7 @@ impl WaitInput {
         const MAX_CONTENDERS: usize = 50_000;
 
         let mut input = Self::default();
-        let locks = state.catalog.locks.iter();
-        for (path, lock) in locks.filter(|(_, lock)| lock.counts.waiter_count > 0) {
+        for (path, lock) in state.locks_with_waiters() {
             if state.is_election(path, lock) || !is_visible(path) {
                 continue;
             }

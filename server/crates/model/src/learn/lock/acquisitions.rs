@@ -23,7 +23,7 @@ pub(crate) struct Acquisitions {
     /// `None` while the mirror is not live.
     pub(crate) live_since: Option<Timestamp>,
     /// When a meter of a lock was last started or raised.
-    last_change: Option<Timestamp>,
+    pub(crate) last_change: Option<Timestamp>,
 }
 
 /// The mirror reads a directory and its children at different times. So the holds are counted from both, and the higher count applies.
@@ -62,39 +62,36 @@ impl Acquisitions {
 
 impl Observations {
     /// Takes a used, empty directory for a free lock if many of its siblings are locks. Its only holder came and went unseen.
-    pub(crate) fn observe_unseen_member(&mut self, path: &ZnodePath, change: &Change<'_>) -> bool {
-        if !change.tree.get(path).is_some_and(is_left_over) {
-            return false;
-        }
-        let Some((_, family)) = self.families.folded_at(path, change.at) else {
-            return false;
-        };
+    pub(crate) fn unseen_member(
+        &self,
+        path: &ZnodePath,
+        change: &Change<'_>,
+    ) -> Option<Arc<DetectedLock>> {
+        change.tree.get(path).filter(|znode| is_left_over(znode))?;
+        let family = self.folded_family_at(path, change.catalog, change.at)?;
 
         let lock = &family.example;
         let is_plain = matches!(
             lock.rule,
             HolderRule::First { .. } | HolderRule::ReadWrite { .. }
         );
-        if !is_plain || lock.recipe.declared.is_some() {
-            return false;
-        }
-
-        self.idle_locks.insert(path.clone(), Arc::new(lock.idle()));
-        true
+        (is_plain && lock.recipe.declared.is_none()).then(|| Arc::clone(lock))
     }
 
-    /// Adds the holds that have ended to the meters of a lock, of its family and of all locks. `lock` may be idle.
+    /// Adds the holds that have ended to the meters of a lock and of all locks. `lock` may be idle.
+    ///
+    /// Returns the lock's meter and the number of those holds. Each is `None` if the holds cannot be counted.
     pub(super) fn count_acquisitions(
         &mut self,
         known: Option<LockMeter>,
         lock: Option<&DetectedLock>,
         step: &LockStep<'_>,
-    ) -> Option<LockMeter> {
+    ) -> (Option<LockMeter>, Option<u32>) {
         let LockStep { path, change, .. } = *step;
         let at = change.at;
         let directory = lock.and_then(|lock| counted_directory(path, lock));
         if directory.is_none() && known.is_none() {
-            return None;
+            return (None, None);
         }
 
         let mut meter = known.unwrap_or(LockMeter {
@@ -109,7 +106,6 @@ impl Observations {
             0
         };
 
-        self.families.count(path, count, at);
         if let Some(total) = &mut self.acquisitions.total {
             total.add(count, at);
         }
@@ -117,7 +113,7 @@ impl Observations {
             self.acquisitions.last_change = Some(at);
         }
 
-        directory.map(|_| meter)
+        (directory.map(|_| meter), Some(count))
     }
 }
 

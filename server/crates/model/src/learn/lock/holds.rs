@@ -1,33 +1,14 @@
 //! Learns from each hold that ends.
 
 use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::{LockKind, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{LockKind, ZnodePath, Zxid};
 
 use super::LockStep;
+use super::record::ShortTerms;
 use super::{Change, Observations, Tenure};
 use crate::learn::baseline::{BaselineKey, Example, Uses};
 use crate::tree::thresholds::SHORT_TERM_MS;
 use crate::tree::{Difference, DifferenceKind, Znode};
-
-/// Successive terms of an election, none of which has lasted a minute.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(crate) struct ShortTerms {
-    pub(crate) count: u32,
-    /// When the first began.
-    pub(crate) since: Timestamp,
-    /// When the last ended.
-    pub(crate) until: Timestamp,
-}
-
-impl ShortTerms {
-    /// Limits the memory if an application holds an election for each piece of work.
-    const MAX_ELECTIONS: usize = 10_000;
-
-    /// Whether the next term can no longer be short.
-    pub(crate) fn have_ended(self, now: Timestamp) -> bool {
-        self.until.millis_until(now) >= SHORT_TERM_MS
-    }
-}
 
 impl Observations {
     /// Learns from the holds that were too short for the mirror.
@@ -49,6 +30,7 @@ impl Observations {
     pub(super) fn learn_holds(
         &mut self,
         standbys_until: Option<Zxid>,
+        short_terms: &mut Option<ShortTerms>,
         step: &LockStep<'_>,
     ) -> Option<Zxid> {
         let change = step.change;
@@ -60,6 +42,10 @@ impl Observations {
             let was_standby =
                 standbys_until.is_some_and(|last| ended.czxid <= last) && !is_long(ended);
             self.end_hold(ended, was_standby, step);
+
+            if ended.seen && change.is_complete && !was_standby {
+                self.count_term(short_terms, ended, step);
+            }
         }
         for tenure in step
             .after
@@ -113,14 +99,13 @@ impl Observations {
         };
         self.endings
             .learn(&key, hold, uses, change.thresholds, &mut self.lessons);
-        if !was_standby {
-            self.count_term(path, ended, change);
-        }
     }
 
-    fn count_term(&mut self, path: &ZnodePath, ended: &Tenure, change: &Change<'_>) {
+    fn count_term(&self, terms: &mut Option<ShortTerms>, ended: &Tenure, step: &LockStep<'_>) {
+        let change = step.change;
+
         // An application may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
-        let is_election = change.old_catalog.locks.get(path).is_some_and(|lock| {
+        let is_election = step.old_lock.is_some_and(|lock| {
             let is_described = lock.recipe.application.is_none()
                 || lock.kind_evidence == KindEvidence::Application;
             lock.kind == LockKind::Election && is_described
@@ -129,17 +114,16 @@ impl Observations {
             return;
         }
 
-        let earlier = self.short_terms.get(path);
-        if earlier.is_none() && self.short_terms.len() >= ShortTerms::MAX_ELECTIONS {
+        let earlier = *terms;
+        if earlier.is_none() && !self.locks.has_room_for_unstable_election() {
             return;
         }
 
-        let terms = ShortTerms {
+        *terms = Some(ShortTerms {
             count: earlier.map_or(0, |terms| terms.count).saturating_add(1),
             since: earlier.map_or(ended.since, |terms| terms.since),
             until: change.at,
-        };
-        self.short_terms.insert(path.clone(), terms);
+        });
     }
 }
 

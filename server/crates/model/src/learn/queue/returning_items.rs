@@ -17,7 +17,7 @@ use crate::tree::thresholds::RETURN_WINDOW_MS;
 use crate::tree::{Name, Tree, Znode};
 
 /// The items of one queue that came back, and the data of those that left recently. A clone costs a few pointers.
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
     /// When data left the queue, and the [number](ZnodeId::number) of its znode, by its hash.
@@ -41,7 +41,7 @@ pub(crate) struct ZnodeId {
     pub(crate) name: Name,
 }
 
-#[derive(Debug, Clone, Default)]
+#[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ReturningItem {
     /// Its current znode, or the last one if it has none.
     pub(crate) znode: ZnodeId,

@@ -1,6 +1,5 @@
 //! Facts about directories that do not depend on a recipe: their findings, their sizes, and how many left-over directories they contain.
 
-use std::collections::BTreeSet;
 use std::sync::Arc;
 
 use imbl::OrdMap;
@@ -9,14 +8,20 @@ use zooscope_protocol::{Finding, ZnodePath};
 use super::sizes::Sizes;
 use super::{count, store};
 use crate::recognize::directory_findings::of_directory;
+use crate::recognize::family_patterns::family_pattern;
+use crate::small_map::SmallMap;
 use crate::tree::{Difference, Tree, Znode};
+
+/// A number for each [`family_pattern`].
+pub(crate) type FamilyCounts = SmallMap<ZnodePath, u32>;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Directories {
-    findings: OrdMap<ZnodePath, Arc<Vec<Finding>>>,
+    pub(crate) findings: OrdMap<ZnodePath, Arc<Vec<Finding>>>,
     /// By parent, see [`is_left_over`].
     pub(crate) left_over: OrdMap<ZnodePath, u32>,
+    pub(crate) left_over_by_family: FamilyCounts,
     pub(crate) sizes: Sizes,
 }
 
@@ -24,28 +29,16 @@ impl Directories {
     pub(super) fn add(&mut self, path: &ZnodePath, znode: &Znode) {
         self.update_findings(path, Some(znode));
         self.sizes.update(path, None, Some(znode));
-        if is_left_over(znode) {
-            self.update_left_over(path, true);
-        }
+        self.update_left_over(path, None, Some(znode));
     }
 
     pub(super) fn update(&mut self, before: &Tree, after: &Tree, differences: &[Difference]) {
-        let paths = differences.iter().map(|difference| &difference.path);
-        let touched: BTreeSet<ZnodePath> = paths
-            .flat_map(|path| [Some(path.clone()), path.parent()])
-            .flatten()
-            .collect();
-        for path in &touched {
+        for path in &Difference::with_parents(differences) {
             let old = before.get(path);
             let new = after.get(path);
             self.update_findings(path, new);
             self.sizes.update(path, old, new);
-
-            let old = old.is_some_and(is_left_over);
-            let new = new.is_some_and(is_left_over);
-            if old != new {
-                self.update_left_over(path, new);
-            }
+            self.update_left_over(path, old, new);
         }
     }
 
@@ -64,11 +57,30 @@ impl Directories {
         );
     }
 
-    fn update_left_over(&mut self, path: &ZnodePath, add: bool) {
-        if let Some(parent) = path.parent() {
-            count(&mut self.left_over, &parent, add);
+    fn update_left_over(&mut self, path: &ZnodePath, old: Option<&Znode>, new: Option<&Znode>) {
+        count_left_over(&mut self.left_over_by_family, path, old, new);
+
+        let [was, is] = [old, new].map(|znode| znode.is_some_and(is_left_over));
+        if was != is
+            && let Some(parent) = path.parent()
+        {
+            count(&mut self.left_over, &parent, is);
         }
     }
+}
+
+/// Updates the number of left-over directories in the family of a znode that has changed.
+pub(crate) fn count_left_over(
+    counts: &mut FamilyCounts,
+    path: &ZnodePath,
+    old: Option<&Znode>,
+    new: Option<&Znode>,
+) {
+    let [old, new] = [old, new].map(|znode| {
+        znode.filter(|znode| is_left_over(znode))?;
+        Some(family_pattern(path)).filter(|pattern| pattern != path)
+    });
+    counts.recount(old, new);
 }
 
 /// Whether a znode has lost all its children. Some libraries never delete the directory of an unused lock.

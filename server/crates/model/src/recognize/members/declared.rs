@@ -403,6 +403,12 @@ impl Declarations {
         self.0.is_empty()
     }
 
+    /// The paths of the settings that have no wildcard.
+    pub(crate) fn single_paths(&self) -> impl Iterator<Item = &ZnodePath> {
+        let paths = self.0.iter().map(|declared| declared.path.as_path());
+        paths.filter(|path| !path.as_str().contains('*'))
+    }
+
     fn layouts(&self) -> impl Iterator<Item = &Arc<DeclaredRecipe>> {
         self.0.iter().filter(|declared| declared.is_layout())
     }

@@ -214,7 +214,7 @@ impl<'a> Line<'a> {
 
         let since = match state {
             Some(MemberState::Holding) => {
-                let track = self.before.observations.locks.get(path);
+                let track = self.before.observations.locks.track(path);
                 let mut tenures = track.into_iter().flat_map(|track| track.tenures.iter());
                 let tenure = tenures.find(|tenure| tenure.holder == member.path && tenure.seen);
                 tenure.map(|tenure| tenure.since)

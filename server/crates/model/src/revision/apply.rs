@@ -1,0 +1,341 @@
+//! The one way from a revision to the next.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use zooscope_protocol::limit::Lesson;
+use zooscope_protocol::location::Location;
+use zooscope_protocol::{
+    ClusterInfo, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
+};
+
+use super::Revision;
+use crate::judge::lessons::StallPeriod;
+use crate::learn::lessons::Lessons;
+use crate::learn::released_holders::ReleasedHolder;
+use crate::learn::{Change, LockRecord};
+use crate::recognize::catalog::Catalog;
+use crate::recognize::lock_candidates::new_evidence;
+use crate::recognize::members::{Declarations, WatchEvidence};
+use crate::set_entry;
+use crate::state::ClusterState;
+use crate::state::out_of_turn::evidence_of_holders;
+use crate::tree::session_report::SessionReport;
+use crate::tree::{Difference, Tree, diff};
+
+/// The news from which [`Revision::apply`] makes the next revision.
+#[derive(Debug)]
+pub enum Input<'a> {
+    /// The mirror's tree and status. Only the differences between the trees are processed.
+    Tree(Tree, Box<ClusterInfo>),
+    /// The mirror has dropped its tree. Unlike an empty tree, this takes no memory for the deleted znodes. The settings, the lessons and
+    /// the released holders stay.
+    NoTree(Box<ClusterInfo>),
+    /// A second has passed. Queues are sampled, and old observations expire.
+    Tick,
+    /// The servers' report about sessions. Its watches may show that a directory is a lock.
+    Sessions(Arc<SessionReport>),
+    /// Other declared recipes and settings.
+    Declarations(Arc<Declarations>),
+    /// What an earlier run has learned, in place of the present lessons.
+    Lessons(Lessons),
+    /// An action or an expiry has ended the holds, claims or items with these czxids, so their durations do not become ordinary. The
+    /// tree may show their end before or after this.
+    ForcedEnds(Vec<Zxid>),
+    /// These znodes, each with its czxid, were deleted because their sessions expired. That is a forced end, and may have left an
+    /// election without a leader.
+    Expiries(Vec<(ZnodePath, Zxid)>),
+    /// The durations of an incident are no examples. With its lesson, neither are the later ones that only the raised limit has excused.
+    Fault(&'a StallPeriod<'a>, Option<Lesson>),
+    /// All released holders, the oldest first. The newest 1,000 are kept.
+    ReleasedHolders(Vec<ReleasedHolder>),
+    /// Other locations for some sessions. `None` removes a location.
+    Locations(Vec<(SessionId, Option<Location>)>),
+}
+
+/// The paths that were examined again.
+type Changed = BTreeSet<ZnodePath>;
+
+impl Revision {
+    /// Makes the next revision.
+    ///
+    /// The input comes first. It may teach a role or a kind, so the locks that depend on such a lesson or on the time follow. Only then is
+    /// it known which locks are free and can be forgotten, and whether the wait analysis is still valid. Findings are never carried over.
+    pub fn apply(&self, input: Input<'_>, at: Timestamp) -> Self {
+        let is_routine = matches!(input, Input::Tree(..) | Input::Tick);
+        let mut next = self.successor(at);
+
+        let mut changed = next.take_input(self, input);
+        changed.append(&mut next.apply_roles());
+
+        let (observations, scene) = next.state.observations_in_scene();
+        changed.append(&mut observations.renew_statuses(self.lessons(), &scene));
+        next.forget_unused_locks(self);
+
+        // Without a deadlock, the wait analysis depends only on the locks with waiters.
+        let has_waiters = |revision: &Self, path: &ZnodePath| {
+            let record = revision.observations.locks.get(path);
+            record.is_some_and(LockRecord::has_waiters)
+        };
+        let mut changed = changed.iter();
+        if is_routine
+            && self
+                .wait_analysis
+                .get()
+                .is_some_and(|it| !it.has_deadlocks())
+            && !changed.any(|path| has_waiters(self, path) || has_waiters(&next, path))
+        {
+            next.wait_analysis = self.wait_analysis.clone();
+        }
+        next
+    }
+
+    /// Applies [`Input::Tree`].
+    pub fn next(&self, tree: Tree, info: ClusterInfo, at: Timestamp) -> Self {
+        self.apply(Input::Tree(tree, Box::new(info)), at)
+    }
+
+    /// Applies [`Input::Tick`]. `None` if the mirror is not live, or if no lock, queue or application is due.
+    pub fn tick(&self, at: Timestamp) -> Option<Self> {
+        let is_due = self.info.status == ClusterStatus::Live
+            && (self.observations.is_due(self.at, at)
+                || !self.catalog.symptoms(&self.tree, at).is_empty());
+        is_due.then(|| self.apply(Input::Tick, at))
+    }
+
+    /// A copy with the next id, and without cached results.
+    fn successor(&self, at: Timestamp) -> Self {
+        let mut state = ClusterState {
+            id: RevisionId(self.id.0 + 1),
+            at,
+            ..self.state.clone()
+        };
+        state.info.revision = state.id;
+
+        let mut known_deadlocks = Arc::clone(&self.known_deadlocks);
+        if let Some(analysis) = self.wait_analysis.get() {
+            known_deadlocks = Arc::new(analysis.known_deadlocks());
+            for cycle in analysis.confirmed_cycles() {
+                state.observations.endings.note_deadlock(cycle);
+            }
+        }
+
+        Self {
+            state,
+            known_deadlocks,
+            ..Self::default()
+        }
+    }
+
+    fn take_input(&mut self, old: &Self, input: Input<'_>) -> Changed {
+        match input {
+            Input::Tree(tree, info) => return self.take_tree(old, tree, *info),
+            Input::Tick => return self.take_tick(old),
+            Input::NoTree(info) => self.drop_tree(*info),
+            Input::Sessions(report) => self.take_report(old, report),
+            Input::Declarations(declarations) => {
+                let changed = self.state.catalog.set_declarations(&old.tree, declarations);
+                self.observe_recognition(old, changed);
+
+                // A stated limit decides from when a lock needs checks.
+                self.state.renew_all_statuses();
+            }
+            Input::Lessons(lessons) => self.state.observations.lessons = lessons,
+            Input::ForcedEnds(czxids) => self.force_ends(czxids),
+            Input::Expiries(znodes) => {
+                self.force_ends(znodes.iter().map(|(_, czxid)| *czxid));
+                self.explain_vacancies(&znodes);
+            }
+            Input::Fault(stalls, lesson) => {
+                let excused_ms = lesson.map_or(0..0, |it| it.earlier_warn_ms..it.warn_ms);
+                for (key, ..) in stalls.baselines(old) {
+                    let lessons = &mut self.state.observations.lessons;
+                    lessons.forget(&key, &stalls.period, &excused_ms);
+                }
+            }
+            Input::ReleasedHolders(mut holders) => {
+                holders.drain(..holders.len().saturating_sub(ReleasedHolder::MAX_KEPT));
+                self.state.released_holders = Arc::new(holders);
+                self.observe_reacquisitions(|_| true);
+            }
+            Input::Locations(changes) => {
+                for (session, location) in changes {
+                    set_entry(&mut self.state.locations, &session, location.map(Arc::new));
+                }
+            }
+        }
+        Changed::new()
+    }
+
+    fn take_tree(&mut self, old: &Self, tree: Tree, mut info: ClusterInfo) -> Changed {
+        let at = self.at;
+        let is_live = info.status == ClusterStatus::Live;
+        let is_complete = is_live && old.info.status == ClusterStatus::Live;
+
+        if !info.status.is_without_tree() {
+            info.znodes = tree.len();
+        }
+        info.has_left_out_subtrees = tree.root().is_partial();
+        info.revision = self.id;
+        self.state.info = info;
+        self.state.observations.observe_status(is_live, at);
+
+        let mut changed = Changed::new();
+        if !old.tree.is_same(&tree) {
+            let differences = if Catalog::is_first_scan(&old.tree, &tree) {
+                Vec::new()
+            } else {
+                diff(&old.tree, &tree)
+            };
+            changed = self.state.catalog.update(&old.tree, &tree, &differences);
+            self.state.tree = tree;
+
+            self.update_observations(old, &changed, &differences, is_complete);
+            self.observe_reacquisitions(|lock| changed.contains(lock));
+            self.update_vacancies(old, &changed, is_complete);
+        }
+
+        let (observations, scene) = self.state.observations_in_scene();
+        // The server may come back with other settings.
+        observations.are_watches_hidden.take_if(|_| !is_live);
+        if is_live && observations.first_live.is_none() {
+            observations.observe_first_scan(&scene);
+        }
+        changed
+    }
+
+    fn take_tick(&mut self, old: &Self) -> Changed {
+        if self.info.status != ClusterStatus::Live {
+            return Changed::new();
+        }
+
+        let (observations, scene) = self.state.observations_in_scene();
+        let changed = observations.tick(&scene);
+        self.forget_unused_queues(old);
+        changed
+    }
+
+    fn drop_tree(&mut self, info: ClusterInfo) {
+        let revision = self.id;
+        let mut first = Self::first(ClusterInfo { revision, ..info }, self.at);
+
+        let state = &mut first.state;
+        state.catalog.declarations = self.declarations().clone();
+        state.thresholds = self.thresholds.clone();
+        state.leave_out = self.leave_out.clone();
+        state.observations.lessons = self.lessons().clone();
+        state.released_holders = self.released_holders.clone();
+        state.locations = self.locations.clone();
+        *self = first;
+    }
+
+    fn take_report(&mut self, old: &Self, report: Arc<SessionReport>) {
+        let own_session = old.info.session;
+        self.add_evidence(
+            old,
+            new_evidence(&old.tree, &old.catalog, &report, own_session),
+        );
+
+        let state = &mut self.state;
+        let analysis = &old.watch_analysis;
+        state.watch_analysis =
+            Arc::new(analysis.with_report(&old.tree, &state.catalog, &report, own_session));
+
+        if old.info.status == ClusterStatus::Live {
+            let missing = &mut state.observations.missing_sessions;
+            *missing = Arc::new(missing.with_report(&report, &old.catalog, state.at));
+
+            let hidden = &mut state.observations.are_watches_hidden;
+            *hidden = report.are_watches_hidden().or(*hidden);
+        }
+
+        let released = old.released_holders.iter();
+        let released = released.filter_map(|holder| holder.with_report(&report));
+        state.released_holders = Arc::new(released.collect());
+
+        state.session_report = report;
+        self.add_evidence(old, evidence_of_holders(self));
+    }
+
+    fn add_evidence(&mut self, old: &ClusterState, evidence: BTreeMap<ZnodePath, WatchEvidence>) {
+        if !evidence.is_empty() {
+            let changed = self.state.catalog.set_evidence(&old.tree, evidence);
+            self.update_observations(old, &changed, &[], false);
+        }
+    }
+
+    fn force_ends(&mut self, czxids: impl IntoIterator<Item = Zxid>) {
+        let at = self.at;
+        let observations = &mut self.state.observations;
+        for czxid in czxids {
+            observations
+                .endings
+                .force(czxid, &mut observations.lessons, at);
+        }
+    }
+
+    /// Recognises the paths whose roles have been learned or withdrawn.
+    fn apply_roles(&mut self) -> Changed {
+        if self.catalog.roles.ptr_eq(self.lessons().roles()) {
+            return Changed::new();
+        }
+
+        let old = self.state.clone();
+        let catalog = &mut self.state.catalog;
+        let changed = catalog.set_roles(&old.tree, old.lessons().roles());
+        self.observe_recognition(&old, changed)
+    }
+
+    /// Follows a change of the catalogue in an unchanged tree. Free locks of one znode are not in the tree, so all are checked.
+    fn observe_recognition(&mut self, old: &ClusterState, mut changed: Changed) -> Changed {
+        let root = ZnodePath::root();
+        let idle = old.observations.locks.idle_within(&root);
+        let single = idle.filter(|(_, record)| !record.detected.rule.shows_waiters());
+        changed.extend(single.map(|(path, _)| path.clone()));
+
+        self.update_observations(old, &changed, &[], false);
+        changed
+    }
+
+    fn observe_reacquisitions(&mut self, has_changed: impl Fn(&ZnodePath) -> bool) {
+        let ClusterState {
+            released_holders,
+            catalog,
+            tree,
+            ..
+        } = &mut self.state;
+        let is_back = |holder: &ReleasedHolder| {
+            !holder.has_reacquired && has_changed(&holder.lock) && holder.holds_again(catalog, tree)
+        };
+
+        if released_holders.iter().any(is_back) {
+            for holder in Arc::make_mut(released_holders) {
+                holder.has_reacquired |= is_back(holder);
+            }
+        }
+    }
+
+    fn update_observations(
+        &mut self,
+        old: &ClusterState,
+        changed: &Changed,
+        differences: &[Difference],
+        is_complete: bool,
+    ) {
+        let (observations, scene) = self.state.observations_in_scene();
+        let change = Change {
+            old_tree: &old.tree,
+            old_catalog: &old.catalog,
+            tree: scene.tree,
+            catalog: scene.catalog,
+            changed,
+            differences,
+            thresholds: scene.thresholds,
+            at: scene.at,
+            is_complete,
+        };
+        observations.update(&change, &scene);
+
+        self.state.update_consumers(old, changed, differences);
+    }
+}

@@ -1,0 +1,116 @@
+//! Bounds the number of free locks and empty queues that the console follows. kazoo never deletes their directories.
+//!
+//! A forgotten path is what it would be after a restart: an empty directory, which its next contender or item makes known again. Its
+//! lessons and its history are stored elsewhere, and stay.
+
+use std::cmp::Reverse;
+use std::collections::BTreeSet;
+
+use zooscope_protocol::{ZnodePath, Zxid};
+
+use super::Revision;
+use crate::recognize::family_patterns::Crowds;
+
+/// How many free locks are kept, and how many empty queues.
+const KEPT: usize = 1_000;
+/// So many more may gather first. Sorting them all then costs logarithmic time for each.
+const SLACK: usize = 250;
+
+/// A free lock or an empty queue.
+struct Unused<'a> {
+    path: &'a ZnodePath,
+    /// The directory whose children show its last use.
+    directory: &'a ZnodePath,
+    has_had_private_members: bool,
+}
+
+impl Revision {
+    /// `earlier` is the previous revision. Its findings say which locks have a problem.
+    pub(super) fn forget_unused_locks(&mut self, earlier: &Self) {
+        let locks = &self.observations.locks;
+        let count = locks.unused().len();
+        if !is_crowded(count, self.observations.spared_locks) {
+            self.state.observations.spared_locks = self.observations.spared_locks.min(count);
+            return;
+        }
+
+        let unused = locks.unused().keys().filter_map(|path| {
+            let record = locks.get(path).filter(|it| !it.status.needs_checks)?;
+            Some(Unused {
+                path,
+                directory: path,
+                has_had_private_members: record.track.has_had_private_members,
+            })
+        });
+        let surplus = self.surplus(unused, earlier);
+
+        let (observations, scene) = self.state.observations_in_scene();
+        observations.spared_locks = (count - surplus.len()).saturating_sub(KEPT);
+        for path in &surplus {
+            observations.forget_lock(path, &scene);
+        }
+    }
+
+    /// Linear in the number of queues, like the tick that calls it.
+    pub(super) fn forget_unused_queues(&mut self, earlier: &Self) {
+        let queues = self.observations.queues.iter();
+        let unused: Vec<Unused<'_>> = queues
+            .filter(|(_, record)| record.is_unused())
+            .map(|(path, record)| Unused {
+                path,
+                directory: &record.detected.items,
+                has_had_private_members: record.has_had_private_items,
+            })
+            .collect();
+        if !is_crowded(unused.len(), 0) {
+            return;
+        }
+
+        for path in self.surplus(unused.into_iter(), earlier) {
+            self.state.observations.queues.remove(&path);
+        }
+    }
+
+    /// The paths to forget. The largest crowd loses first, and within a crowd the path that was used longest ago.
+    fn surplus<'a>(
+        &self,
+        unused: impl Iterator<Item = Unused<'a>>,
+        earlier: &Self,
+    ) -> Vec<ZnodePath> {
+        let findings = earlier.findings().all.iter();
+        let mut spared: BTreeSet<&ZnodePath> = findings.filter_map(|it| it.about.path()).collect();
+        spared.extend(self.declarations().single_paths());
+
+        let mut unused: Vec<_> = unused.filter(|it| !spared.contains(it.path)).collect();
+        unused.sort_by_cached_key(|it| Reverse(self.last_use(it.directory)));
+
+        // No event reports a private member, so the console is slow to find such a lock again.
+        let mut crowds = Crowds::default();
+        let mut ranked: Vec<_> = unused
+            .into_iter()
+            .map(|it| (!it.has_had_private_members, crowds.rank(it.path), it.path))
+            .collect();
+        ranked.sort_by_key(|(is_readable, rank, _)| (*is_readable, *rank));
+
+        let surplus = ranked.into_iter().skip(KEPT);
+        surplus.map(|(.., path)| path.clone()).collect()
+    }
+
+    /// The last transaction that created or deleted a member. A free lock of one znode has only its parent.
+    fn last_use(&self, directory: &ZnodePath) -> Option<Zxid> {
+        /// Curator's semaphore has its members in two inner directories.
+        const MAX_PARTS: usize = 2;
+
+        let Some(znode) = self.tree.get(directory) else {
+            return Some(self.tree.get(&directory.parent()?)?.stat().pzxid);
+        };
+
+        let parts = znode.children().take(MAX_PARTS).map(|(_, part)| part);
+        parts.chain([znode]).map(|it| it.stat().pzxid).max()
+    }
+}
+
+/// The paths that were spared last time do not count, or many of them would cause a sort with each change.
+fn is_crowded(count: usize, spared: usize) -> bool {
+    count > KEPT + SLACK + spared
+}
