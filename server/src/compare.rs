@@ -451,7 +451,7 @@ impl Side {
                 let read = if_available(cluster.read_data(path).await)?;
                 Ok(read.map(|(data, _)| data.map(Arc::from)))
             }
-            (None, _) => Ok(Some((!record.is_null).then(|| record.data.clone()))),
+            (None, _) => Ok(Some((!record.is_null).then_some(record.data))),
         }
     }
 

@@ -55,10 +55,9 @@ struct Entry {
 impl TreeFile {
     /// The whole data of a znode of [`Self::tree`]. `None` is null.
     pub fn data(&self, znode: &Znode) -> Option<Arc<[u8]>> {
-        let record = znode.record();
-        let data = self.long_data.get(&record.stat.czxid);
+        let long_data = self.long_data.get(&znode.stat().czxid).cloned();
 
-        (!record.is_null).then(|| data.unwrap_or(&record.data).clone())
+        (!znode.is_null()).then(|| long_data.unwrap_or_else(|| znode.data().into()))
     }
 
     /// `None` if the file has no ACL for the znode. Password hashes are redacted unless an administrator made the export.

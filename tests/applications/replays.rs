@@ -57,7 +57,7 @@ fn copy(source: &Tree, from: &ZnodePath, target: &mut Tree, to: &ZnodePath, sess
             .try_fold(to.clone(), |parent, name| parent.child(name))
             .unwrap();
 
-        let mut record = znode.record().clone();
+        let mut record = znode.record();
         if record.stat.owner().is_some() {
             record.stat.ephemeral_owner += session_offset;
         }

@@ -47,6 +47,7 @@ pub(crate) const ROWS: &[&str] = &[
     "fleet",
     "fleet-quiet",
     "fleet-3.8",
+    "left-over",
     "oversize",
     "scan",
     "rescan",
@@ -88,6 +89,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("fleet", fleet::rows().boxed_local()),
         ("fleet-quiet", fleet::quiet().boxed_local()),
         ("fleet-3.8", fleet::previous_version().boxed_local()),
+        ("left-over", fleet::left_over_locks().boxed_local()),
         ("oversize", oversize::rows().boxed_local()),
     ];
     measurements.retain(|(name, _)| is_selected(name));

@@ -341,6 +341,14 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     browser
         .wait_for_attribute("[data-testid=lock-row]", "data-path", CONTENDED)
         .await;
+
+    observer
+        .create("/orders/order-77", b"", &zookeeper::PERSISTENT)
+        .await
+        .unwrap();
+    browser
+        .wait_for_text("[data-testid=family-page]", "1 free lock is not listed")
+        .await;
     check_appearance(browser, "family").await;
     browser.fill("filter", "order-3").await;
     wait_for_rows(browser, "lock", &[HELD]).await;

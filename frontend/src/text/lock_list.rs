@@ -65,6 +65,12 @@ pub fn family_use(family: &LockFamily) -> String {
     }
 }
 
+/// Explains why the page of a family has fewer rows than the family has locks.
+pub fn unlisted_locks(count: u32) -> String {
+    let locks = many(count.into(), "free lock is", "free locks are");
+    format!("{locks} not listed. The console lists only those that it has seen in use recently.")
+}
+
 /// Describes the members that an open family does not list.
 pub fn other_members(family: &LockFamily) -> String {
     let listed = family.contended_members.len() as u64;

@@ -87,7 +87,7 @@ impl Server {
     fn count_child(&mut self, directory: &ZnodePath, change: i32) {
         self.zxid += 1;
 
-        let mut record = self.tree.get(directory).unwrap().record().clone();
+        let mut record = self.tree.get(directory).unwrap().record();
         record.stat.cversion += 1;
         record.stat.num_children += change;
         record.stat.pzxid = Zxid(self.zxid);

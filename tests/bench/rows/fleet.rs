@@ -3,8 +3,11 @@
 use std::error::Error;
 use std::time::Duration;
 
+use harness::Console;
 use harness::requirements::{DEFAULT_VERSION, installed};
-use harness::scale::fleet::{Costs, Fleet, Load, RewindResult, Server, start_console};
+use harness::scale::fleet::{
+    Costs, Fleet, Load, RewindResult, SCAN_TIMEOUT, Server, start_console,
+};
 use harness::wait::env_count;
 
 use super::{format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
@@ -19,6 +22,7 @@ const MAX_MEMORY_BYTES: u64 = 1 << 30;
 const LIMIT_ORIGIN: &str =
     "Derived from the costs of a console that read the whole tree all the time.";
 const REPLIES_LIMIT_ORIGIN: &str = "Derived from the replies before the slow search of the leaves: a tenth when quiet, four fifths with churn, and no more when busy.";
+const LEFT_OVER_LIMIT_ORIGIN: &str = "Half of what a console took that followed every lock. A restart also empties the list of the last 20,000 events.";
 const PROCESSOR_LIMIT_ORIGIN: &str =
     "Processor time depends on the machine, so the server is the reference.";
 
@@ -104,6 +108,52 @@ pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(vec![
         Phase::new(PREVIOUS_VERSION, "idle", idle).limit_row(SENT, 66),
         Phase::new(PREVIOUS_VERSION, "busy", busy).limit_row(SENT, 2_466),
+    ])
+}
+
+/// kazoo never deletes the directory of a lock. The reference is the same console after a restart, which has seen none of them in use.
+pub(super) async fn left_over_locks() -> Result<Vec<Row>, Box<dyn Error>> {
+    let count = env_count("ZOOSCOPE_BENCH_LOCKS", 70_000) as usize;
+    let home = installed("zookeeper").join(DEFAULT_VERSION);
+    let server = &Server::start(home, 0, 1).await?;
+    let span = measurement_time();
+    let mut console = start_console(server).await;
+
+    let measure = async |console: &Console, count| -> Result<_, Box<dyn Error>> {
+        let fleet = Fleet {
+            server,
+            console,
+            span,
+        };
+        fleet.use_locks(count).await?;
+        let costs = fleet.measure_idle(span).await?;
+        let kib = console.resident_kib().ok_or("the memory is unknown")?;
+        Ok((costs, kib * 1_024))
+    };
+
+    let (costs, bytes) = measure(&console, count).await?;
+    console.restart().await;
+    console.wait_until_live(SCAN_TIMEOUT).await;
+    let (restarted, restarted_bytes) = measure(&console, 0).await?;
+
+    let name = format!("{} kazoo locks that were held once", format_count(count));
+    let ratio = bytes as f64 / restarted_bytes as f64;
+    Ok(vec![
+        Row::new(
+            format!("{name}: {}; against a restarted console", SENT.name),
+            SENT.format(&costs),
+            "at most 100 KiB/s",
+            flaw(&costs).is_none() && costs.sent_kib_per_second <= 100.0,
+        )
+        .with_reference(SENT.format(&restarted), None),
+        Row::new(
+            format!("{name}: memory; against a restarted console"),
+            format_mebibytes(bytes),
+            "at most 2.5",
+            ratio <= 2.5,
+        )
+        .into_limit(LEFT_OVER_LIMIT_ORIGIN)
+        .with_reference(format_mebibytes(restarted_bytes), Some(ratio)),
     ])
 }
 

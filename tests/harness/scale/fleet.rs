@@ -14,8 +14,10 @@ use tokio::time::{sleep, timeout};
 
 use self::load::JOBS_PER_SECOND;
 use self::session::Session;
-use super::memory::read_peak_kib;
+use super::memory::{read_peak_kib, wait_for_znodes};
+use super::seeded_zookeeper;
 use crate::console::{CLUSTER, cpu_time};
+use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 use crate::{Console, print_line};
 
 pub use self::load::Load;
@@ -23,7 +25,7 @@ pub use self::server::Server;
 
 const SECONDS_PER_DAY: f64 = 86_400.0;
 const VISIT_INTERVAL: Duration = Duration::from_secs(10);
-const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
+pub const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
 
 /// A console, and the server that it mirrors.
@@ -96,6 +98,35 @@ impl Fleet<'_> {
             failed = visits => failed,
             costs = self.measure_idle(self.span) => costs,
         }
+    }
+
+    /// Holds each of `count` new kazoo locks until the console has seen it. Their directories stay.
+    pub async fn use_locks(self, count: usize) -> Result<(), Box<dyn Error>> {
+        const HELD_AT_ONCE: usize = 500;
+
+        let client = seeded_zookeeper::client(&self.server.connect()).await;
+        let mut znodes = self.console.cluster_info().await.info.znodes;
+
+        for first in (0..count).step_by(HELD_AT_ONCE) {
+            let numbers = first..count.min(first + HELD_AT_ONCE);
+            let mut acquire = client.new_multi_writer();
+            let mut release = client.new_multi_writer();
+            for number in numbers.clone() {
+                let lock = format!("/locks/order-{number}");
+                let contender = format!("{lock}/{}", kazoo_contender(number));
+                acquire.add_create(&lock, b"", &PERSISTENT)?;
+                acquire.add_create(&contender, b"a worker", &EPHEMERAL)?;
+                release.add_delete(&contender, None)?;
+            }
+
+            let added = numbers.len() as u64;
+            acquire.commit().await?;
+            wait_for_znodes(self.console, znodes + 2 * added, SCAN_TIMEOUT).await;
+            release.commit().await?;
+            znodes += added;
+            wait_for_znodes(self.console, znodes, SCAN_TIMEOUT).await;
+        }
+        Ok(())
     }
 
     /// Dropping the returned load stops it.

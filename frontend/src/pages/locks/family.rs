@@ -9,7 +9,7 @@ use super::rows::{family_waiters, lock_row, lock_table, pattern_text};
 use super::{HELD_SORT, PATH_SORT, Totals, Trends, load_near_end, total_tiles, truncation};
 use crate::components::{
     DetailState, FilterField, Icon, ListHandle, ListState, absence_note, absence_state, dynamic,
-    error_state, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
+    error_state, footnote, icon, loading_state, no_matches, span_control, text_of, time_axis, when,
 };
 use crate::memo::memo;
 use crate::pages::locks::family_statistics::family_statistics;
@@ -149,13 +149,22 @@ fn members(data: ListData<LockList>) -> AnyView {
     let state = memo(move |_| {
         ListState::of(*view, paths.with(Vec::len)).filtered_if(!query.read().is_empty())
     });
+    let unlisted = view.select(|list: &LockList| {
+        let family = list.families.first();
+        family.map_or(0, |family| family.locks.saturating_sub(list.total))
+    });
+    let has_unlisted = memo(move |_| query.read().is_empty() && unlisted.get() > 0);
+    let unlisted_note = move || dynamic(move || footnote(text::unlisted_locks(unlisted.get())));
+
     let row = move |path, index| lock_row(view, path, index);
     let rows = move || match state.get() {
         ListState::Loading => untrack(|| loading_state(*view, 12)),
+        ListState::Empty if has_unlisted.get() => ().into_any(),
         ListState::Empty => absence_note(text::NO_FAMILY_BODY),
         ListState::NoMatch => no_matches("q"),
         ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),
     };
 
-    view! { {dynamic(rows)} {truncation(data)} }.into_any()
+    view! { {when(move || has_unlisted.get(), unlisted_note)} {dynamic(rows)} {truncation(data)} }
+        .into_any()
 }

@@ -128,7 +128,7 @@ fn change_of(revision: &Revision, step: &Step) -> Option<Change> {
     else {
         return None;
     };
-    let expected = *revision.tree.get(path)?.stat();
+    let expected = revision.tree.get(path)?.stat();
 
     let kind = match step {
         // The undo does not depend on the new data.

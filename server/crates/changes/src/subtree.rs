@@ -23,7 +23,7 @@ pub fn needs_job(tree: &Tree, top: &ZnodePath, limit: RequestLimit) -> bool {
         return true;
     }
 
-    let delete = |(path, znode): (ZnodePath, &Znode)| Change::delete(path, *znode.stat());
+    let delete = |(path, znode): (ZnodePath, &Znode)| Change::delete(path, znode.stat());
     let changes: Vec<_> = znodes.into_iter().map(delete).collect();
     batch_len(changes.iter(), limit, MAX_BATCH_CHANGES) < changes.len()
 }
@@ -39,7 +39,7 @@ pub async fn plan_deletion<P: Probe>(
 ) -> Result<TreeDraft, Refusal> {
     let mut changes = Vec::with_capacity(tree.znodes.len());
     for (path, znode) in tree.znodes {
-        changes.push(Change::delete(path.clone(), *znode.stat()));
+        changes.push(Change::delete(path.clone(), znode.stat()));
         if is_cut_off(&path, znode) {
             changes.extend(deletions_below(&mut side.probe, path).await?);
         }
@@ -71,7 +71,7 @@ pub async fn plan_acl_change<P: Probe>(
     acl: Acl,
 ) -> Result<TreeDraft, Refusal> {
     let set_acl = |(path, znode): (ZnodePath, &Znode)| {
-        let (expected, acl) = (*znode.stat(), acl.clone());
+        let (expected, acl) = (znode.stat(), acl.clone());
         Change::new(path, ChangeKind::SetAcl { expected, acl })
     };
     let changes = tree.znodes.into_iter().rev().map(set_acl).collect();

@@ -298,7 +298,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             Ok(warnings) => warnings,
             Err(refusal) => return Ok(Decision::LeaveOut(refusal)),
         };
-        let Some(expected) = self.compared.target.get(path).map(|znode| *znode.stat()) else {
+        let Some(expected) = self.compared.target.get(path).map(|znode| znode.stat()) else {
             return Ok(Decision::LeaveOut(unreadable(path)));
         };
 
@@ -360,7 +360,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         };
 
         // No watch tells the mirror about a new ACL.
-        let mut stat = *znode.stat();
+        let mut stat = znode.stat();
         if with_acl && let Answer::Found(_, read) = source.probe.acl(&path).await? {
             stat.aversion = read.aversion;
         }
@@ -444,7 +444,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
         let delete = |path: &ZnodePath, znode: &Znode| {
             listed
                 .contains(path)
-                .then(|| Change::delete(path.clone(), *znode.stat()))
+                .then(|| Change::delete(path.clone(), znode.stat()))
         };
 
         for top in surplus.into_iter().filter(is_top) {
@@ -568,7 +568,7 @@ impl<'a, P: Probe> TransferPlanner<'a, P> {
             }));
             Some(Change {
                 copy,
-                ..Change::delete(path.clone(), *copied.stat())
+                ..Change::delete(path.clone(), copied.stat())
             })
         };
         let subtree = deletions(source, top, movable_tree, delete)?;

@@ -28,6 +28,9 @@ pub(crate) struct SmallSet<T: Ord>(SmallMap<T, ()>);
 impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
     /// The keys must be ascending and unique.
     pub(crate) fn from_sorted(entries: Vec<(K, V)>) -> Self {
+        if entries.is_empty() {
+            return Self::default();
+        }
         if entries.len() <= MAX_SMALL {
             return Self::Small(entries.into());
         }
@@ -45,15 +48,21 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         }
     }
 
-    #[allow(dead_code)]
     pub(crate) fn is_empty(&self) -> bool {
         self.len() == 0
     }
 
     pub(crate) fn get(&self, key: &(impl Comparable<K> + ?Sized)) -> Option<&V> {
+        self.get_key_value(key).map(|(_, value)| value)
+    }
+
+    pub(crate) fn get_key_value(&self, key: &(impl Comparable<K> + ?Sized)) -> Option<(&K, &V)> {
         match self {
-            Self::Small(entries) => Some(&entries[search(entries, key).ok()?].1),
-            Self::Large(map) => map.get(key),
+            Self::Small(entries) => {
+                let (key, value) = &entries[search(entries, key).ok()?];
+                Some((key, value))
+            }
+            Self::Large(map) => map.get_key_value(key),
         }
     }
 
@@ -193,7 +202,6 @@ fn search<K, V>(entries: &[(K, V)], key: &(impl Comparable<K> + ?Sized)) -> Resu
     entries.binary_search_by(|(other, _)| key.compare(other).reverse())
 }
 
-#[allow(dead_code)]
 impl<T: Ord + Clone> SmallSet<T> {
     /// The items must be unique.
     pub(crate) fn of(mut items: Vec<T>) -> Self {

@@ -1,21 +1,20 @@
 //! The mirrored tree of znodes. It is persistent: a clone costs a pointer, and unchanged subtrees are shared.
 
-use std::cmp::Ordering;
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Bound::{Excluded, Unbounded};
 use std::sync::{Arc, LazyLock};
 
-use equivalent::{Comparable, Equivalent};
-use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::path::compare_text;
 use zooscope_protocol::{Stat, ZnodePath};
+
+use crate::small_map::SmallMap;
 
 mod builder;
 pub(crate) mod compare;
 mod dates;
 mod left_out;
 pub(crate) mod limits;
+mod packed;
 mod restricted;
 pub(crate) mod session_report;
 mod sharing;
@@ -24,15 +23,14 @@ pub(crate) mod thresholds;
 pub use builder::{OpenDirectory, TreeBuilder, TreeSlot};
 pub(crate) use left_out::ALWAYS_MIRRORED;
 pub use left_out::{Coverage, LeaveOut, LeaveOutError, Place};
+pub(crate) use packed::Name;
+use packed::{NameKey, Packed};
 pub use restricted::TreeRules;
-
-/// The name of a znode among its siblings. Shared by the tree and the indexes of it.
-pub(crate) type Name = Arc<str>;
 
 /// A tree with at least a root. A change copies the znodes from the root to the changed one, unless no other tree shares them.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
-    root: Arc<Znode>,
+    root: Child,
 }
 
 /// A znode without its children.
@@ -50,15 +48,15 @@ pub struct Record {
 
 #[derive(Debug, Clone, Default)]
 pub struct Znode {
-    record: Record,
-    /// `None` without children. Most znodes have none, so a separate allocation saves memory.
-    below: Option<Box<Descendants>>,
+    packed: Packed,
+    /// `None` without children. Most znodes have none, and need only one allocation.
+    below: Option<Arc<Descendants>>,
 }
 
 /// The children of a znode, with the number and size of all znodes below it.
 #[derive(Debug, Clone, Default)]
 struct Descendants {
-    children: OrdMap<Name, Child>,
+    children: SmallMap<Name, Child>,
     size: Size,
 }
 
@@ -72,23 +70,8 @@ struct Size {
 }
 
 /// Compares by pointer, which makes diffing two trees cheap.
-#[derive(Debug, Clone)]
-pub(crate) struct Child(Arc<Znode>);
-
-/// Sorts like `str`, by [`compare_text`].
-struct NameKey<'a>(&'a str);
-
-impl Equivalent<Name> for NameKey<'_> {
-    fn equivalent(&self, other: &Name) -> bool {
-        *self.0 == **other
-    }
-}
-
-impl Comparable<Name> for NameKey<'_> {
-    fn compare(&self, other: &Name) -> Ordering {
-        compare_text(self.0, other)
-    }
-}
+#[derive(Debug, Clone, Default)]
+pub(crate) struct Child(Znode);
 
 /// The result of [`Tree::put`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -112,24 +95,15 @@ impl Default for Record {
     }
 }
 
-impl Record {
-    fn truncated(mut self) -> Self {
-        if self.data.len() > Tree::DATA_BYTES {
-            self.data = Arc::from(&self.data[..Tree::DATA_BYTES]);
-        }
-        self
-    }
-
-    fn size(&self) -> Size {
-        Size {
-            znodes: 1,
-            bytes: u64::try_from(self.stat.data_length).unwrap_or(0),
-            left_out: u64::from(self.coverage != Coverage::Full),
-        }
-    }
-}
-
 impl Size {
+    fn of(znode: &Packed) -> Self {
+        Self {
+            znodes: 1,
+            bytes: u64::try_from(znode.stat().data_length).unwrap_or(0),
+            left_out: u64::from(znode.coverage() != Coverage::Full),
+        }
+    }
+
     fn plus(self, other: Self) -> Self {
         Self {
             znodes: self.znodes.wrapping_add(other.znodes),
@@ -149,7 +123,8 @@ impl Size {
 
 impl PartialEq for Child {
     fn eq(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.0, &other.0)
+        let below = |child: &Self| child.0.below.as_ref().map(Arc::as_ptr);
+        self.0.packed.is_same(&other.0.packed) && below(self) == below(other)
     }
 }
 
@@ -160,18 +135,27 @@ impl Child {
 }
 
 impl Znode {
-    pub fn stat(&self) -> &Stat {
-        &self.record.stat
+    pub fn stat(&self) -> Stat {
+        self.packed.stat()
     }
 
     /// The first [`Tree::DATA_BYTES`] bytes of its data.
     pub fn data(&self) -> &[u8] {
-        &self.record.data
+        self.packed.data()
+    }
+
+    /// See [`Record::is_null`].
+    pub fn is_null(&self) -> bool {
+        self.packed.is_null()
     }
 
     /// See [`Record::readable`].
     pub fn readable(&self) -> bool {
-        self.record.readable
+        self.packed.readable()
+    }
+
+    pub fn coverage(&self) -> Coverage {
+        self.packed.coverage()
     }
 
     pub(crate) fn is_ephemeral(&self) -> bool {
@@ -194,15 +178,16 @@ impl Znode {
             .any(|part| part == text.as_bytes())
     }
 
-    pub fn record(&self) -> &Record {
-        &self.record
+    /// Copies the data. The other accessors do not allocate.
+    pub fn record(&self) -> Record {
+        self.packed.record()
     }
 
     /// The children, sorted by the bytes of their names.
     pub fn children(&self) -> impl Iterator<Item = (&str, &Self)> {
         self.child_map()
             .iter()
-            .map(|(name, child)| (&**name, &*child.0))
+            .map(|(name, child)| (&**name, &child.0))
     }
 
     /// The children whose names sort after `name`.
@@ -210,15 +195,18 @@ impl Znode {
         let children = self
             .child_map()
             .range::<_, str>((Excluded(name), Unbounded));
-        children.map(|(name, child)| (&**name, &*child.0))
+        children.map(|(name, child)| (&**name, &child.0))
     }
 
     pub fn child(&self, name: &str) -> Option<&Self> {
-        self.below
-            .as_ref()?
-            .children
-            .get(&NameKey(name))
-            .map(Child::znode)
+        self.named_child(name).map(|(_, child)| child)
+    }
+
+    /// Also returns the name that indexes can share with the tree.
+    pub(crate) fn named_child(&self, name: &str) -> Option<(&Name, &Self)> {
+        let children = &self.below.as_ref()?.children;
+        let (name, child) = children.get_key_value(&NameKey(name))?;
+        Some((name, &child.0))
     }
 
     pub fn child_count(&self) -> usize {
@@ -238,78 +226,74 @@ impl Znode {
     /// Includes itself.
     fn size(&self) -> Size {
         let below = self.below.as_ref().map(|below| below.size);
-        self.record.size().plus(below.unwrap_or_default())
+        Size::of(&self.packed).plus(below.unwrap_or_default())
     }
 
-    fn new(record: Record, below: Descendants) -> Self {
+    fn new(packed: Packed, below: Descendants) -> Self {
         Self {
-            record,
-            below: (!below.children.is_empty()).then(|| Box::new(below)),
+            packed,
+            below: (!below.children.is_empty()).then(|| Arc::new(below)),
         }
     }
 
-    fn leaf(record: Record) -> Self {
+    fn leaf(packed: Packed) -> Self {
         Self {
-            record,
+            packed,
             below: None,
         }
     }
 
     /// A persistent znode with the data of this one.
     pub(crate) fn with_same_data(&self) -> Self {
-        Self::leaf(Record {
+        let record = Record {
             stat: Stat::default(),
-            ..self.record.clone()
-        })
+            ..self.record()
+        };
+        Self::leaf(Packed::new(self.packed.name(), &record))
     }
 
-    pub(crate) fn child_map(&self) -> &OrdMap<Name, Child> {
-        static NONE: LazyLock<OrdMap<Name, Child>> = LazyLock::new(OrdMap::new);
+    pub(crate) fn child_map(&self) -> &SmallMap<Name, Child> {
+        static NONE: LazyLock<SmallMap<Name, Child>> = LazyLock::new(SmallMap::default);
         self.below.as_ref().map_or(&*NONE, |below| &below.children)
     }
 
     /// Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn repacked(&self) -> Self {
-        let record = Record {
-            data: Arc::from(&*self.record.data),
-            ..self.record.clone()
-        };
-        let child = |(name, child): (&Name, &Child)| {
-            (Name::from(&**name), Child(Arc::new(child.0.repacked())))
-        };
-        let below = self
-            .below
-            .as_ref()
-            .map(|below| Box::new(Descendants::of(below.children.iter().map(child))));
-        Self { record, below }
+        let below = self.below.as_ref().map(|below| {
+            let children = below.children.iter();
+            Descendants::of(children.map(|(_, child)| Child(child.0.repacked())))
+        });
+        Self {
+            packed: self.packed.copied(),
+            below: below.map(Arc::new),
+        }
     }
 }
 
 impl Descendants {
     /// `children` are sorted by name.
-    fn of(children: impl Iterator<Item = (Name, Child)>) -> Self {
-        // Ascending inserts would leave the nodes of the B-tree half empty.
-        let (even, odd): (Vec<_>, Vec<_>) =
-            children.enumerate().partition(|(index, _)| index % 2 == 0);
-        let children: OrdMap<Name, Child> = even
-            .into_iter()
-            .chain(odd)
-            .map(|(_, child)| child)
+    fn of(children: impl Iterator<Item = Child>) -> Self {
+        let entries: Vec<_> = children
+            .map(|child| (child.0.packed.to_name(), child))
             .collect();
-        let sizes = children.values().map(|child| child.0.size());
-        let size = sizes.fold(Size::default(), Size::plus);
+        let sizes = entries.iter().map(|(_, child)| child.0.size());
 
-        Self { children, size }
+        Self {
+            size: sizes.fold(Size::default(), Size::plus),
+            children: SmallMap::from_sorted(entries),
+        }
     }
 
-    fn insert(&mut self, name: Name, child: Child) {
-        self.remove(&name);
+    /// Replaces a child of the same name.
+    fn insert(&mut self, child: Child) {
         self.size = self.size.plus(child.0.size());
-        self.children.insert(name, child);
+        if let Some(old) = self.children.insert(child.0.packed.to_name(), child) {
+            self.size = self.size.minus(old.0.size());
+        }
     }
 
     fn remove(&mut self, name: &str) {
-        if let Some(child) = self.children.remove(name) {
+        if let Some(child) = self.children.remove(&NameKey(name)) {
             self.size = self.size.minus(child.0.size());
         }
     }
@@ -329,35 +313,27 @@ impl Tree {
     }
 
     pub fn root(&self) -> &Znode {
-        &self.root
+        &self.root.0
     }
 
     /// The number of znodes, including the root.
     #[expect(clippy::len_without_is_empty, reason = "a tree always has its root")]
     pub fn len(&self) -> u64 {
-        self.root.descendants().saturating_add(1)
+        self.root().descendants().saturating_add(1)
     }
 
     /// Whether two trees are the same allocation. If not, they may still be equal.
     pub fn is_same(&self, other: &Self) -> bool {
-        Arc::ptr_eq(&self.root, &other.root)
+        self.root == other.root
     }
 
     /// Creates or changes a znode, but not its children.
+    #[expect(
+        clippy::needless_pass_by_value,
+        reason = "callers make a record only to put it"
+    )]
     pub fn put(&mut self, path: &ZnodePath, record: Record) -> PutResult {
-        let record = record.truncated();
-        let Some(znode) = self.get(path) else {
-            return self.create(path, record);
-        };
-        if znode.record == record {
-            return PutResult::Unchanged;
-        }
-
-        let added = record.size().minus(znode.record.size());
-        if let Some(znode) = self.get_mut(path, added) {
-            znode.record = record;
-        }
-        PutResult::Changed
+        self.put_packed(path, Packed::new(path.name(), &record))
     }
 
     /// Like [`Self::put`], but first creates missing ancestors without data.
@@ -402,7 +378,7 @@ impl Tree {
         };
 
         if let Some(below) = &mut parent.below {
-            below.remove(path.name());
+            Arc::make_mut(below).remove(path.name());
         }
         parent.below.take_if(|below| below.children.is_empty());
         true
@@ -411,7 +387,7 @@ impl Tree {
     /// Copies the tree into new memory. After a tree has shrunk, its remaining znodes keep many almost empty pages allocated.
     pub fn repacked(&self) -> Self {
         Self {
-            root: Arc::new(self.root.repacked()),
+            root: Child(self.root().repacked()),
         }
     }
 
@@ -477,28 +453,40 @@ impl Tree {
             .next()
     }
 
-    fn create(&mut self, path: &ZnodePath, record: Record) -> PutResult {
-        if path.depth() > Self::MAX_DEPTH {
-            return PutResult::Orphan;
-        }
-
-        let parent = path.parent().filter(|parent| self.get(parent).is_some());
-        let Some(parent) = parent.and_then(|parent| self.get_mut(&parent, record.size())) else {
-            return PutResult::Orphan;
+    fn put_packed(&mut self, path: &ZnodePath, packed: Packed) -> PutResult {
+        let (result, added, below) = match self.get(path) {
+            Some(old) if old.packed.has_record_of(&packed) => return PutResult::Unchanged,
+            Some(old) => {
+                let added = Size::of(&packed).minus(Size::of(&old.packed));
+                (PutResult::Changed, added, old.below.clone())
+            }
+            None if path.depth() > Self::MAX_DEPTH => return PutResult::Orphan,
+            None => (PutResult::Created, Size::of(&packed), None),
         };
 
-        let below = parent.below.get_or_insert_default();
-        below.insert(Arc::from(path.name()), Child(Arc::new(Znode::leaf(record))));
-        PutResult::Created
+        let child = Child(Znode { packed, below });
+        let Some(parent) = path.parent() else {
+            self.root = child;
+            return result;
+        };
+
+        // `get_mut` changes the totals on its way down, so it must not fail halfway.
+        if result == PutResult::Created && self.get(&parent).is_none() {
+            return PutResult::Orphan;
+        }
+        if let Some(parent) = self.get_mut(&parent, added) {
+            Arc::make_mut(parent.below.get_or_insert_default()).insert(child);
+        }
+        result
     }
 
     /// Returns a znode to change. Adds `added` to the totals of its ancestors.
     fn get_mut(&mut self, path: &ZnodePath, added: Size) -> Option<&mut Znode> {
-        let mut znode = Arc::make_mut(&mut self.root);
+        let mut znode = &mut self.root.0;
         for name in path.segments() {
-            let below = znode.below.as_mut()?;
+            let below = Arc::make_mut(znode.below.as_mut()?);
             below.size = below.size.plus(added);
-            znode = Arc::make_mut(&mut below.children.get_mut(&NameKey(name))?.0);
+            znode = &mut below.children.get_mut(&NameKey(name))?.0;
         }
         Some(znode)
     }
@@ -548,7 +536,7 @@ pub(crate) fn names_by_parent(differences: &[Difference]) -> BTreeMap<ZnodePath,
 }
 
 fn compare(path: &ZnodePath, before: &Znode, after: &Znode, found: &mut Vec<Difference>) {
-    if before.record() != after.record() {
+    if !before.packed.has_record_of(&after.packed) {
         found.push(Difference {
             path: path.clone(),
             kind: DifferenceKind::Changed,

@@ -15,7 +15,7 @@ use crate::{Lock, Timestamp, ZnodePath};
 pub struct LockFamily {
     /// The path of the members with `*` in place of each number or id in their name, such as `/locks/order-*`.
     pub pattern: ZnodePath,
-    /// The number of members that exist, including the free ones. 0 if ZooKeeper has just removed all empty directories.
+    /// The number of members that exist, including the empty directories that lists omit. 0 if ZooKeeper has just removed all empty directories.
     pub locks: u32,
     /// The number of members that are held.
     pub held: u32,

@@ -200,7 +200,7 @@ fn is_forbidden(c: char) -> bool {
 impl Ord for ZnodePath {
     #[inline]
     fn cmp(&self, other: &Self) -> Ordering {
-        compare_text(&self.0, &other.0)
+        compare_bytes(self.0.as_bytes(), other.0.as_bytes())
     }
 }
 
@@ -211,15 +211,14 @@ impl PartialOrd for ZnodePath {
     }
 }
 
-/// The order of `str`. It skips equal bytes eight at a time, because the `memcmp` of musl takes them one by one.
+/// The order of `str` and of byte slices. It skips equal bytes eight at a time, because the `memcmp` of musl takes them one by one.
 #[inline]
-pub fn compare_text(left: &str, right: &str) -> Ordering {
+pub fn compare_bytes(mut left: &[u8], mut right: &[u8]) -> Ordering {
     // Without optimisation the loop is the slower one.
     if cfg!(debug_assertions) && !cfg!(test) {
         return left.cmp(right);
     }
 
-    let (mut left, mut right) = (left.as_bytes(), right.as_bytes());
     while let (Some((a, after_a)), Some((b, after_b))) = (
         left.split_first_chunk::<8>(),
         right.split_first_chunk::<8>(),
@@ -332,7 +331,11 @@ mod tests {
         ];
 
         for (a, b) in texts.iter().flat_map(|a| texts.map(|b| (*a, b))) {
-            assert_eq!(compare_text(a, b), a.cmp(b), "{a} and {b}");
+            assert_eq!(
+                compare_bytes(a.as_bytes(), b.as_bytes()),
+                a.cmp(b),
+                "{a} and {b}"
+            );
         }
     }
 }

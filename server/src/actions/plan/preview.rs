@@ -65,7 +65,7 @@ async fn whole_data(caller: &Caller, path: &ZnodePath, znode: &Znode) -> ShownDa
 
 fn mirrored_data(znode: &Znode) -> ShownData {
     ShownData {
-        bytes: (!znode.record().is_null).then(|| Bytes(znode.data().to_vec())),
+        bytes: (!znode.is_null()).then(|| Bytes(znode.data().to_vec())),
         size: u32::try_from(znode.stat().data_length).unwrap_or(0),
     }
 }

@@ -50,7 +50,7 @@ pub(super) fn leave_out_lock_members(file: &mut TreeFile) {
 fn update(tree: &mut Tree, path: &ZnodePath, change: impl FnOnce(&mut Record)) {
     let Some(znode) = tree.get(path) else { return };
 
-    let mut record = znode.record().clone();
+    let mut record = znode.record();
     change(&mut record);
     tree.put(path, record);
 }

@@ -46,7 +46,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         for znode in saved_in(transactions, side.cluster) {
             let path = &znode.path;
             let mirrored = side.revision.tree.get(path).map(|znode| znode.stat());
-            let size = mirrored.unwrap_or(&znode.stat).data_length;
+            let size = mirrored.unwrap_or(znode.stat).data_length;
 
             if znode.change == SavedChange::Deleted {
                 deleted.insert(path.clone());

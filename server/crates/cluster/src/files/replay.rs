@@ -347,7 +347,7 @@ impl<'a> Replay<'a> {
         };
 
         let record = to_record(&version, &mut self.data);
-        self.tree.put_like(path, record, &self.timeline.similar) != PutResult::Orphan
+        self.tree.put_like(path, &record, &self.timeline.similar) != PutResult::Orphan
     }
 
     fn apply_deferred(&mut self) {

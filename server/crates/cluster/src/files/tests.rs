@@ -208,7 +208,7 @@ mod heavy {
 
                 let mut data = files.directory().data_reader();
                 for (path, version) in state.versions() {
-                    let shown = revision.tree.get(&path).map(|shown| shown.record().clone());
+                    let shown = revision.tree.get(&path).map(|shown| shown.record());
                     assert_eq!(
                         shown,
                         Some(to_record(&version, &mut data)),

@@ -51,7 +51,7 @@ pub(crate) enum Likeness {
 impl TreeIdentity {
     pub(crate) fn of(tree: &Tree) -> Self {
         Self {
-            root: *tree.root().stat(),
+            root: tree.root().stat(),
             landmarks: landmarks(tree),
             earlier: Vec::new(),
         }
@@ -126,7 +126,7 @@ impl Landmark {
 
     pub fn is_in(&self, tree: &Tree) -> bool {
         let znode = tree.get(&self.path);
-        znode.is_some_and(|znode| self.matches(znode.stat()))
+        znode.is_some_and(|znode| self.matches(&znode.stat()))
     }
 
     fn matches(&self, stat: &Stat) -> bool {
@@ -268,7 +268,7 @@ pub async fn find_ensemble(
 
 fn landmarks(tree: &Tree) -> Vec<Landmark> {
     let landmark = |path: ZnodePath| {
-        let stat = *tree.get(&path)?.stat();
+        let stat = tree.get(&path)?.stat();
         let is_lasting = stat.is_known() && stat.czxid != Zxid(0) && stat.owner().is_none();
         is_lasting.then_some(Landmark { path, stat })
     };

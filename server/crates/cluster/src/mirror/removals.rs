@@ -195,8 +195,8 @@ fn is_marker(path: &ZnodePath) -> bool {
 fn only_change_beside(path: &ZnodePath, before: &Tree, after: &Tree) -> Option<Zxid> {
     let directory = path.parent()?;
     let (earlier, later) = (
-        before.get(&directory)?.stat(),
-        after.get(&directory)?.stat(),
+        &before.get(&directory)?.stat(),
+        &after.get(&directory)?.stat(),
     );
     (later.cversion.wrapping_sub(earlier.cversion) == 1).then_some(later.pzxid)
 }

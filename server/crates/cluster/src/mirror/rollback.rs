@@ -8,14 +8,14 @@ use zooscope_protocol::{Stat, ZnodePath, Zxid};
 pub(super) fn has_older_znode(before: &Tree, after: &Tree, differences: &[Difference]) -> bool {
     differences.iter().any(|Difference { path, .. }| {
         let znode = after.get(path);
-        znode.is_some_and(|znode| went_back(before, path, znode.stat()))
+        znode.is_some_and(|znode| went_back(before, path, &znode.stat()))
     })
 }
 
 /// Whether the tree has a newer state of a znode than the one that was read since.
 pub(super) fn went_back(tree: &Tree, path: &ZnodePath, new: &Stat) -> bool {
     let old = tree.get(path).map(Znode::stat);
-    old.is_some_and(|old| old.is_known() && new.is_known() && is_older(new, old))
+    old.is_some_and(|old| old.is_known() && new.is_known() && is_older(new, &old))
 }
 
 fn is_older(new: &Stat, old: &Stat) -> bool {

@@ -95,22 +95,22 @@ pub(super) async fn scan(
                             let (record, names) = continue_private(&path, record, before);
                             let record = reader.leave_out.apply(&path, record);
 
-                            let open = tree.open(slot, path, record);
+                            let open = tree.open(slot, path, &record);
                             pending.znodes.extend(tree.list(open, names));
                         }
                         Some(record) if reader.leave_out.place(&path) == Place::Top => {
-                            tree.leaf(slot, reader.leave_out.apply(&path, record));
+                            tree.leaf(slot, &reader.leave_out.apply(&path, record));
                         }
                         Some(record) if record.stat.num_children > 0 => {
                             let count = record.stat.num_children as usize;
                             memory.expect_children(count);
                             pending.listings.push_back((
-                                tree.open(slot, path.clone(), record),
+                                tree.open(slot, path.clone(), &record),
                                 path,
                                 count,
                             ));
                         }
-                        Some(record) => tree.leaf(slot, record),
+                        Some(record) => tree.leaf(slot, &record),
                         None => tree.missing(slot),
                     }
                 }
@@ -125,7 +125,7 @@ pub(super) async fn scan(
 fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
     let earlier = before.get(path);
     if !record.stat.is_known() {
-        record = Record::private(path, earlier.map(Znode::record), record.stat.ctime);
+        record = Record::private(path, earlier.map(Znode::stat), record.stat.ctime);
     }
 
     let children = earlier.into_iter().flat_map(Znode::children);

@@ -369,7 +369,7 @@ impl Mirror {
             .current()
             .tree
             .get(path)
-            .map(|znode| znode.readable().then(|| *znode.stat()));
+            .map(|znode| znode.readable().then(|| znode.stat()));
         let is_mirrored = match &answer {
             Ok((_, stat)) => mirrored == Some(Some(*stat)),
             Err(Error::NoAuth) => mirrored == Some(None),
@@ -420,7 +420,7 @@ impl Mirror {
                     .filter(|znode| !znode.stat().is_known());
                 Ok(known.map_or_else(
                     || Record::private(path, None, self.clock().now()).stat,
-                    |znode| *znode.stat(),
+                    |znode| znode.stat(),
                 ))
             }
             stat => stat?.ok_or(Error::NoNode),
@@ -788,7 +788,7 @@ impl Writer {
                 let address = owner.and_then(|owner| before.session_report.client_address(owner));
                 let tombstone = Tombstone {
                     path: path.clone(),
-                    stat: *znode.stat(),
+                    stat: znode.stat(),
                     address: address.map(str::to_owned),
                     last_revision_at: before.at,
                     at,

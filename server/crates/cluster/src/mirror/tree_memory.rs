@@ -102,7 +102,7 @@ impl<'a> ScanMemory<'a> {
     }
 
     pub(super) fn add_znode(&mut self, name: &str, record: &Record, siblings: usize) {
-        let footprint = Footprint::of(name, record, siblings);
+        let footprint = Footprint::of(name, &record.stat, &record.data, siblings);
         self.read.add(footprint);
         self.read_znodes += 1;
 

@@ -61,23 +61,20 @@ impl EarlierValues {
                 continue;
             }
 
-            let Some(old) = before
-                .get(path)
-                .map(Znode::record)
-                .filter(|old| old.readable)
-            else {
+            let Some(old) = before.get(path).filter(|old| old.readable()) else {
                 continue;
             };
 
             let is_needed = match after.get(path) {
                 // Another znode may have been created at the same path.
                 Some(new) => {
-                    old.stat.czxid == new.stat().czxid && old.stat.version != new.stat().version
+                    let (old, new) = (old.stat(), new.stat());
+                    old.czxid == new.czxid && old.version != new.version
                 }
                 None => values.by_path.contains_key(path),
             };
             if is_needed {
-                values.add(path.clone(), old.clone(), self.max_bytes);
+                values.add(path.clone(), old.record(), self.max_bytes);
             }
         }
 

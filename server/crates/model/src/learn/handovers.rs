@@ -97,7 +97,7 @@ impl Handovers {
     fn follow(
         &mut self,
         path: ZnodePath,
-        deleted: &[&Stat],
+        deleted: &[Stat],
         change: &Change<'_>,
         lessons: &mut Lessons,
     ) {
@@ -235,7 +235,7 @@ impl Handovers {
 
 impl Turn {
     /// Readers hold together, and leave in any order.
-    fn observe_overtaking(&mut self, deleted: &[&Stat], now: Timestamp) {
+    fn observe_overtaking(&mut self, deleted: &[Stat], now: Timestamp) {
         let contended_ms = self
             .contended_since
             .map_or(0, |since| since.millis_until(now));
@@ -261,7 +261,7 @@ impl Holder {
 }
 
 /// The paths at which a possible contender has come or gone, each with the stats of those that have gone.
-fn changed_places<'a>(change: &Change<'a>) -> BTreeMap<ZnodePath, Vec<&'a Stat>> {
+fn changed_places(change: &Change) -> BTreeMap<ZnodePath, Vec<Stat>> {
     let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let czxid = |znode: &Znode| znode.stat().czxid;
 

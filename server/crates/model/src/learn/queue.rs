@@ -153,7 +153,7 @@ impl QueueFlow {
         at: Timestamp,
         growing_s: u64,
     ) -> u32 {
-        let Some(stat) = tree.get(&queue.items).map(|directory| *directory.stat()) else {
+        let Some(stat) = tree.get(&queue.items).map(|directory| directory.stat()) else {
             return 0;
         };
 

@@ -402,9 +402,9 @@ impl Catalog {
         index.evidence = evidence;
 
         for name in names {
-            let name = Name::from(*name);
             let classify = |directory: Option<&Znode>| {
-                classify_child(declared.as_deref(), path, &name, directory?.child(&name)?)
+                let (name, znode) = directory?.named_child(name)?;
+                classify_child(declared.as_deref(), path, name, znode)
             };
             let old = classify(before);
             let new = classify(after);
@@ -414,10 +414,10 @@ impl Catalog {
 
             changed = true;
             if let Some(old) = old {
-                index.remove(old);
+                index.remove(&old);
             }
             if let Some(new) = new {
-                index.add(new);
+                index.add(&new);
             }
         }
 

@@ -1,15 +1,17 @@
 //! Estimates the memory of mirrored znodes. The factors were measured with a release build on x86-64.
 
-use crate::recognize::members::sequence;
-use crate::tree::{Record, Tree, Znode};
+use zooscope_protocol::Stat;
 
-/// One node of a B-tree, which even a single child needs.
-const DIRECTORY_BYTES: u64 = 620;
+use crate::recognize::members::sequence;
+use crate::tree::{Tree, Znode};
+
+/// The map of its children, and a stat that has changed.
+const DIRECTORY_BYTES: u64 = 180;
 const INDEXED_DIRECTORY_BYTES: u64 = 150;
-const INDEXED_MEMBER_BYTES: u64 = 200;
+const INDEXED_MEMBER_BYTES: u64 = 100;
 const INDEXED_EPHEMERAL_BYTES: u64 = 1_100;
 /// The state of one lock or queue, which its members share.
-const RECIPE_BYTES: u64 = 4_500;
+const RECIPE_BYTES: u64 = 3_300;
 
 /// The memory of some znodes in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
@@ -21,16 +23,16 @@ pub struct Footprint {
 
 impl Footprint {
     /// A leaf with a short name and without data.
-    pub const MIN_ZNODE_BYTES: u64 = 250;
+    pub const MIN_ZNODE_BYTES: u64 = 140;
 
     /// Of one znode without its children. `siblings` includes the znode itself.
-    pub fn of(name: &str, record: &Record, siblings: usize) -> Self {
-        let is_directory = u64::from(record.stat.num_children > 0);
+    pub fn of(name: &str, stat: &Stat, data: &[u8], siblings: usize) -> Self {
+        let is_directory = u64::from(stat.num_children > 0);
         let is_member = u64::from(sequence::split(name).is_some());
-        let is_ephemeral = u64::from(record.stat.owner().is_some());
+        let is_ephemeral = u64::from(stat.owner().is_some());
 
         // The allocator rounds sizes up by up to a quarter.
-        let content = (name.len() + record.data.len()) as u64 * 6 / 5;
+        let content = (name.len() + data.len()) as u64 * 6 / 5;
         Self {
             tree: Self::MIN_ZNODE_BYTES + content + is_directory * DIRECTORY_BYTES,
             indexes: is_directory * INDEXED_DIRECTORY_BYTES
@@ -61,7 +63,7 @@ impl Footprint {
 
     /// Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn of_subtree(name: &str, znode: &Znode, siblings: usize) -> Self {
-        let mut sum = Self::of(name, znode.record(), siblings);
+        let mut sum = Self::of(name, &znode.stat(), znode.data(), siblings);
         for (name, child) in znode.children() {
             sum.add(Self::of_subtree(name, child, znode.child_count()));
         }

@@ -1,11 +1,12 @@
 //! The members of a directory: its children, classified by name. Adding or removing one costs O(log n).
 
-use std::ops::Bound::{Excluded, Unbounded};
+use std::ops::Bound::{Excluded, Included, Unbounded};
 use std::sync::Arc;
 
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::{LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath};
 
+use crate::small_map::SmallSet;
 use crate::tree::{Name, Tree, Znode};
 
 mod declared;
@@ -65,13 +66,13 @@ pub(crate) enum WatchPattern {
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Members {
-    pub(crate) ordered: OrdSet<Position>,
+    pub(crate) ordered: SmallSet<Position>,
     /// Only for kinds with priorities. For others, `ordered` has this order.
-    by_sequence: OrdSet<(i32, Name)>,
+    by_sequence: SmallSet<(i32, Name)>,
     /// Only for contenders.
-    pub(crate) by_session: OrdSet<(SessionId, Position)>,
+    pub(crate) by_session: SmallSet<(SessionId, Position)>,
     /// Only for locks that can have readers.
-    pub(crate) writers: OrdSet<Position>,
+    pub(crate) writers: SmallSet<Position>,
     /// The number of readers before the first writer.
     pub(crate) leading_readers: usize,
     pub(crate) persistent_count: usize,
@@ -85,29 +86,31 @@ impl MemberIndex {
         directory: &Znode,
         declared: Option<&Arc<DeclaredRecipe>>,
     ) -> Option<Arc<Self>> {
-        let mut index = Self {
-            declared: declared.cloned(),
-            ..Self::default()
-        };
-        for (name, child) in directory.child_map() {
-            if let Some(child) =
+        let children = directory.child_map().iter();
+        let mut children: Vec<_> = children
+            .filter_map(|(name, child)| {
                 classify_child(declared.map(Arc::as_ref), path, name, child.znode())
-            {
-                index.members_mut(child.kind).update(child, true);
-            }
-        }
+            })
+            .collect();
+        children.sort_unstable_by_key(|child| child.kind);
 
-        for (_, members) in &mut index.members {
-            members.leading_readers = members.count_readers(None, members.first_writer());
-        }
+        let kinds = children.chunk_by(|first, second| first.kind == second.kind);
+        let mut members: Vec<_> = kinds.map(|all| (all[0].kind, Members::of(all))).collect();
+        members.shrink_to_fit();
+
+        let index = Self {
+            declared: declared.cloned(),
+            evidence: WatchEvidence::default(),
+            members,
+        };
         (!index.is_empty()).then(|| Arc::new(index))
     }
 
-    pub(crate) fn add(&mut self, child: ClassifiedChild) {
+    pub(crate) fn add(&mut self, child: &ClassifiedChild) {
         self.members_mut(child.kind).add(child);
     }
 
-    pub(crate) fn remove(&mut self, child: ClassifiedChild) {
+    pub(crate) fn remove(&mut self, child: &ClassifiedChild) {
         self.members_mut(child.kind).remove(child);
         self.members
             .retain(|(_, members)| !members.ordered.is_empty());
@@ -145,6 +148,8 @@ impl MemberIndex {
             .members
             .binary_search_by_key(&kind, |(other, _)| *other)
             .unwrap_or_else(|index| {
+                // Most directories have one kind, and a vector would allocate room for four.
+                self.members.reserve_exact(1);
                 self.members.insert(index, (kind, Members::default()));
                 index
             });
@@ -171,12 +176,30 @@ pub(crate) fn classify_child(
 }
 
 impl Members {
+    /// Builds each set at once. That takes half the memory of a set that grows at its end.
+    fn of(children: &[ClassifiedChild]) -> Self {
+        let all = || children.iter();
+        let mut members = Self {
+            ordered: SmallSet::of(all().map(|child| child.position.clone()).collect()),
+            by_sequence: SmallSet::of(all().filter_map(sequence_key).collect()),
+            by_session: SmallSet::of(all().filter_map(session_key).collect()),
+            writers: SmallSet::of(all().filter_map(writer_key).collect()),
+            ..Self::default()
+        };
+
+        for child in children {
+            members.count(child, true);
+        }
+        members.leading_readers = members.count_readers(None, members.first_writer());
+        members
+    }
+
     pub(crate) fn len(&self) -> usize {
         self.ordered.len()
     }
 
     pub(crate) fn first(&self) -> Option<&Position> {
-        self.ordered.get_min()
+        self.ordered.first()
     }
 
     pub(crate) fn predecessor(&self, position: &Position) -> Option<&Position> {
@@ -184,7 +207,7 @@ impl Members {
     }
 
     pub(crate) fn first_writer(&self) -> Option<&Position> {
-        self.writers.get_min()
+        self.writers.first()
     }
 
     /// The members of a session, in their order.
@@ -196,20 +219,21 @@ impl Members {
             primary: i64::MIN,
             sequence: i32::MIN,
             mode: LockMode::Exclusive,
-            name: Name::from(""),
+            name: Name::default(),
         };
-        let range = match session.0.checked_add(1) {
-            Some(next) => self
-                .by_session
-                .range((session, lower_bound.clone())..(SessionId(next), lower_bound)),
-            None => self.by_session.range((session, lower_bound)..),
+        let end = match session.0.checked_add(1) {
+            Some(next) => Excluded((SessionId(next), lower_bound.clone())),
+            None => Unbounded,
         };
+        let range = self
+            .by_session
+            .range((Included((session, lower_bound)), end));
         range.map(|(_, position)| position)
     }
 
     pub(crate) fn has_several_sessions(&self) -> bool {
-        let first = self.by_session.get_min().map(|(session, _)| session);
-        first != self.by_session.get_max().map(|(session, _)| session)
+        let first = self.by_session.first().map(|(session, _)| session);
+        first != self.by_session.last().map(|(session, _)| session)
     }
 
     pub(crate) fn in_creation_order(&self) -> Box<dyn Iterator<Item = &Name> + '_> {
@@ -232,7 +256,7 @@ impl Members {
         self.shape_counts[shape as usize]
     }
 
-    fn add(&mut self, child: ClassifiedChild) {
+    fn add(&mut self, child: &ClassifiedChild) {
         let first = self.first_writer();
         let is_leading = first.is_none_or(|first| child.position < *first);
         match child.position.mode {
@@ -246,63 +270,42 @@ impl Members {
         self.update(child, true);
     }
 
-    fn remove(&mut self, child: ClassifiedChild) {
-        let position = child.position.clone();
+    fn remove(&mut self, child: &ClassifiedChild) {
+        let position = &child.position;
         let first = self.first_writer().cloned();
         self.update(child, false);
-        if position.mode == LockMode::Read && first.as_ref().is_none_or(|first| position < *first) {
+        if position.mode == LockMode::Read && first.as_ref().is_none_or(|first| position < first) {
             self.leading_readers = self.leading_readers.saturating_sub(1);
-        } else if first.as_ref() == Some(&position) {
-            self.leading_readers += self.count_readers(Some(&position), self.first_writer());
+        } else if first.as_ref() == Some(position) {
+            self.leading_readers += self.count_readers(Some(position), self.first_writer());
         }
     }
 
     /// Adds a member to all sets and counters, or removes it from them.
-    fn update(&mut self, child: ClassifiedChild, add: bool) {
-        fn count(counter: &mut usize, add: bool) {
-            *counter = if add {
-                counter.saturating_add(1)
-            } else {
-                counter.saturating_sub(1)
-            };
-        }
-        fn put<T: Ord + Clone>(set: &mut OrdSet<T>, item: T, add: bool) {
+    fn update(&mut self, child: &ClassifiedChild, add: bool) {
+        fn put<T: Ord + Clone>(set: &mut SmallSet<T>, item: Option<T>, add: bool) {
             if add {
-                set.insert(item);
+                set.replace(None, item);
             } else {
-                set.remove(&item);
+                set.replace(item, None);
             }
         }
 
-        let ClassifiedChild {
-            kind,
-            shape,
-            position,
-            session,
-            is_persistent,
-        } = child;
-        count(&mut self.shape_counts[shape as usize], add);
-        if is_persistent {
-            count(&mut self.persistent_count, add);
-        }
+        self.count(child, add);
+        put(&mut self.ordered, Some(child.position.clone()), add);
+        put(&mut self.by_sequence, sequence_key(child), add);
+        put(&mut self.by_session, session_key(child), add);
+        put(&mut self.writers, writer_key(child), add);
+    }
 
-        if kind.has_priorities() {
-            put(
-                &mut self.by_sequence,
-                (position.sequence, position.name.clone()),
-                add,
-            );
-        }
+    fn count(&mut self, child: &ClassifiedChild, add: bool) {
+        let change = if add { 1 } else { -1 };
 
-        if let Some(session) = session
-            && kind.contends()
-        {
-            put(&mut self.by_session, (session, position.clone()), add);
+        let of_shape = &mut self.shape_counts[child.shape as usize];
+        *of_shape = of_shape.saturating_add_signed(change);
+        if child.is_persistent {
+            self.persistent_count = self.persistent_count.saturating_add_signed(change);
         }
-        if position.mode == LockMode::Write {
-            put(&mut self.writers, position.clone(), add);
-        }
-        put(&mut self.ordered, position, add);
     }
 
     /// Counts the readers between two positions. The cost is amortized: a reader is counted once, when the writer before it leaves.
@@ -327,6 +330,23 @@ impl Members {
             .filter(|position| position.mode == LockMode::Read)
             .count()
     }
+}
+
+fn sequence_key(child: &ClassifiedChild) -> Option<(i32, Name)> {
+    let Position { sequence, name, .. } = &child.position;
+    child
+        .kind
+        .has_priorities()
+        .then(|| (*sequence, name.clone()))
+}
+
+fn session_key(child: &ClassifiedChild) -> Option<(SessionId, Position)> {
+    let session = child.session.filter(|_| child.kind.contends())?;
+    Some((session, child.position.clone()))
+}
+
+fn writer_key(child: &ClassifiedChild) -> Option<Position> {
+    (child.position.mode == LockMode::Write).then(|| child.position.clone())
 }
 
 /// The member indexes of all directories that have one.
@@ -591,10 +611,9 @@ impl<'a> MemberDirectory<'a> {
         if path.parent().as_ref() != Some(&self.path) {
             return None;
         }
-        let (name, child) = self.znode.child_map().get_key_value(path.name())?;
+        let (name, child) = self.znode.named_child(path.name())?;
         let ClassifiedChild { kind, position, .. } =
-            self.member_index
-                .classify(&self.path, name, child.znode())?;
+            self.member_index.classify(&self.path, name, child)?;
         (kind == self.kind).then_some(position)
     }
 

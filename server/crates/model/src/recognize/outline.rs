@@ -285,7 +285,7 @@ impl PartialDirectory {
         let siblings = self.record.stat.num_children.unsigned_abs() as usize;
         self.directory.size.add(SubtreeSize {
             znodes: 1,
-            memory_bytes: Footprint::of(path.name(), record, siblings).total(),
+            memory_bytes: Footprint::of(path.name(), &record.stat, &record.data, siblings).total(),
             ephemerals: is_ephemeral.into(),
             ..SubtreeSize::default()
         });

@@ -12,7 +12,7 @@ impl Record {
     ///
     /// If the name shows that it is still the same znode, it keeps the fields that never change: `czxid`, `ctime` and the owner. Otherwise
     /// `ctime` is `now`.
-    pub fn private(path: &ZnodePath, earlier: Option<&Self>, now: Timestamp) -> Self {
+    pub fn private(path: &ZnodePath, earlier: Option<Stat>, now: Timestamp) -> Self {
         let mut stat = Stat {
             ctime: now,
             version: Stat::UNKNOWN_VERSION,
@@ -26,7 +26,7 @@ impl Record {
                 ctime,
                 ephemeral_owner,
                 ..
-            } = earlier.stat;
+            } = earlier;
 
             stat = Stat {
                 czxid,

@@ -134,8 +134,7 @@ impl<'a> QueueItems<'a> {
     }
 
     pub(crate) fn item(&self, name: &str) -> Option<Item> {
-        let (name, child) = self.directory.child_map().get_key_value(name)?;
-        let znode = child.znode();
+        let (name, znode) = self.directory.named_child(name)?;
         let visible = self.visible_directory.child(name)?;
         let child = self.classify(name, znode)?;
         let stat = znode.stat();
@@ -200,7 +199,7 @@ impl<'a> QueueItems<'a> {
     pub(crate) fn taken_items(
         &self,
         limit: usize,
-    ) -> impl Iterator<Item = (ZnodePath, ZnodePath, &'a Stat)> {
+    ) -> impl Iterator<Item = (ZnodePath, ZnodePath, Stat)> {
         let claims = self.claims.into_iter().flat_map(Znode::children);
         let claims = claims
             .filter_map(move |(name, claim)| Some((self.queue.item_of_claim(name)?, name, claim)))

@@ -173,7 +173,7 @@ impl CountedDirectory {
         directory
     }
 
-    fn add_child(&mut self, stat: &Stat) {
+    fn add_child(&mut self, stat: Stat) {
         if !stat.is_known() {
             self.seen_private = self.seen_private.saturating_add(1);
         } else if stat.czxid > self.settled.pzxid {
@@ -210,7 +210,7 @@ impl CountedDirectory {
 }
 
 impl Counter {
-    fn of(stat: &Stat) -> Self {
+    fn of(stat: Stat) -> Self {
         Self {
             created: stat.children_created(),
             pzxid: stat.pzxid,

@@ -233,7 +233,7 @@ impl RecordedZnode {
             .or(attempts.and_then(FailedAttempts::repeated_since));
 
         Some(Self {
-            record: recorded_part(znode.record(), is_directory, is_in_lock),
+            record: recorded_part(&znode.record(), is_directory, is_in_lock),
             recipe: recognition(state, path).map(|(recipe, _)| recipe),
             held_since: out_of_turn_since.or(tenure.map(|tenure| tenure.since)),
             stalled_since: stalled.map(|stalled| stalled.since).or(turns_away_since),

@@ -2,11 +2,12 @@
 //!
 //! It needs no path lookups. Unchanged znodes are shared with the previous tree, which keeps the diff cheap.
 
-use std::sync::Arc;
+use std::ops::Range;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Child, Descendants, Name, Record, Tree, Znode};
+use super::sharing::packed_like;
+use super::{Child, Descendants, Packed, Record, Tree, Znode};
 use crate::saturating_u32;
 
 /// A tree that is being read.
@@ -37,8 +38,11 @@ pub struct OpenDirectory(u32);
 struct PartialDirectory {
     path: ZnodePath,
     slot: TreeSlot,
-    record: Record,
+    packed: Packed,
     previous: Option<Child>,
+    /// The names of all children are one allocation. Many small ones would stay resident after
+    /// the scan, because the allocator cannot return pages that another thread owns.
+    names: String,
     children: Vec<ChildSlot>,
     /// The number of children that have not been read.
     unread: usize,
@@ -46,16 +50,16 @@ struct PartialDirectory {
 
 #[derive(Debug)]
 struct ChildSlot {
-    name: Name,
+    /// The place of its name in [`PartialDirectory::names`].
+    name: Range<usize>,
     previous: Option<Child>,
     current: Option<Child>,
 }
 
 impl TreeBuilder {
     pub fn new(previous: &Tree) -> Self {
-        let previous = Child(previous.root.clone());
         Self {
-            previous,
+            previous: previous.root.clone(),
             directories: Vec::new(),
             free: Vec::new(),
             root: None,
@@ -76,10 +80,8 @@ impl TreeBuilder {
             return Some(ZnodePath::root());
         };
         let directory = self.directories.get(directory as usize)?.as_ref()?;
-        directory
-            .path
-            .child(&directory.children.get(slot.index as usize)?.name)
-            .ok()
+        let slot = directory.children.get(slot.index as usize)?;
+        directory.path.child(slot.name(&directory.names)).ok()
     }
 
     /// The number of listed children in the directory of a slot.
@@ -96,12 +98,10 @@ impl TreeBuilder {
     }
 
     /// Sets a znode without children, or whose children cannot be read.
-    pub fn leaf(&mut self, slot: TreeSlot, record: Record) {
+    pub fn leaf(&mut self, slot: TreeSlot, record: &Record) {
         self.count += 1;
-        let is_same = |known: &&Child| known.0.record == record && known.0.below.is_none();
-        let child = self.previous(slot).filter(is_same).cloned();
-        let child = child.unwrap_or_else(|| Child(Arc::new(Znode::leaf(record.truncated()))));
-        self.set_child(slot, Some(child));
+        let leaf = Znode::leaf(self.pack(slot, record));
+        self.set_child(slot, Some(Child(leaf)));
     }
 
     /// The znode was deleted in the meantime.
@@ -110,14 +110,15 @@ impl TreeBuilder {
     }
 
     /// Opens a znode with children. [`Self::list`] must follow.
-    pub fn open(&mut self, slot: TreeSlot, path: ZnodePath, record: Record) -> OpenDirectory {
+    pub fn open(&mut self, slot: TreeSlot, path: ZnodePath, record: &Record) -> OpenDirectory {
         self.count += 1;
-        let previous = self.previous(slot).cloned();
+        let previous = self.previous(slot).and_then(|(_, known)| known.cloned());
         let directory = PartialDirectory {
             path,
             slot,
-            record: record.truncated(),
+            packed: self.pack(slot, record),
             previous,
+            names: String::new(),
             children: Vec::new(),
             unread: 0,
         };
@@ -152,32 +153,10 @@ impl TreeBuilder {
             names.sort_unstable();
             names.dedup();
 
-            let mut known = directory
-                .previous
-                .as_ref()
-                .map(|known| known.0.child_map().iter().peekable());
-
-            let slots = names.iter().map(|name| {
-                while let Some(known) = &mut known
-                    && known.next_if(|(other, _)| ***other < **name).is_some()
-                {}
-
-                let known = known
-                    .as_mut()
-                    .and_then(|known| known.next_if(|(other, _)| ***other == **name));
-                let name =
-                    known.map_or_else(|| Name::from(name.as_str()), |(name, _)| name.clone());
-
-                ChildSlot {
-                    name,
-                    previous: known.map(|(_, child)| child.clone()),
-                    current: None,
-                }
-            });
-
-            directory.children = slots.collect();
             directory.unread = names.len();
             count = saturating_u32(names.len());
+            directory.names = names.concat();
+            directory.children = ChildSlot::all(&names, directory.previous.as_ref());
             if count == 0 {
                 self.close(open);
             }
@@ -191,26 +170,29 @@ impl TreeBuilder {
 
     /// The tree without the directories that are still open.
     pub fn finish(self) -> Tree {
-        self.root
-            .map_or_else(Tree::default, |Child(root)| Tree { root })
+        Tree {
+            root: self.root.unwrap_or_default(),
+        }
     }
 
     fn directory(&mut self, OpenDirectory(index): OpenDirectory) -> Option<&mut PartialDirectory> {
         self.directories.get_mut(index as usize)?.as_mut()
     }
 
-    /// The znode in the previous tree.
-    fn previous(&self, slot: TreeSlot) -> Option<&Child> {
+    /// The name of a slot, and its znode in the previous tree.
+    fn previous(&self, slot: TreeSlot) -> Option<(&str, Option<&Child>)> {
         let Some(OpenDirectory(directory)) = slot.directory else {
-            return Some(&self.previous);
+            return Some(("", Some(&self.previous)));
         };
 
         let directory = self.directories.get(directory as usize)?.as_ref()?;
-        directory
-            .children
-            .get(slot.index as usize)?
-            .previous
-            .as_ref()
+        let slot = directory.children.get(slot.index as usize)?;
+        Some((slot.name(&directory.names), slot.previous.as_ref()))
+    }
+
+    fn pack(&self, slot: TreeSlot, record: &Record) -> Packed {
+        let (name, previous) = self.previous(slot).unwrap_or_default();
+        packed_like(name, record, previous.map(Child::znode))
     }
 
     fn set_child(&mut self, slot: TreeSlot, child: Option<Child>) {
@@ -247,6 +229,34 @@ impl TreeBuilder {
     }
 }
 
+impl ChildSlot {
+    /// Pairs the sorted names with the children of the same directory in the previous tree.
+    fn all(names: &[String], directory: Option<&Child>) -> Vec<Self> {
+        let known = directory
+            .into_iter()
+            .flat_map(|known| known.0.child_map().iter());
+        let mut known = known.peekable();
+
+        let mut end = 0;
+        let slots = names.iter().map(|name| {
+            end += name.len();
+            while known.next_if(|(other, _)| ***other < **name).is_some() {}
+            let previous = known.next_if(|(other, _)| ***other == **name);
+
+            Self {
+                name: end - name.len()..end,
+                previous: previous.map(|(_, child)| child.clone()),
+                current: None,
+            }
+        });
+        slots.collect()
+    }
+
+    fn name<'a>(&self, names: &'a str) -> &'a str {
+        &names[self.name.clone()]
+    }
+}
+
 impl PartialDirectory {
     fn complete(self) -> Child {
         let previous = self
@@ -254,11 +264,8 @@ impl PartialDirectory {
             .as_ref()
             .and_then(|Child(known)| Some((known, known.below.as_deref()?)));
         let Some((previous, before)) = previous else {
-            let children = self
-                .children
-                .into_iter()
-                .filter_map(|slot| Some((slot.name, slot.current?)));
-            return Child(Arc::new(Znode::new(self.record, Descendants::of(children))));
+            let children = self.children.into_iter().filter_map(|slot| slot.current);
+            return Child(Znode::new(self.packed, Descendants::of(children)));
         };
 
         let still_listed = self
@@ -269,15 +276,20 @@ impl PartialDirectory {
         let mut below = before.clone();
 
         if still_listed != before.children.len() {
-            let mut listed = self.children.iter().map(|slot| &*slot.name).peekable();
-            let deleted = before.children.keys().filter(|name| {
+            let mut listed = self
+                .children
+                .iter()
+                .map(|slot| slot.name(&self.names))
+                .peekable();
+            let deleted = before.children.iter().map(|(name, _)| name).filter(|name| {
                 while listed.next_if(|other| **other < ***name).is_some() {}
                 listed.next_if(|other| **other == ***name).is_none()
             });
             deleted.for_each(|name| below.remove(name));
         }
 
-        let mut is_same = still_listed == before.children.len() && previous.record == self.record;
+        let mut is_same =
+            still_listed == before.children.len() && previous.packed.is_same(&self.packed);
         for ChildSlot {
             name,
             previous,
@@ -289,15 +301,15 @@ impl PartialDirectory {
             }
             is_same = false;
             match current {
-                Some(child) => below.insert(name, child),
-                None => below.remove(&name),
+                Some(child) => below.insert(child),
+                None => below.remove(&self.names[name]),
             }
         }
 
         if is_same {
             Child(previous.clone())
         } else {
-            Child(Arc::new(Znode::new(self.record, below)))
+            Child(Znode::new(self.packed, below))
         }
     }
 }

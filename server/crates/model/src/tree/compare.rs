@@ -224,7 +224,7 @@ fn difference(source: &Znode, target: &Znode) -> Option<DifferenceKind> {
         return Some(DifferenceKind::Unknown);
     }
 
-    let is_same = source.record().is_null == target.record().is_null
+    let is_same = source.is_null() == target.is_null()
         && source.stat().data_length == target.stat().data_length
         && source.data() == target.data();
     (!is_same).then_some(DifferenceKind::Data)

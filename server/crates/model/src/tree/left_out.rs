@@ -192,7 +192,7 @@ fn first_match(pattern: &PathPattern, path: &ZnodePath) -> Option<usize> {
 impl Znode {
     /// Whether it is the top of a left-out subtree. The tree then has none of its children.
     pub fn is_left_out(&self) -> bool {
-        self.record.coverage != Coverage::Full
+        self.coverage() != Coverage::Full
     }
 
     /// Whether the tree has all its children. If not, a missing child is unknown, not absent.
@@ -213,7 +213,7 @@ impl Znode {
     /// `None` unless it is the top of a left-out subtree. `path` is its own.
     pub fn left_out(&self, path: &ZnodePath) -> Option<LeftOut> {
         let stat = self.stat();
-        let children = match self.record.coverage {
+        let children = match self.coverage() {
             Coverage::Full => return None,
             Coverage::LeftOut if stat.is_known() => u32::try_from(stat.num_children).ok(),
             Coverage::LeftOut | Coverage::LeftOutUncounted => None,

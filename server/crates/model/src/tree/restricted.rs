@@ -4,6 +4,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 
+use super::sharing::packed_like;
 use super::{Child, Coverage, Tree, Znode};
 
 /// The rules that apply to a znode and to the znodes below it.
@@ -23,13 +24,10 @@ impl Tree {
     ///
     /// `earlier` is an earlier tree and its result for the same rules. With it, only the changes since then are visited.
     pub fn restricted(&self, rules: &impl TreeRules, earlier: Option<(&Self, &Self)>) -> Self {
-        let root = |tree: &Self| Child(tree.root.clone());
-        let earlier = earlier.map(|(full, restricted)| (root(full), root(restricted)));
-        let earlier = earlier
-            .as_ref()
-            .map(|(full, restricted)| (full, restricted));
-        restrict(&root(self), rules, earlier)
-            .map_or_else(Self::default, |Child(root)| Self { root })
+        let earlier = earlier.map(|(full, restricted)| (&full.root, &restricted.root));
+        Self {
+            root: restrict(&self.root, rules, earlier).unwrap_or_default(),
+        }
     }
 }
 
@@ -84,7 +82,7 @@ fn restrict(
         is_shared &= visible.as_ref() == new;
         match visible {
             _ if below.children.get(name) == visible.as_ref() => {}
-            Some(visible) => below.insert(name.clone(), visible),
+            Some(visible) => below.insert(visible),
             None => below.remove(name),
         }
     }
@@ -93,7 +91,7 @@ fn restrict(
         return Some(full.clone());
     }
 
-    let mut record = znode.record.clone();
+    let mut record = znode.record();
     if rules.is_masked() {
         record.data = Arc::default();
         record.is_null = false;
@@ -108,5 +106,7 @@ fn restrict(
         record.stat.num_children = i32::try_from(below.children.len()).unwrap_or(i32::MAX);
         (record.stat.cversion, record.stat.pzxid) = (record.stat.num_children, record.stat.czxid);
     }
-    Some(Child(Arc::new(Znode::new(record, below))))
+
+    let packed = packed_like(znode.packed.name(), &record, Some(znode));
+    Some(Child(Znode::new(packed, below)))
 }

@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
 
-use super::{Child, Descendants, Name, PutResult, Record, Size, Tree, Znode};
+use super::{Child, Descendants, Packed, PutResult, Record, Tree, Znode};
 
 /// The children of each directory, all as leaves so far. The key of the root is empty.
-type Listings = HashMap<String, Vec<(Name, Child)>>;
+type Listings = HashMap<String, Vec<Child>>;
 
 impl Tree {
     /// The znodes may come in any order, but siblings in a row are fastest. Those without a parent are skipped.
@@ -22,7 +22,7 @@ impl Tree {
         let mut records = records.peekable();
         while let Some(first) = records.next() {
             let Some(parent) = first.0.parent() else {
-                root = first.1.truncated();
+                root = first.1;
                 continue;
             };
 
@@ -37,12 +37,8 @@ impl Tree {
 
             let known = similar.get(&parent);
             let leaves = siblings.map(|(path, record)| {
-                equal_leaf(known, path.name(), &record).unwrap_or_else(|| {
-                    (
-                        path.name().into(),
-                        Child(Arc::new(Znode::leaf(record.truncated()))),
-                    )
-                })
+                let similar = known.and_then(|known| known.child(path.name()));
+                Child(Znode::leaf(packed_like(path.name(), &record, similar)))
             });
             listings
                 .entry(directory.to_owned())
@@ -50,56 +46,36 @@ impl Tree {
                 .extend(leaves);
         }
 
-        let mut root = Child(Arc::new(Znode::leaf(root)));
+        let mut root = Child(Znode::leaf(packed_like("", &root, Some(similar.root()))));
         add_children(
             &mut root,
             &mut String::new(),
-            Some(&Child(similar.root.clone())),
+            Some(similar.root()),
             &mut listings,
             0,
         );
-        Self { root: root.0 }
+        Self { root }
     }
 
-    /// Like [`Self::put`]. It takes no new memory for a leaf that `similar` has.
-    pub fn put_like(&mut self, path: &ZnodePath, record: Record, similar: &Self) -> PutResult {
-        let is_shared = similar
-            .get(path)
-            .is_some_and(|known| known.record == record);
-        let Some(parent) = is_shared.then(|| path.parent()).flatten() else {
-            return self.put(path, record);
-        };
-
-        let leaf = equal_leaf(similar.get(&parent), path.name(), &record);
-        let old = self.get(&parent).map(|parent| parent.child(path.name()));
-        let (result, old_size) = match old {
-            Some(None) => (PutResult::Created, Size::default()),
-            Some(Some(old)) if old.below.is_none() && old.record != record => {
-                (PutResult::Changed, old.size())
-            }
-            _ => return self.put(path, record),
-        };
-        let Some((name, leaf)) = leaf else {
-            return self.put(path, record);
-        };
-
-        if let Some(parent) = self.get_mut(&parent, record.size().minus(old_size)) {
-            parent.below.get_or_insert_default().insert(name, leaf);
-        }
-        result
+    /// Like [`Self::put`]. It takes no new memory for a record that `similar` has.
+    pub fn put_like(&mut self, path: &ZnodePath, record: &Record, similar: &Self) -> PutResult {
+        self.put_packed(path, packed_like(path.name(), record, similar.get(path)))
     }
 }
 
-fn equal_leaf(directory: Option<&Znode>, name: &str, record: &Record) -> Option<(Name, Child)> {
-    let (name, child) = directory?.child_map().get_key_value(name)?;
-    (child.0.below.is_none() && child.0.record == *record).then(|| (name.clone(), child.clone()))
+/// Packs a record, unless the `similar` znode of that name has it already.
+pub(super) fn packed_like(name: &str, record: &Record, similar: Option<&Znode>) -> Packed {
+    match similar {
+        Some(similar) if similar.packed.has_record(record) => similar.packed.clone(),
+        _ => Packed::new(name, record),
+    }
 }
 
 /// Recurses at most [`Tree::MAX_DEPTH`] deep.
 fn add_children(
     znode: &mut Child,
     path: &mut String,
-    similar: Option<&Child>,
+    similar: Option<&Znode>,
     listings: &mut Listings,
     depth: usize,
 ) {
@@ -110,28 +86,25 @@ fn add_children(
         return;
     }
 
-    children.sort_unstable_by(|a, b| a.0.cmp(&b.0));
+    children.sort_unstable_by(|a, b| a.0.packed.compare_names(&b.0.packed));
 
     let length = path.len();
-    for (name, child) in children
-        .iter_mut()
-        .filter(|(_, child)| child.0.stat().num_children > 0)
-    {
-        path.extend(["/", name]);
-        let similar = similar.and_then(|similar| similar.0.child_map().get(name));
-        add_children(child, path, similar, listings, depth + 1);
-        path.truncate(length);
+    for child in &mut children {
+        if child.0.stat().num_children > 0 {
+            let name = child.0.packed.name();
+            path.extend(["/", name]);
+            let similar = similar.and_then(|similar| similar.child(name));
+            add_children(child, path, similar, listings, depth + 1);
+            path.truncate(length);
+        }
     }
 
-    let record = znode.0.record.clone();
-    let entries = children.iter().map(|(name, child)| (name, child));
-    *znode = match similar {
-        Some(similar) if similar.0.record == record && similar.0.child_map().iter().eq(entries) => {
-            similar.clone()
-        }
-        _ => Child(Arc::new(Znode::new(
-            record,
-            Descendants::of(children.into_iter()),
-        ))),
+    let equal = similar.filter(|similar| {
+        let known = similar.child_map().iter().map(|(_, child)| child);
+        known.eq(&children)
+    });
+    znode.0.below = match equal {
+        Some(similar) => similar.below.clone(),
+        None => Some(Arc::new(Descendants::of(children.into_iter()))),
     };
 }

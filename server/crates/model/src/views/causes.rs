@@ -238,8 +238,7 @@ fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
     let znode = finding.members.first()?;
 
     let (data, is_whole) = if let Some(item) = state.tree.get(znode) {
-        let record = Some(item.record()).filter(|record| record.readable)?;
-        (&*record.data, item.has_whole_data())
+        (item.readable().then(|| item.data())?, item.has_whole_data())
     } else {
         // A returning item has no znode while a consumer has it.
         let items = state.observations.returning_items(queue)?;

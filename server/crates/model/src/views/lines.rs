@@ -88,7 +88,9 @@ impl<'a> Line<'a> {
             [only] => Box::new(only.ordered.iter().map(|position| &*position.name)),
             // Several libraries share the lock.
             _ => {
-                let positions = members.into_iter().flat_map(|members| &members.ordered);
+                let positions = members
+                    .into_iter()
+                    .flat_map(|members| members.ordered.iter());
                 let mut positions: Vec<&Position> = positions.collect();
                 positions.sort();
                 Box::new(positions.into_iter().map(|position| &*position.name))
@@ -97,10 +99,8 @@ impl<'a> Line<'a> {
     }
 
     fn position(&self, name: &str) -> Option<Position> {
-        let (name, child) = self.directory.znode.child_map().get_key_value(name)?;
-        let child = self
-            .index
-            .classify(self.directory.path, name, child.znode())?;
+        let (name, child) = self.directory.znode.named_child(name)?;
+        let child = self.index.classify(self.directory.path, name, child)?;
         self.kinds.contains(&child.kind).then_some(child.position)
     }
 }

@@ -208,7 +208,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         if is_match && let Some(path) = self.path() {
             self.page
                 .items
-                .push(query.describe(path, znode.stat(), data.as_deref()));
+                .push(query.describe(path, &znode.stat(), data.as_deref()));
         }
     }
 
@@ -422,14 +422,14 @@ fn word_pattern(word: &str) -> String {
 
 /// Includes the children that are left out, as far as their number is known.
 fn children(znode: &Znode) -> u64 {
-    match znode.record().coverage {
+    match znode.coverage() {
         Coverage::LeftOut => u64::try_from(znode.stat().num_children).unwrap_or_default(),
         Coverage::Full | Coverage::LeftOutUncounted => znode.child_count() as u64,
     }
 }
 
 fn has_uncounted_children(znode: &Znode) -> bool {
-    let is_counted = znode.record().coverage == Coverage::LeftOut && znode.stat().is_known();
+    let is_counted = znode.coverage() == Coverage::LeftOut && znode.stat().is_known();
     znode.is_left_out() && !is_counted
 }
 

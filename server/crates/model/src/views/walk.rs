@@ -100,7 +100,7 @@ fn stored(revision: &Revision, path: ZnodePath) -> Option<StoredZnode> {
     let znode = revision.tree.get(&path)?;
     Some(StoredZnode {
         path,
-        record: znode.record().clone(),
+        record: znode.record(),
         descendants: znode.descendants(),
     })
 }

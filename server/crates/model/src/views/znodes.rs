@@ -95,9 +95,9 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
 
     Some(Node {
         path: path.clone(),
-        stat: *znode.stat(),
+        stat: znode.stat(),
         data: Bytes(data.to_vec()),
-        is_null: znode.record().is_null,
+        is_null: znode.is_null(),
         truncated: usize::try_from(znode.stat().data_length)
             .is_ok_and(|length| length > mirrored_length),
         acl: None,
@@ -166,7 +166,7 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     let names = listing.names().skip(start).take(range.limit as usize);
 
     ChildList {
-        stat: Some(*znode.stat()),
+        stat: Some(znode.stat()),
         readable: is_readable(revision, &range.path, znode),
         descendants: znode.descendants(),
         subtree_bytes: znode.subtree_bytes(),

@@ -109,7 +109,7 @@ proptest! {
     fn comparison_equals_that_of_two_maps(source in any_tree(), target in any_tree()) {
         let flatten = |tree: &Tree| -> BTreeMap<Vec<String>, Record> {
             let segments = |path: ZnodePath| path.segments().map(str::to_owned).collect();
-            tree.walk().skip(1).map(|(path, znode)| (segments(path), znode.record().clone())).collect()
+            tree.walk().skip(1).map(|(path, znode)| (segments(path), znode.record())).collect()
         };
         let (left, right) = (flatten(&source), flatten(&target));
         let paths: BTreeSet<_> = left.keys().chain(right.keys()).collect();

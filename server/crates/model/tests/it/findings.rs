@@ -721,7 +721,7 @@ fn sequence_end_is_reported_for_lock_or_queue() {
     zk.dir("/plain");
 
     for path in ["/l", "/plain"] {
-        let mut record = zk.tree.get(&at(path)).unwrap().record().clone();
+        let mut record = zk.tree.get(&at(path)).unwrap().record();
         record.stat.cversion = 2_100_000_000;
         record.stat.num_children = 2_100_000_000;
         zk.tree.put(&at(path), record);

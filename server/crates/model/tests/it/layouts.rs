@@ -83,7 +83,7 @@ fn flink_locks_are_not_a_barrier() {
     assert_eq!(all_locks(&before).len(), 1);
 
     let path = at("/flink/c/jobgraphs/j");
-    let mut record = zk.tree.get(&path).unwrap().record().clone();
+    let mut record = zk.tree.get(&path).unwrap().record();
     record.data = std::sync::Arc::from(&[0xac, 0xed, 0, 5][..]);
     zk.tree.put(&path, record);
     assert_eq!(all_locks(&zk.after(&before)), []);

@@ -22,7 +22,7 @@ pub(crate) fn mirrored(whole: &Tree, patterns: &[&str]) -> Tree {
     let mut tree = Tree::default();
     for (path, znode) in whole.walk() {
         if matches!(leave_out.place(&path), Place::Mirrored | Place::Top) {
-            tree.put(&path, leave_out.apply(&path, znode.record().clone()));
+            tree.put(&path, leave_out.apply(&path, znode.record()));
         }
     }
     tree

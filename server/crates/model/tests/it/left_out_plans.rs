@@ -28,7 +28,7 @@ fn leaving_out(whole: &Revision, patterns: &[&str]) -> Revision {
 
     // A recording has no stats for the ancestors of its znodes.
     for top in Vec::from_iter(tree.left_out_in(&at("/"))) {
-        let mut record = tree.get(&top.path).unwrap().record().clone();
+        let mut record = tree.get(&top.path).unwrap().record();
         record.stat.num_children = whole.tree.get(&top.path).unwrap().child_count() as i32;
         tree.put(&top.path, record);
     }

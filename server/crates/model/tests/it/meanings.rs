@@ -58,7 +58,7 @@ impl Watched {
 
     fn set(&mut self, path: &str, data: &[u8]) -> &mut Self {
         self.zk.advance(1);
-        let mut record = self.zk.tree.get(&at(path)).unwrap().record().clone();
+        let mut record = self.zk.tree.get(&at(path)).unwrap().record();
         record.data = data.into();
         record.stat.data_length = data.len().try_into().unwrap();
         record.stat.version += 1;
@@ -437,7 +437,7 @@ fn changes_without_events_are_listed_only_if_none_can_come() {
     assert!(zk.meanings().unannounced.is_empty());
 
     zk.join(1).pending.clear();
-    let mut private = zk.zk.tree.get(&at(&contender(1))).unwrap().record().clone();
+    let mut private = zk.zk.tree.get(&at(&contender(1))).unwrap().record();
     private.readable = false;
     zk.zk.tree.put(&at(&contender(1)), private);
 

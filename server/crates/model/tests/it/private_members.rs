@@ -160,10 +160,10 @@ fn holder_that_becomes_private_keeps_its_tenure() {
     let before = tree.revision();
     let path = at(&tree.nth_child("/my-lock", 0));
 
-    let earlier = tree.tree.get(&path).unwrap().record().clone();
+    let earlier = tree.tree.get(&path).unwrap().record();
     tree.tree.put(
         &path,
-        Record::private(&path, Some(&earlier), Timestamp(i64::MAX)),
+        Record::private(&path, Some(earlier.stat), Timestamp(i64::MAX)),
     );
 
     let after = with_tree(&before, tree.tree.clone());
@@ -190,7 +190,7 @@ fn reusable_name_keeps_nothing_of_an_earlier_znode() {
         tree.ephemeral(path, 7);
         let earlier = tree.tree.get(&at(path)).unwrap().record();
         assert_eq!(
-            Record::private(&at(path), Some(earlier), tree.now())
+            Record::private(&at(path), Some(earlier.stat), tree.now())
                 .stat
                 .owner(),
             None,

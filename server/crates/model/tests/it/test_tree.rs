@@ -88,7 +88,7 @@ impl TestTree {
 
     fn count_child(&mut self, child: &ZnodePath, children: i32) {
         let parent = child.parent().unwrap();
-        let mut record = self.tree.get(&parent).unwrap().record().clone();
+        let mut record = self.tree.get(&parent).unwrap().record();
         record.stat.cversion += 1;
         record.stat.num_children += children;
         record.stat.pzxid = Zxid(self.zxid);

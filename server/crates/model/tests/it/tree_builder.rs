@@ -29,10 +29,10 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
                 let path = builder.path(slot).unwrap();
                 match tree.get(&path) {
                     Some(znode) if znode.child_count() == 0 => {
-                        builder.leaf(slot, znode.record().clone());
+                        builder.leaf(slot, &znode.record());
                     }
                     Some(znode) => {
-                        let open = builder.open(slot, path.clone(), znode.record().clone());
+                        let open = builder.open(slot, path.clone(), &znode.record());
                         unread.push(ScanRequest::Children(open, path));
                     }
                     None => builder.missing(slot),
@@ -58,7 +58,7 @@ fn read(before: &Tree, tree: &Tree, mut seed: u64) -> Tree {
 fn copy_of(tree: &Tree) -> Tree {
     let mut copy = Tree::default();
     for (path, znode) in tree.walk() {
-        copy.put(&path, znode.record().clone());
+        copy.put(&path, znode.record());
     }
     copy
 }

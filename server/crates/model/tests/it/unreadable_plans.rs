@@ -26,7 +26,7 @@ fn lock_out(mut tree: TestTree, path: &str, server: Server) -> Revision {
     let path = at(path);
     let mut record = Record::private(&path, None, tree.now());
     if let Server::ShowsStat = server {
-        record.stat = *tree.tree.get(&path).unwrap().stat();
+        record.stat = tree.tree.get(&path).unwrap().stat();
     }
 
     tree.tree.put(&path, record);

@@ -40,7 +40,7 @@ fn with_limited_reports(
 }
 
 fn stat(zk: &TestTree, path: &str) -> Stat {
-    *zk.tree.get(&at(path)).unwrap().stat()
+    zk.tree.get(&at(path)).unwrap().stat()
 }
 
 fn is_unchecked(now: &Revision, holder: &str) -> bool {

@@ -79,7 +79,7 @@ impl Run {
     fn write(&mut self, path: &str) {
         self.change(|zk| {
             zk.advance(1);
-            let mut record = zk.tree.get(&at(path)).unwrap().record().clone();
+            let mut record = zk.tree.get(&at(path)).unwrap().record();
             record.stat.version += 1;
             record.stat.mtime = zk.now();
             record.stat.mzxid = Zxid(record.stat.pzxid.0 + 1);

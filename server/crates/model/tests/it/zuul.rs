@@ -123,7 +123,7 @@ fn node_requests_follow_their_relative_priority() {
     assert_release_is_refused(&revision, "/b/nodes/0000000000/lock", "deletes the node");
 
     let revised = at("/b/requests/200-0000000001");
-    let mut record = zk.tree.get(&revised).unwrap().record().clone();
+    let mut record = zk.tree.get(&revised).unwrap().record();
     record.data = node_request(0).into();
     record.stat.version += 1;
     zk.tree.put(&revised, record);

@@ -162,7 +162,7 @@ fn is_equal(znode: &Znode, node: &Node, is_at_rest: bool) -> bool {
         return node.is_private != znode.readable();
     }
 
-    let (shown, real) = (znode.stat(), &node.stat);
+    let (shown, real) = (znode.stat(), node.stat);
     let has_same_value =
         (shown.mzxid, shown.aversion) == (real.mzxid, real.aversion) && znode.data() == node.data;
     has_same_value && (!is_at_rest || shown == real)

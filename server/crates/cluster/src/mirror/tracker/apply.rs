@@ -215,7 +215,7 @@ impl<'a> Applier<'a, '_> {
         }
 
         let before = match self.step.tree.get(path) {
-            Some(znode) if is_same_directory(znode, stat) => Some(*znode.stat()),
+            Some(znode) if is_same_directory(znode, stat) => Some(znode.stat()),
             Some(znode) if !(znode.readable() && is_small(znode)) => None,
             // It has always been readable, so its creation has sent an event, from which the count starts.
             _ => (stat.aversion == 0 && stat.cversion != 0).then(Stat::default),
@@ -307,7 +307,7 @@ impl<'a> Applier<'a, '_> {
             if known.is_some_and(|znode| !znode.stat().is_known()) {
                 return;
             }
-            record = Record::private(path, known.map(Znode::record), record.stat.ctime);
+            record = Record::private(path, known.map(Znode::stat), record.stat.ctime);
             self.needs_owners = true;
         }
 
@@ -373,7 +373,7 @@ pub(super) fn is_same_directory(known: &Znode, stat: &Stat) -> bool {
 }
 
 pub(super) fn is_small(directory: &Znode) -> bool {
-    directory.child_count() <= MAX_SMALL_DIRECTORY && has_few_children(directory.stat())
+    directory.child_count() <= MAX_SMALL_DIRECTORY && has_few_children(&directory.stat())
 }
 
 fn has_few_children(stat: &Stat) -> bool {
@@ -383,14 +383,11 @@ fn has_few_children(stat: &Stat) -> bool {
 /// Adds the owners that the servers have reported to the znodes without a stat.
 pub(super) fn add_owners(report: &SessionReport, step: &mut Step<'_>) {
     for (path, owner) in &report.owners {
-        let known = step.tree.get(path).map(Znode::record);
+        let known = step.tree.get(path).filter(|znode| !znode.stat().is_known());
         // An older report may be about an earlier znode with this name.
         let is_current =
-            |record: &&Record| has_unique_name(path) || report.owners_at >= record.stat.ctime;
-        let Some(known) = known
-            .filter(|record| !record.stat.is_known())
-            .filter(is_current)
-        else {
+            |record: &Record| has_unique_name(path) || report.owners_at >= record.stat.ctime;
+        let Some(known) = known.map(Znode::record).filter(is_current) else {
             continue;
         };
 

@@ -156,8 +156,8 @@ pub(super) fn find_changed(
 
 fn matches_mirror(znode: &Znode, result: &ReadResult) -> bool {
     match result {
-        ReadResult::Data(_, stat) => znode.readable() && stat == znode.stat(),
-        ReadResult::Stat(stat) => stat == znode.stat(),
+        ReadResult::Data(_, stat) => znode.readable() && *stat == znode.stat(),
+        ReadResult::Stat(stat) => *stat == znode.stat(),
         ReadResult::Children(names) => {
             znode.readable() && names.is_empty() && znode.child_count() == 0
         }

@@ -256,7 +256,7 @@ impl LockPolls {
             if step
                 .tree
                 .get(&directory)
-                .is_some_and(|znode| *znode.stat() == stat)
+                .is_some_and(|znode| znode.stat() == stat)
             {
                 self.directories.stop_polling(&directory);
             }

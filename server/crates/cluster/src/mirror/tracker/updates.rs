@@ -213,7 +213,7 @@ fn plan_children(
 
     let postponed: HashSet<&str> = pending.postponed.iter().map(ZnodePath::name).collect();
     let mut differs = known.is_none_or(|znode| {
-        *znode.stat() != listing.stat || znode.child_count() != listing.names.len()
+        znode.stat() != listing.stat || znode.child_count() != listing.names.len()
     });
     for name in &listing.names {
         let is_needed = is_new(name) || postponed.contains(name.as_str());

@@ -163,7 +163,7 @@ fn znodes_that_go_together_end_no_session_that_is_listed() {
     ] {
         let mut run = Run::with_waiters(0);
         let mut tree = run.now.tree.clone();
-        let record = tree.get(&contender(1)).unwrap().record().clone();
+        let record = tree.get(&contender(1)).unwrap().record();
         let other = ZnodePath::parse(&contender(1).as_str().replace("/l/", "/m/")).unwrap();
         tree.put(&other.parent().unwrap(), Record::default());
         tree.put(&other, record);

@@ -134,7 +134,7 @@ impl Simulation {
 
     fn count_child(&mut self, child: &ZnodePath, step: i32) {
         let parent = child.parent().unwrap();
-        let mut record = self.tree.get(&parent).unwrap().record().clone();
+        let mut record = self.tree.get(&parent).unwrap().record();
         record.stat.cversion += 1;
         record.stat.num_children += step;
         self.tree.put(&parent, record);

@@ -276,7 +276,7 @@ fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath
 
 /// How many children were deleted in a change, as far as the directory's counter shows it.
 fn deletions(directory: &ZnodePath, change: &Change<'_>) -> u32 {
-    let stat = |tree: &Tree| tree.get(directory).map(|znode| *znode.stat());
+    let stat = |tree: &Tree| tree.get(directory).map(|znode| znode.stat());
     let Some(after) = stat(change.tree) else {
         return 0;
     };

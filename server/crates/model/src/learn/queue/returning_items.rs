@@ -88,7 +88,7 @@ impl ReturningItems {
             directory?.child(name).map(|znode| {
                 // The mirror truncates long data, so different items may look the same.
                 let data = if znode.has_whole_data() {
-                    znode.record().data.clone()
+                    znode.data().into()
                 } else {
                     Arc::default()
                 };

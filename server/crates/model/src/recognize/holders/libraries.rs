@@ -112,7 +112,7 @@ impl<'a> SeveralLibraries<'a> {
             primary: 0,
             sequence: member.sequence.unwrap_or_default(),
             mode: LockMode::Exclusive,
-            name: Name::from(""),
+            name: Name::default(),
         };
         let own_predecessor = member.waits_for.as_ref().and_then(|path| {
             let (_, number) = sequence::split(path.name())?;

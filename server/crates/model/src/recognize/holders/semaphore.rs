@@ -47,7 +47,7 @@ impl<'a> Semaphore<'a> {
         }
     }
 
-    fn first_queued(&self) -> Option<&Stat> {
+    fn first_queued(&self) -> Option<Stat> {
         let queue = self.queue.as_ref()?;
         queue
             .znode
@@ -61,7 +61,7 @@ impl<'a> Semaphore<'a> {
     fn pending(&self) -> Option<&Position> {
         let leases = self.leases.as_ref().filter(|_| self.has_pending_leases)?;
         let first = self.first_queued()?;
-        let newest = leases.members.ordered.get_max()?;
+        let newest = leases.members.ordered.last()?;
         let newest_stat = leases.znode.child(&newest.name)?.stat();
         if !first.is_known() || !newest_stat.is_known() {
             let is_foreign = first

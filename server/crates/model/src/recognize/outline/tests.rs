@@ -36,7 +36,7 @@ fn outline(tree: &Tree, max_directories: usize) -> Outline {
         path: &ZnodePath,
         znode: &Znode,
     ) {
-        let mut record = znode.record().clone();
+        let mut record = znode.record();
         record.stat.num_children = znode.child_count().try_into().unwrap();
         let Some(directory) = builder.add(parent, path.clone(), record, true) else {
             return;

@@ -113,7 +113,7 @@ fn item_protection(directory: &Directory<'_>, declared: &DeclaredRecipe) -> Opti
     let items = directory.members(MemberKind::DeclaredItem)?;
 
     // Items without a number are sorted last.
-    let last = items.ordered.get_max()?;
+    let last = items.ordered.last()?;
     if !declared.has_number(&last.name) || !sequence::fits_counter(last.sequence, directory.znode) {
         return Some(NO_SEQUENCE);
     }

@@ -490,7 +490,7 @@ impl TakenItems {
         }
 
         let names = smaller.children().map(|(name, _)| name);
-        let holders: Vec<&Stat> = names
+        let holders: Vec<Stat> = names
             .filter(|name| items.child(name).is_some())
             .filter_map(|name| Some(item_lock_holder(locks, name)?.1))
             .collect();
@@ -606,7 +606,7 @@ impl TakenItems {
 }
 
 /// The name and the stat of the znode that holds the kazoo lock of an item.
-pub(crate) fn item_lock_holder<'a>(locks: &'a Znode, item: &str) -> Option<(&'a str, &'a Stat)> {
+pub(crate) fn item_lock_holder<'a>(locks: &'a Znode, item: &str) -> Option<(&'a str, Stat)> {
     let contenders = locks.child(item)?.children();
     let numbered =
         contenders.filter_map(|(name, znode)| Some((sequence::split(name)?.1, name, znode)));

@@ -59,7 +59,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     secret_signatures: &[
         &[Mark::at("uuid"), Mark::at("U")],
         &[Mark::with("uuid/*", |_, znode| {
-            znode.record().data.starts_with(b"ATTACH ")
+            znode.data().starts_with(b"ATTACH ")
         })],
     ],
     extent: Extent::Tree,
