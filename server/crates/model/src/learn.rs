@@ -19,7 +19,6 @@ use crate::tree::{Difference, DifferenceKind, Tree};
 pub(crate) mod baseline;
 mod change_counts;
 pub(crate) mod endings;
-pub(crate) mod estimated_holds;
 pub(crate) mod families;
 mod handovers;
 pub(crate) mod lessons;

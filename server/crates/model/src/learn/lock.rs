@@ -25,6 +25,7 @@ use crate::tree::thresholds::Thresholds;
 
 pub(super) mod acquisitions;
 pub(super) mod downgrades;
+mod estimated_holds;
 pub(super) mod failed_attempts;
 pub(super) mod holds;
 mod labels;

@@ -200,7 +200,7 @@ fn unrestricted_subtrees_are_shared() {
         ..NameRules::default()
     };
     let visible = zk.tree.restricted(&rules, None);
-    let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open")).unwrap());
+    let child = |tree: &Tree| std::ptr::from_ref(tree.get(&at("/open/a")).unwrap());
     assert_eq!(child(&visible), child(&zk.tree));
 
     let open = NameRules {

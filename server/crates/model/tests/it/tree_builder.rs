@@ -84,7 +84,7 @@ fn large_directory_is_mostly_shared() {
         let old = before.get(&path(*n));
         let new = built.get(&path(*n));
         old.zip(new)
-            .is_some_and(|(old, new)| std::ptr::eq(old, new))
+            .is_some_and(|(old, new)| std::ptr::eq(old.data(), new.data()))
     });
     assert_eq!(shared.count(), 4_999);
     assert_eq!(diff(&built, &after), vec![]);
@@ -111,7 +111,7 @@ mod heavy {
             let packed = after.repacked();
             prop_assert_eq!(diff(&packed, &after), vec![]);
             assert_totals(packed.root());
-            prop_assert!(after.walk().all(|(path, znode)| packed.get(&path).is_some_and(|own| !std::ptr::eq(own, znode))));
+            prop_assert!(after.walk().all(|(path, znode)| packed.get(&path).is_some_and(|own| !std::ptr::eq(own.data(), znode.data()))));
         }
     }
 }

@@ -152,8 +152,8 @@ fn locks_are_left_out_only_if_nothing_else_fits() {
     }
 
     let expected = rows(&[("/app/locks/**", 200)]);
-    assert_eq!(suggest(&tree, MANY_DIRECTORIES, 20), expected);
-    assert_eq!(suggest(&tree, 10, 20), expected, "dropped locks count");
+    assert_eq!(suggest(&tree, MANY_DIRECTORIES, 5), expected);
+    assert_eq!(suggest(&tree, 10, 5), expected, "dropped locks count");
 }
 
 #[test]
