@@ -342,10 +342,9 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
         .wait_for_attribute("[data-testid=lock-row]", "data-path", CONTENDED)
         .await;
 
-    observer
-        .create("/orders/order-77", b"", &zookeeper::PERSISTENT)
-        .await
-        .unwrap();
+    // The console has never seen a contender in this directory, like one that it has forgotten.
+    zookeeper::put(&observer, "/orders/order-77/old", b"").await;
+    observer.delete("/orders/order-77/old", None).await.unwrap();
     browser
         .wait_for_text("[data-testid=family-page]", "1 free lock is not listed")
         .await;

@@ -19,6 +19,8 @@ use crate::saturating_u32;
 const REMEMBER_MS: u64 = 600_000;
 /// Limits the memory if an application uses a new parent for each lock.
 const MAX_EMPTY_FAMILIES: usize = 1_000;
+/// A family whose directories are left does not expire, and is the last to make room.
+const NEVER: Timestamp = Timestamp(i64::MAX);
 
 /// The families of a cluster. A clone costs a few pointers, and a change takes logarithmic time.
 #[derive(Debug, Clone, Default)]
@@ -34,7 +36,7 @@ pub(crate) struct Families {
 pub(crate) struct Family {
     /// The last [`MIN_FOLDED`] locks that were removed and have not come back, the oldest first.
     pub(crate) removed: Vec<(Timestamp, ZnodePath)>,
-    /// When it lost its last member. `None` while it has any.
+    /// When it lost its last member, or [`NEVER`]. `None` while it has any.
     pub(crate) emptied: Option<Timestamp>,
     /// How the newest member was recognised.
     pub(crate) example: Arc<DetectedLock>,
@@ -113,8 +115,11 @@ impl Observations {
         }
 
         if self.locks.family(pattern).is_none() {
-            family.emptied = Some(at);
-            self.families.empty.insert((at, pattern.clone()));
+            let has_directories = catalog.directories.left_over_by_family.count(pattern) > 0;
+            let emptied = if has_directories { NEVER } else { at };
+
+            family.emptied = Some(emptied);
+            self.families.empty.insert((emptied, pattern.clone()));
             self.families.forget_empty(at);
         }
         self.update_foldable(pattern, catalog);

@@ -39,7 +39,7 @@ pub(crate) struct QueueRecord {
 impl QueueRecord {
     /// Whether the queue has no items, and nothing to report.
     pub(crate) fn is_unused(&self) -> bool {
-        self.detected.depth == 0 && self.orphans.is_empty() && self.returning_items.is_empty()
+        self.detected.depth == 0 && self.orphans.is_empty() && !self.returning_items.has_returns()
     }
 
     /// When the queue next needs a tick. Its rates and its trend need a sample from each one, also while it is empty.

@@ -211,7 +211,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             last_change,
         } = acquisitions;
 
-        // Each use of a family's pattern starts from its visible members.
+        // Views show a pattern of these sets only if `by_pattern` has it, too.
         let Families {
             by_pattern: _,
             empty,
@@ -227,7 +227,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             families: Families {
                 by_pattern: self.entries(
                     |state| &state.observations.families.by_pattern,
-                    |pattern, family| Some(self.family(pattern, family)),
+                    |pattern, family| self.family(pattern, family),
                 ),
                 empty,
                 foldable,
@@ -315,12 +315,10 @@ impl<R: TreeRules> Restriction<'_, R> {
         self.visible(path, record)
     }
 
-    fn family(&self, pattern: &ZnodePath, family: &Arc<Family>) -> Arc<Family> {
-        if !pattern
-            .parent()
-            .is_some_and(|parent| self.may_hide(&parent))
-        {
-            return Arc::clone(family);
+    fn family(&self, pattern: &ZnodePath, family: &Arc<Family>) -> Option<Arc<Family>> {
+        let parent = pattern.parent().filter(|parent| !self.hides(parent))?;
+        if !self.may_hide(&parent) {
+            return Some(Arc::clone(family));
         }
 
         let Family {
@@ -332,12 +330,12 @@ impl<R: TreeRules> Restriction<'_, R> {
         } = Family::clone(family);
         removed.retain(|(_, path)| !self.hides(path));
 
-        Arc::new(Family {
+        Some(Arc::new(Family {
             removed,
             acquisitions: None,
             emptied,
             example,
-        })
+        }))
     }
 
     /// The counts of empty directories without the hidden ones.
@@ -461,7 +459,7 @@ fn hidden_or<'a, R: TreeRules>(
         }
 }
 
-/// Subtracts the hidden children of visible directories. The families below a hidden directory have no visible member, so they are skipped.
+/// Subtracts the hidden children of visible directories. The counts below a hidden directory stay, because their families are removed.
 fn subtract_hidden(counts: &mut FamilyCounts, path: &ZnodePath, full: &Znode, visible: &Znode) {
     for change in full.child_map().diff(visible.child_map()) {
         let (name, child, visible_child) = match change {

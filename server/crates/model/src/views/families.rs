@@ -90,7 +90,7 @@ fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> V
         let family = observations.families.by_pattern.get(pattern);
 
         // All its locks may be hidden.
-        let has_members = observations.locks.family(pattern).is_some();
+        let has_members = observations.family_size(pattern, &revision.catalog) > 0;
         let family = family.filter(|family| has_members || !family.removed.is_empty());
         return rows(
             revision,

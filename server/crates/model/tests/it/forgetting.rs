@@ -3,8 +3,12 @@
 use std::ops::Range;
 use std::sync::Arc;
 
+use zooscope_model::views::Query;
 use zooscope_model::{Input, Record, ReleasedHolder, Revision, views};
+use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::recipe::Declaration;
+use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::view::{LockListQuery, LockScope};
 use zooscope_protocol::{FindingCode, LockKind, SessionId, Timestamp};
 
 use crate::restricted::NameRules;
@@ -182,6 +186,59 @@ fn reader_counts_only_the_visible_forgotten_locks() {
     }
 }
 
+/// The size of a family on its own page. `None` if the page says that it does not exist.
+fn size_on_page(revision: &Revision, pattern: &str) -> Option<u32> {
+    let query = LockListQuery {
+        text: "",
+        sort: LockSort::Waiting,
+        limit: 1,
+        scope: LockScope::Family(&at(pattern)),
+    };
+    let list = query.answer(revision, &Unrestricted);
+    list.families.first().map(|family| family.locks)
+}
+
+#[test]
+fn reader_sees_no_family_below_a_hidden_directory() {
+    let rules = NameRules {
+        hidden: "secret",
+        ..NameRules::default()
+    };
+    let mut run = Run::new();
+    let before = Revision::restricted(&Arc::new(run.zk.after(&run.now)), &rules, None);
+
+    run.use_locks(&numbered("/secret/payroll-", 0..30));
+    let full = Arc::new(run.zk.after(&run.now));
+    assert_eq!(size_on_page(&full, "/secret/payroll-*"), Some(30));
+
+    for earlier in [None, Some(&before)] {
+        let visible = Revision::restricted(&full, &rules, earlier);
+        let overview = overview(&visible);
+        assert_eq!((overview.locks, overview.top_families.len()), (0, 0));
+        assert_eq!(size_on_page(&visible, "/secret/payroll-*"), None);
+    }
+}
+
+#[test]
+fn family_stays_when_all_its_locks_are_forgotten() {
+    let mut run = Run::new();
+    let older = numbered("/tenant-1/order-", 0..50);
+    run.use_locks(&older);
+    run.use_locks(&numbered("/tenant-2/order-", 0..1_500));
+    assert!(!older.iter().any(|lock| run.follows(lock)));
+
+    // Old families expire whenever another one loses its last member.
+    run.use_locks(&orders(0..1));
+    run.zk.delete("/locks/order-0");
+    let later = Timestamp(run.now.at.0 + 3_600_000);
+    let now = run
+        .now
+        .next(run.zk.tree.clone(), run.now.info.clone(), later);
+
+    assert_eq!(size_on_page(&now, "/tenant-1/order-*"), Some(50));
+    assert_eq!(overview(&now).locks, 1_550);
+}
+
 #[test]
 fn empty_queues_are_forgotten_too() {
     let mut run = Run::new();
@@ -190,7 +247,7 @@ fn empty_queues_are_forgotten_too() {
 
     for some in queues.chunks(100) {
         let items = || some.iter().map(|it| format!("{it}/entry-100-0000000000"));
-        items().for_each(|item| run.zk.dir(&item));
+        items().for_each(|item| run.zk.create(&item, 0, b"a job"));
         run.publish();
         items().for_each(|item| run.zk.delete(&item));
         run.publish();

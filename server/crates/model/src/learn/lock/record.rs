@@ -8,8 +8,8 @@ use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{LockKind, LockMode, Timestamp, ZnodePath, Zxid};
 
 use super::LockTrack;
-use crate::learn::Scene;
 use super::estimated_holds::{Estimate, estimate_hold, may_have_estimate};
+use crate::learn::Scene;
 use crate::learn::lessons::Lessons;
 use crate::recognize::catalog::is_left_over;
 use crate::recognize::family_patterns::family_pattern;

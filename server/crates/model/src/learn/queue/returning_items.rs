@@ -184,6 +184,10 @@ impl ReturningItems {
         self.returned.is_empty() && self.departures.is_empty()
     }
 
+    pub(super) fn has_returns(&self) -> bool {
+        !self.returned.is_empty()
+    }
+
     /// The items that came back at least `times` times, and still do.
     pub(crate) fn returning(
         &self,
