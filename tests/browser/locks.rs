@@ -310,7 +310,14 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     const CONTENDED: &str = "/orders/order-9";
     const HELD: &str = "/orders/order-3";
 
+    // The console has never seen a contender in this directory, like one that it has forgotten.
     let observer = fixture.client().await;
+    zookeeper::put(&observer, "/orders/order-77/old", b"").await;
+    observer.delete("/orders/order-77/old", None).await.unwrap();
+    let left_over = "/clusters/test/node?path=/orders/order-77";
+    let is_empty = |znode: &serde_json::Value| znode["stat"]["cversion"] == 2;
+    fixture.console.wait_for_json(left_over, is_empty).await;
+
     for number in 0..9 {
         let path = format!("/orders/order-{number}");
         kazoo.create("crowd", &path, "Lock", &path, json!({})).await;
@@ -324,7 +331,7 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     open_screen(browser, &fixture.console, "locks?attention=closed").await;
     let family = row_selector("family", PATTERN);
     browser
-        .wait_for_texts(&family, &["10 locks", "10 held, 1 contended"])
+        .wait_for_texts(&family, &["11 locks", "10 held, 1 contended"])
         .await;
     assert_eq!(browser.count(&row_selector("lock", HELD)).await, 0);
 
@@ -332,7 +339,7 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     wait_for_rows(browser, "family-member", &[CONTENDED]).await;
     browser.reload().await;
     browser
-        .wait_for_text("[data-testid=other-members]", "9 more with no waiters")
+        .wait_for_text("[data-testid=other-members]", "10 more with no waiters")
         .await;
     check_appearance(browser, "locks-family").await;
 
@@ -341,10 +348,6 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     browser
         .wait_for_attribute("[data-testid=lock-row]", "data-path", CONTENDED)
         .await;
-
-    // The console has never seen a contender in this directory, like one that it has forgotten.
-    zookeeper::put(&observer, "/orders/order-77/old", b"").await;
-    observer.delete("/orders/order-77/old", None).await.unwrap();
     browser
         .wait_for_text("[data-testid=family-page]", "1 free lock is not listed")
         .await;
