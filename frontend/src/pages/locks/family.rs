@@ -165,6 +165,6 @@ fn members(data: ListData<LockList>) -> AnyView {
         ListState::Rows => untrack(|| lock_table(handle, &SORTS, shown, row)),
     };
 
-    view! { {when(move || has_unlisted.get(), unlisted_note)} {dynamic(rows)} {truncation(data)} }
+    view! { {dynamic(rows)} {truncation(data)} {when(move || has_unlisted.get(), unlisted_note)} }
         .into_any()
 }
