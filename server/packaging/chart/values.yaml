@@ -74,7 +74,7 @@ resources:
     cpu: 100m
   limits:
     # The console reads this limit, and does not mirror a tree that exceeds it. A million znodes with 64 bytes of data each need about
-    # 400 MiB. Without a request for memory, Kubernetes reserves the whole limit.
+    # 270 MiB. Without a request for memory, Kubernetes reserves the whole limit.
     memory: 1Gi
 
 rbac:
