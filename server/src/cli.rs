@@ -6,6 +6,7 @@ pub(crate) mod browser;
 mod changes;
 mod client;
 mod completeness;
+mod contention;
 mod edits;
 mod ensemble;
 mod files;
@@ -239,6 +240,24 @@ pub(crate) enum ViewCommand {
         #[arg(long, value_name = "DURATION")]
         since: Option<humantime::Duration>,
     },
+    /// Rank the locks by waiting, or explain why one is slow.
+    ///
+    /// WAITING is the average number of waiting clients. With a path, it also lists who causes that waiting and who suffers it. Needs a
+    /// running console or --from.
+    #[command(mut_args(hide_direct_flags))]
+    Contention {
+        /// The path of a lock, or the pattern of a family. Default: all locks.
+        #[arg(value_parser = LockArgument::parse)]
+        path: Option<LockArgument>,
+        /// How far back, up to 14d. Default: 1h, or all of the files.
+        #[arg(long, value_name = "DURATION")]
+        since: Option<humantime::Duration>,
+        /// The maximum number of locks, and of clients.
+        #[arg(long, default_value_t = 20, value_parser = clap::value_parser!(u32).range(1..=10_000))]
+        limit: u32,
+        #[command(flatten)]
+        flags: ViewFlags,
+    },
 }
 
 fn severity_parser() -> impl TypedValueParser<Value = Severity> {
@@ -408,6 +427,7 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
         // A queue stalls over minutes, and thresholds depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
+        ViewCommand::Contention { flags, .. } => (flags, Lookback::Contention),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) | ViewCommand::Stat(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
@@ -422,7 +442,10 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Who(_) => flags.files.at.is_some(),
         other => {
             flags.files.check_at_has_files()?;
-            matches!(other, ViewCommand::History { .. })
+            matches!(
+                other,
+                ViewCommand::History { .. } | ViewCommand::Contention { .. }
+            )
         }
     };
     let client = until_interrupted(Client::connect(&flags.connection, is_past)).await?;

@@ -243,6 +243,9 @@ fn history_routes() -> Routes {
         .read::<request::NearbyChangesRequest>("List the changes of locks around a moment")
         .read::<request::HistorySummaryRequest>("List incidents, elections and gaps")
         .read::<request::LoadHistoryRequest>("Get the history of the servers")
+        .read::<request::ContentionProfileRequest>(
+            "Rank locks and clients by waiting, and explain it",
+        )
         .read::<request::FamilyStatisticsRequest>("Get the statistics of a family of locks")
         .read::<request::QueueHistoryRequest>("Get the history of a queue")
         .read::<request::LeftItemsRequest>("List the items that left a queue")

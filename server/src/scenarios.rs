@@ -32,6 +32,11 @@ mod heavy {
     }
 
     #[test]
+    fn contention() {
+        super::run_folder("contention");
+    }
+
+    #[test]
     fn outages() {
         super::run_folder("outages");
     }

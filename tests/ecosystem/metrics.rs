@@ -50,7 +50,7 @@ async fn busy_metrics() -> String {
     let console = &fixture.console;
     eventually("the wait is a finding", TIMEOUT, async || {
         let text = console.metrics().await;
-        if text.contains("type=\"waiting_long\"") {
+        if text.contains("type=\"waiting_long\"") && text.contains("lock_waiting_seconds") {
             Ok(text)
         } else {
             Err(text)

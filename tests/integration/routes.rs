@@ -76,6 +76,7 @@ const VIEWER_GET_ROUTES: &[&str] = &[
     "/api/v1/clusters/{cluster}/history/step",
     "/api/v1/clusters/{cluster}/history/lock",
     "/api/v1/clusters/{cluster}/history/changes",
+    "/api/v1/clusters/{cluster}/history/profile",
     "/api/v1/clusters/{cluster}/history/family",
     "/api/v1/clusters/{cluster}/history/queue",
     "/api/v1/clusters/{cluster}/history/items",

@@ -171,6 +171,8 @@ async fn assert_routes_leak_nothing(vic: &ApiClient, bob: &ApiClient, kazoo: &Pe
         "/clusters/test/problems",
         "/clusters/test/incidents",
         "/clusters/test/history/contention",
+        "/clusters/test/history/contention?by=holder",
+        "/clusters/test/history/profile",
         "/clusters/test/history/summary",
         "/clusters/test/history/changes",
         "/clusters/test/history/family?path=/masked/queue",

@@ -39,7 +39,9 @@ pub fn contention_entries(
     let entry = |row: &ContentionRow| match (by, &row.family) {
         (ContentionBy::Lock, Some(pattern)) => ContentionEntry::Family(pattern.to_string()),
         (ContentionBy::Lock, None) => ContentionEntry::Lock(row.name.clone()),
-        (ContentionBy::Client, _) => ContentionEntry::Client(row.name.clone()),
+        (ContentionBy::Client | ContentionBy::Holder, _) => {
+            ContentionEntry::Client(row.name.clone())
+        }
         (ContentionBy::Session, _) => ContentionEntry::Session(row.name.clone()),
     };
     let recorded = rows.filter(|row| row.blocked_ms > 0).map(entry);

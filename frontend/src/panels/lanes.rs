@@ -373,18 +373,17 @@ fn notes(state: LockState) -> AnyView {
     let sentences = memo(move |_| {
         let lock = state.lock.read();
         let unknown_waiters = lock.as_ref().filter(|lock| !lock.waiters_are_known());
-        let left_out = state
-            .recording
-            .timeline
-            .last_value(|timeline| timeline.left_out);
+        let timeline = state.recording.timeline;
+        let left_out = timeline.last_value(|timeline| match timeline.contenders_since {
+            Some(_) => Some(text::turns_left_out(timeline.left_out)),
+            None => (timeline.left_out > 0).then(|| text::short_holds_left_out(timeline.left_out)),
+        });
 
         let sentences = [
             unknown_waiters.map(|_| text::WAITERS_UNKNOWN.to_owned()),
             state.line.read().as_ref().and_then(members_left_out),
             text::thinned_periods(&state.recording.thinned.read(), local_time),
-            left_out
-                .filter(|count| *count > 0)
-                .map(text::short_holds_left_out),
+            left_out.flatten(),
             state
                 .recording
                 .has_recording

@@ -16,6 +16,11 @@ pub fn short_holds_left_out(count: u32) -> String {
     format!("{entries} not drawn. Zoom in to see them.")
 }
 
+pub fn turns_left_out(count: u32) -> String {
+    let turns = many(count.into(), "earlier turn is", "earlier turns are");
+    format!("{turns} counted, but not drawn. Zoom in to see them.")
+}
+
 /// A part of the headline.
 #[derive(Clone, Debug, PartialEq, Eq)]
 pub enum HeadlinePart {

@@ -14,6 +14,7 @@ pub const NO_RECEIVER: &str = "Nobody is alerted by this console. Add an `[[aler
 pub fn limit_label(limit: Limit) -> &'static str {
     match limit {
         Limit::Hold => "A hold may take",
+        Limit::GiveUps => "Attempts that may give up",
         Limit::Claim => "An item may take",
         Limit::Pause => "A pause may take",
         Limit::Depth => "Warn above",
@@ -31,6 +32,7 @@ pub fn highest_seen(seen: SeenValue) -> Option<(u32, String)> {
 
     let sentence = match seen.limit {
         Limit::Depth => format!("Now {}.", many(highest.into(), "item", "items")),
+        Limit::GiveUps => format!("Now {highest}%."),
         _ if seen.present >= seen.earlier => {
             format!("Longest: {}, and still running.", seconds(highest))
         }

@@ -260,6 +260,7 @@ pub(super) mod tests {
                 contender("cid", 300, Some(800), None),
             ],
             left_out: 0,
+            contenders_since: None,
             gaps: Vec::new(),
             thinned: Vec::new(),
             durations: LockDurations::default(),

@@ -153,7 +153,7 @@ pub fn unrecorded_failures(counts: &LockThroughput) -> Vec<Span> {
         (at, at)
     };
 
-    let columns = (0..).zip(&counts.failed_attempts);
+    let columns = (0..).zip(&counts.unrecorded_failures);
     columns
         .filter(|(_, count)| **count > 0)
         .map(middle)
@@ -172,7 +172,7 @@ mod tests {
             from: Timestamp(0),
             column_ms: 10_000,
             acquisitions,
-            failed_attempts: Vec::new(),
+            ..LockThroughput::default()
         }
     }
 

@@ -121,6 +121,10 @@ impl Reader for Visibility {
     fn can_see_children(&self, path: &ZnodePath) -> bool {
         Self::can_see_children(self, path)
     }
+
+    fn can_see_all_data(&self, top: &ZnodePath) -> bool {
+        self.can_see_children(top) && !self.masked.iter().any(|mask| mask.may_cover_within(top))
+    }
 }
 
 impl TreeRules for RulesAt<'_> {

@@ -167,15 +167,12 @@ fn with_limits_of(
     };
     for limit in Limit::ALL {
         let value = wanted.limit(limit);
-        if limit != Limit::Depth
-            && value > Some(Limit::MAX_OPERATOR_S)
-            && value != earlier.limit(limit)
-        {
+        if limit.is_time() && value > Some(Limit::MAX_OPERATOR_S) && value != earlier.limit(limit) {
             return Err(RequestRefusal::TimeNeedsAdministrator);
         }
 
         // A family consists of locks, but its pattern may later match a queue.
-        if earlier.path.contains('*') && limit != Limit::Hold && value != earlier.limit(limit) {
+        if earlier.path.contains('*') && !limit.is_of_lock() && value != earlier.limit(limit) {
             match value {
                 Some(_) => return Err(RequestRefusal::PathNeedsAdministrator),
                 None => continue,
@@ -200,6 +197,7 @@ fn with_limits_of(
         runbook,
         name: _,
         hold_s: _,
+        give_up_percent: _,
         claim_s: _,
         pause_s: _,
         wait_s: _,

@@ -3,7 +3,8 @@
 use std::sync::Arc;
 
 use zooscope_cluster::{
-    EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems, Reread, zookeeper,
+    ContentionCounters, EventFeed, FilesReader, IncidentRecord, MirrorStats, Problems, Reread,
+    zookeeper,
 };
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
@@ -12,6 +13,7 @@ use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::files::{Certainty, LogMoment};
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::problem::{CausesQuery, Caveats, CaveatsQuery};
+use zooscope_protocol::redact::Reader as _;
 use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
@@ -215,6 +217,16 @@ impl VisibleCluster {
             ensemble.console.memory = None;
         }
         ensemble
+    }
+
+    /// Without the sums that may include a hidden lock or contender.
+    pub fn contention_counters(&self) -> ContentionCounters {
+        let mut counters = self.cluster.unredacted.recorder().counters();
+        counters.total.take_if(|_| self.visibility.hides_znodes());
+        counters.locks.retain(|(path, _)| {
+            self.visibility.can_see_locks(path) && self.visibility.can_see_children(path)
+        });
+        counters
     }
 
     pub fn stats(&self) -> MirrorStats {

@@ -25,8 +25,9 @@ use super::jobs::{self, Interrupt};
 use super::lock_argument::LockArgument;
 use super::plans::describe;
 use super::source::Source;
+use super::table::cell;
 use super::terminal::{Stream, Tone, note_unwrapped};
-use super::views::{cell, holder};
+use super::views::holder;
 use super::{Failure, one_line, print};
 
 const CANCELLED: &str = "cancelled; nothing was changed";

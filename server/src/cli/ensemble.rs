@@ -12,9 +12,8 @@ use zooscope_protocol::notice::FORCED_COUNT;
 use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
 
 use super::client::{Client, ConnectionFlags, Json};
-use super::table::table;
+use super::table::{cell, table};
 use super::terminal::{Stream, Tone, paragraph, visible_json};
-use super::views::cell;
 use super::{Failure, one_line, print};
 
 const POLL_INTERVAL: Duration = Duration::from_millis(100);

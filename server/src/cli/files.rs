@@ -36,6 +36,8 @@ pub(super) enum Lookback {
     None,
     Recent,
     All,
+    /// Like `All`, and the waiting at each lock is added up.
+    Contention,
 }
 
 impl FilesFlags {
@@ -147,7 +149,7 @@ fn load(
     let near = outline.select_only(moment, Files::RECENT_TRANSACTIONS, all.clone());
     let options = match lookback {
         Lookback::None | Lookback::Recent => near,
-        Lookback::All => LoadOptions {
+        Lookback::All | Lookback::Contention => LoadOptions {
             until: near.until,
             ..all
         },
@@ -175,7 +177,7 @@ fn load(
     let from = match lookback {
         Lookback::None => until,
         Lookback::Recent => directory.go_back(until, Files::RECENT_TRANSACTIONS as usize),
-        Lookback::All => directory.first(),
+        Lookback::All | Lookback::Contention => directory.first(),
     };
     if matches!(lookback, Lookback::Recent)
         && (directory.skips_start() || from > directory.first_with_tree())
@@ -196,7 +198,7 @@ fn load(
         from,
         until,
         now,
-        has_contention_map: false,
+        has_contention_map: matches!(lookback, Lookback::Contention),
         ..Files::new(directory)
     })
 }

@@ -22,6 +22,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
             "locks",
             "who",
             "history",
+            "contention",
             "queues",
             "applications",
             "ensemble",

@@ -47,6 +47,9 @@ struct Fields {
     /// How long a hold may take, such as 20m.
     #[arg(long, value_name = "TIME")]
     hold: Option<String>,
+    /// The share of a lock's attempts that may time out, such as 30%.
+    #[arg(long, value_name = "PERCENT")]
+    give_ups: Option<String>,
     /// How long a consumer may have an item.
     #[arg(long, value_name = "TIME")]
     claim: Option<String>,
@@ -81,6 +84,7 @@ impl Fields {
 
         for (limit, flag, text) in [
             (Limit::Hold, "hold", &self.hold),
+            (Limit::GiveUps, "give-ups", &self.give_ups),
             (Limit::Claim, "claim", &self.claim),
             (Limit::Pause, "pause", &self.pause),
             (Limit::Depth, "depth", &self.depth),

@@ -2,7 +2,10 @@
 
 use std::collections::BTreeMap;
 
-use super::terminal::{Stream, Tone, hang, pad, width, wrap};
+use serde::Serialize;
+use serde_json::{Value, json};
+
+use super::terminal::{Stream, Tone, hang, one_line, pad, width, wrap};
 
 const GAP: &str = "  ";
 /// A cell up to this width is a number, a time or an ID. It moves only if nothing else helps.
@@ -22,6 +25,15 @@ pub(super) fn table<const N: usize>(
     rows: impl Iterator<Item = [String; N]>,
 ) -> String {
     fit(headings, &rows.collect::<Vec<_>>(), Stream::Output.width())
+}
+
+/// A value as in JSON, without quotes.
+pub(super) fn cell(value: impl Serialize) -> String {
+    match json!(value) {
+        Value::Null => "-".to_owned(),
+        Value::String(text) => one_line(&text),
+        other => one_line(&other.to_string()),
+    }
 }
 
 fn fit<const N: usize>(headings: [&str; N], rows: &[[String; N]], columns: usize) -> String {

@@ -2,8 +2,8 @@
 
 use std::io::IsTerminal as _;
 
+use serde::Deserialize;
 use serde::de::DeserializeOwned;
-use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
 use zooscope_protocol::duration::{Bound, Elapsed, format_duration, format_usual_hold};
@@ -15,9 +15,9 @@ use zooscope_protocol::lock::{KindEvidence, LockSort};
 use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::queue::{Claim, QueueSort};
 use zooscope_protocol::request::{
-    ApplicationsRequest, FamiliesRequest, LockRequest, LockTimelineRequest, LocksRequest,
-    NodeDataRequest, ProblemsRequest, QueueRequest, QueuesRequest, RecordedPeriodRequest,
-    StartChecksRequest,
+    ApplicationsRequest, ContentionProfileRequest, FamiliesRequest, LockRequest,
+    LockTimelineRequest, LocksRequest, NodeDataRequest, ProblemsRequest, QueueRequest,
+    QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
 };
 use zooscope_protocol::view::{Application, ApplicationList, Process};
 use zooscope_protocol::{
@@ -28,10 +28,10 @@ use zooscope_protocol::{
 use super::client::{Client, Json};
 use super::files::FilesFlags;
 use super::moment::Moment;
-use super::table::table;
+use super::table::{cell, table};
 use super::terminal::{Stream, Tone};
 use super::znodes::{self, read_children, read_node};
-use super::{Failure, ViewCommand, left_out, one_line, problems};
+use super::{Failure, ViewCommand, contention, left_out, one_line, problems};
 
 const DEFAULT_HISTORY_MS: i64 = 3_600_000;
 const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
@@ -150,6 +150,23 @@ pub(super) async fn render(
                 let verdicts = if client.is_direct() { &[][..] } else { &start };
                 problems::describe_start(verdicts)
                     + &problems::describe(&list, &start, *explain, client.now())
+            })?
+        }
+        ViewCommand::Contention {
+            path, since, limit, ..
+        } => {
+            let path = match path {
+                Some(path) => Some(path.resolve(client).await?.clone()),
+                None => None,
+            };
+            let request = ContentionProfileRequest {
+                path,
+                from: Some(history_start(client, *since)),
+                to: None,
+                limit: Some(*limit),
+            };
+            format(client.read_json(&request).await?, as_json, |profile| {
+                contention::report(&profile)
             })?
         }
         ViewCommand::History { lock, since } => {
@@ -755,6 +772,12 @@ fn history(mut timeline: LockTimeline) -> String {
         text += &format!("Thinned out from {since:#} to {until:#}. {explanation}\n");
     }
 
+    if let Some(since) = timeline.contenders_since {
+        text += &format!(
+            "This time has too many turns, so only those since {since:#} are listed. `zooscope contention` sums up all of them.\n"
+        );
+    }
+
     match timeline.durations.missed {
         Some(0) => {}
         Some(count) => {
@@ -801,15 +824,6 @@ fn result(contender: &RecordedContender, is_cut_off: bool) -> String {
 
 fn duration(millis: Option<u64>) -> String {
     cell(millis.map(format_duration))
-}
-
-/// A value as in JSON, without quotes.
-pub(super) fn cell(value: impl Serialize) -> String {
-    match json!(value) {
-        Value::Null => "-".to_owned(),
-        Value::String(text) => one_line(&text),
-        other => one_line(&other.to_string()),
-    }
 }
 
 #[cfg(test)]

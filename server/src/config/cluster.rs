@@ -156,6 +156,7 @@ impl Config {
             },
             gap_cause: GapCause::ConsoleNotRunning,
             masks: self.audit.masks.clone(),
+            metric_paths: self.metric_paths.clone(),
         }
     }
 }

@@ -14,7 +14,7 @@ use prometheus_client::metrics::MetricType;
 use prometheus_client::metrics::counter::{ConstCounter, Counter};
 use prometheus_client::metrics::gauge::ConstGauge;
 use prometheus_client::registry::{self, Registry};
-use zooscope_cluster::{IncidentRecord, MirrorStats};
+use zooscope_cluster::{ContentionCounters, IncidentRecord, LockCounters, MirrorStats};
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
@@ -113,20 +113,20 @@ fn render(app: &App, principal: &Principal) -> Result<String, std::fmt::Error> {
         register(registry, metric, counter.clone());
     }
 
-    let mut gauges = Gauges::default();
+    let mut samples = Samples::default();
     let build = vec![
         ("version", VERSION.to_owned()),
         ("commit", build_info::commit().to_owned()),
     ];
-    gauges.add(Metric::BuildInfo, build, 1.0);
+    samples.add(Metric::BuildInfo, build, 1.0);
     let url = vec![("url", app.public_url.clone())];
-    gauges.add(Metric::ConsoleInfo, url, 1.0);
+    samples.add(Metric::ConsoleInfo, url, 1.0);
 
     for cluster in app.visible_clusters(principal) {
-        add_cluster(&mut gauges, &cluster, &app.config.metric_paths);
+        add_cluster(&mut samples, &cluster, &app.config.metric_paths);
     }
 
-    registry.register_collector(Box::new(gauges));
+    registry.register_collector(Box::new(samples));
     let mut text = String::new();
     encode(&mut text, &all)?;
     Ok(text)
@@ -194,30 +194,38 @@ fn to_prometheus_format(text: &str) -> String {
     text.lines().map(convert).collect()
 }
 
-/// The samples of each gauge.
+/// The samples of each metric that is read from the clusters.
 #[derive(Debug, Default)]
-struct Gauges(BTreeMap<Metric, Vec<(Labels, f64)>>);
+struct Samples(BTreeMap<Metric, Vec<(Labels, f64)>>);
 
-impl Gauges {
+impl Samples {
     fn add(&mut self, metric: Metric, labels: Labels, value: f64) {
         self.0.entry(metric).or_default().push((labels, value));
     }
 }
 
-impl Collector for Gauges {
+impl Collector for Samples {
     fn encode(&self, mut encoder: DescriptorEncoder<'_>) -> Result<(), std::fmt::Error> {
-        for (gauge, samples) in &self.0 {
-            let mut metric =
-                encoder.encode_descriptor(gauge.name(), gauge.help(), None, MetricType::Gauge)?;
+        for (metric, samples) in &self.0 {
+            let kind = match metric.is_counter() {
+                true => MetricType::Counter,
+                false => MetricType::Gauge,
+            };
+            let mut family = encoder.encode_descriptor(metric.name(), metric.help(), None, kind)?;
+
             for (labels, value) in samples {
-                ConstGauge::new(*value).encode(metric.encode_family(labels)?)?;
+                let series = family.encode_family(labels)?;
+                match metric.is_counter() {
+                    true => ConstCounter::new(*value).encode(series)?,
+                    false => ConstGauge::new(*value).encode(series)?,
+                }
             }
         }
         Ok(())
     }
 }
 
-fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPattern]) {
+fn add_cluster(samples: &mut Samples, cluster: &VisibleCluster, paths: &[PathPattern]) {
     let revision = cluster.revision();
     let info = revision.get(&StatusQuery);
     let error = info.error.as_ref().and_then(|error| error.fact());
@@ -229,22 +237,23 @@ fn add_cluster(gauges: &mut Gauges, cluster: &VisibleCluster, paths: &[PathPatte
     // The oldest first, so that a new incident does not displace one that has paged.
     incidents.sort_by_key(|incident| (Reverse(incident.finding.severity), incident.id));
 
-    let mut gauges = ClusterGauges {
-        gauges,
+    let mut samples = ClusterSamples {
+        samples,
         cluster: info.name,
         now: cluster.now(),
     };
-    gauges.add_mirror(cluster.stats());
-    gauges.add(Metric::Scanning, f64::from(u8::from(is_scanning)));
-    gauges.add_statistics(&revision.get(&StatisticsQuery));
-    gauges.add_problems(cluster, &revision);
-    gauges.add(Metric::OpenIncidents, incidents.len() as f64);
-    gauges.add_alerts(cluster.alert_series());
+    samples.add_mirror(cluster.stats());
+    samples.add(Metric::Scanning, f64::from(u8::from(is_scanning)));
+    samples.add_statistics(&revision.get(&StatisticsQuery));
+    samples.add_problems(cluster, &revision);
+    samples.add(Metric::OpenIncidents, incidents.len() as f64);
+    samples.add_alerts(cluster.alert_series());
+    samples.add_contention(&cluster.contention_counters());
 
     let (locks, locks_left_out) = select_locks(&revision, &incidents, paths);
     let (queues, queues_left_out) = select_queues(&revision, paths);
-    gauges.add_paths(&locks, &queues);
-    gauges.add(
+    samples.add_paths(&locks, &queues);
+    samples.add(
         Metric::SeriesLeftOut,
         (locks_left_out + queues_left_out) as f64,
     );
@@ -309,14 +318,14 @@ fn select_queues(revision: &VisibleRevision, paths: &[PathPattern]) -> (Vec<Queu
     (queues, left_out)
 }
 
-/// Adds gauges with the label of one cluster.
-struct ClusterGauges<'a> {
-    gauges: &'a mut Gauges,
+/// Adds samples with the label of one cluster.
+struct ClusterSamples<'a> {
+    samples: &'a mut Samples,
     cluster: String,
     now: Timestamp,
 }
 
-impl ClusterGauges<'_> {
+impl ClusterSamples<'_> {
     fn add(&mut self, metric: Metric, value: f64) {
         self.add_with(&[], metric, value);
     }
@@ -328,7 +337,7 @@ impl ClusterGauges<'_> {
                 .iter()
                 .map(|(key, value)| (*key, (*value).to_owned())),
         );
-        self.gauges.add(metric, all, value);
+        self.samples.add(metric, all, value);
     }
 
     /// In seconds. 0 for `None`.
@@ -398,12 +407,48 @@ impl ClusterGauges<'_> {
         self.add(Metric::IncidentsLeftOut, left_out as f64);
 
         for Series { labels, incident } in alerts.into_iter().take(MAX_ALERTS) {
-            self.gauges.add(
+            self.samples.add(
                 Metric::Incident,
                 labels.into_iter().collect(),
                 incident as f64,
             );
         }
+    }
+
+    fn add_contention(&mut self, counters: &ContentionCounters) {
+        const OF_CLUSTER: [Metric; 4] = [
+            Metric::WaitingSeconds,
+            Metric::HoldingSeconds,
+            Metric::Acquisitions,
+            Metric::GiveUps,
+        ];
+        const OF_LOCK: [Metric; 4] = [
+            Metric::LockWaitingSeconds,
+            Metric::LockHoldingSeconds,
+            Metric::LockAcquisitions,
+            Metric::LockGiveUps,
+        ];
+
+        if let Some(total) = counters.total {
+            self.add_counters(&[], OF_CLUSTER, total);
+        }
+        for (path, counters) in &counters.locks {
+            self.add_counters(&[("path", path.as_str())], OF_LOCK, *counters);
+        }
+    }
+
+    fn add_counters(
+        &mut self,
+        labels: &[(&'static str, &str)],
+        [waiting, holding, acquisitions, give_ups]: [Metric; 4],
+        counters: LockCounters,
+    ) {
+        if let Some(waiting_ms) = counters.waiting_ms {
+            self.add_with(labels, waiting, seconds(waiting_ms));
+            self.add_with(labels, give_ups, counters.give_ups as f64);
+        }
+        self.add_with(labels, holding, seconds(counters.holding_ms));
+        self.add_with(labels, acquisitions, counters.acquisitions as f64);
     }
 
     fn add_paths(&mut self, locks: &[Lock], queues: &[Queue]) {
@@ -437,13 +482,13 @@ mod tests {
             labels: BTreeMap::new(),
             incident,
         };
-        let mut all = Gauges::default();
-        let mut gauges = ClusterGauges {
-            gauges: &mut all,
+        let mut all = Samples::default();
+        let mut samples = ClusterSamples {
+            samples: &mut all,
             cluster: "prod".to_owned(),
             now: Timestamp(0),
         };
-        gauges.add_alerts((0..=MAX_ALERTS as u64).map(series).collect());
+        samples.add_alerts((0..=MAX_ALERTS as u64).map(series).collect());
 
         assert_eq!(all.0[&Metric::Incident].len(), MAX_ALERTS);
         assert_eq!(all.0[&Metric::IncidentsLeftOut][0].1, 1.0);
@@ -453,9 +498,9 @@ mod tests {
     fn prometheus_format_names_counters_completely() {
         let mut registry = Registry::with_prefix("z");
         registry.register("frames", "Frames sent", ConstCounter::new(0_u64));
-        let mut gauges = Gauges::default();
-        gauges.add(Metric::Queues, vec![("path", "/a\"b".to_owned())], 2.5);
-        registry.register_collector(Box::new(gauges));
+        let mut samples = Samples::default();
+        samples.add(Metric::Queues, vec![("path", "/a\"b".to_owned())], 2.5);
+        registry.register_collector(Box::new(samples));
 
         let mut text = String::new();
         encode(&mut text, &registry).unwrap();

@@ -8,6 +8,7 @@ use super::script::{Form, Group, MINUTE, SECOND, Script, Verb};
 use super::server::Server;
 
 const NEVER: i64 = i64::MAX;
+const FAMILY_SIZE: u32 = 50;
 const RESTART_TIME: i64 = 3 * SECOND;
 const SESSION_TIMEOUT: i64 = 30 * SECOND;
 
@@ -247,7 +248,10 @@ impl Thread {
     fn join(&mut self, shared: &mut Shared) {
         shared.turn_count += 1;
         let minute = (shared.server.now / MINUTE).to_string();
-        let path = self.group.paths[self.directories.len()].replace("{}", &minute);
+        let mut path = self.group.paths[self.directories.len()].replace("{}", &minute);
+        if path.contains('*') {
+            path = path.replace('*', &shared.random.u32(..FAMILY_SIZE).to_string());
+        }
         let mut directory = ZnodePath::parse(&path).unwrap();
 
         self.directories.push(directory.clone());
@@ -271,6 +275,11 @@ impl Thread {
                     .create(&directory, 0, &self.group.leases.to_string());
                 directory = ZnodePath::parse(&format!("{directory}-__lock__")).unwrap();
                 format!("{id}__lock__")
+            }
+            Form::CuratorSemaphore => {
+                shared.server.create(&child(&directory, "leases"), 0, "");
+                directory = child(&directory, "locks");
+                format!("_c_{}-0cf9-4763-bb37-{}-lock-", &id[..8], &id[20..])
             }
             Form::ZnodeLock
             | Form::Producer
@@ -305,6 +314,24 @@ impl Thread {
             }
             Form::ResourceLock => return self.is_first(server, &self.group.label),
             Form::Member => return true,
+            Form::CuratorSemaphore => {
+                let leases = child(directory, "leases");
+                let newest = self.znodes.last().unwrap();
+                if !newest.is_within(&leases) {
+                    if !self.is_first(server, "") {
+                        return false;
+                    }
+                    let prefix = format!("{}-lease-", &newest.name()[..39]);
+                    let lease = server.create_numbered(&leases, &prefix, session, &self.process);
+                    self.znodes.push(lease);
+                }
+
+                let has_room = server.children(&leases).len() <= self.group.leases;
+                if has_room {
+                    server.delete(&self.znodes.remove(self.znodes.len() - 2));
+                }
+                return has_room;
+            }
             Form::Producer => {
                 server.create_numbered(directory, "entry-100-", 0, &job());
                 return true;
@@ -355,7 +382,8 @@ impl Thread {
 
     fn work(&mut self, shared: &mut Shared) {
         self.state = State::Working;
-        self.until = shared.server.now + shared.random.i64(self.group.hold.clone());
+        self.until =
+            shared.server.now + self.group.hold.draw(&mut shared.random, shared.server.now);
 
         if let Some(index) = shared
             .next_hangs
@@ -371,7 +399,7 @@ impl Thread {
         let now = shared.server.now;
         let next = match self.group.every {
             Some(every) => now + every - (now - self.turn_started) % every,
-            None => now + shared.random.i64(self.group.pause.clone()).max(1),
+            None => now + self.group.pause.draw(&mut shared.random, now).max(1),
         };
 
         self.znodes.extend(self.item.take());
@@ -389,7 +417,7 @@ impl Thread {
     }
 
     fn leave(&mut self, shared: &mut Shared, next: i64) {
-        for znode in self.znodes.drain(..) {
+        for znode in self.znodes.drain(..).rev() {
             shared.server.delete(&znode);
         }
         for (directory, path) in self.directories.drain(..).zip(&self.group.paths) {

@@ -9,11 +9,12 @@ use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
+use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::limit::{Lesson, LessonState, TimeLimit};
 use zooscope_protocol::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::view::ProblemFilter;
-use zooscope_protocol::{FindingCode, Severity, Timestamp, ZnodePath};
+use zooscope_protocol::{FindingCode, FindingFact, Severity, Timestamp, ZnodePath};
 
 use super::clients::Clients;
 use super::receivers::{Delivery, Receivers};
@@ -370,8 +371,12 @@ impl Run {
                 let time = self.clock.clone();
                 let clock = Clock::new(move || timestamp(time.load(Ordering::Relaxed)));
                 let alerts = Arc::new(self.receivers.connect(self.folder.path()));
-                let cluster =
+                let mut cluster =
                     SimulatedCluster::start(self.folder.path(), &clock, alerts.clone()).unwrap();
+                let mut steps = self.script.steps.iter();
+                if let Some((at, _)) = steps.find(|(_, it)| matches!(it, Command::Explain { .. })) {
+                    cluster.add_up_turns(timestamp(*at));
+                }
                 cluster.mirror.declare(&self.settings);
 
                 self.console = Some(Console { cluster, alerts });
@@ -419,6 +424,14 @@ impl Run {
                 self.lines
                     .push((self.now, format!("shows {shown}{limits}")));
             }
+            Command::Explain { path, length } => {
+                let path = ZnodePath::parse(path).unwrap();
+                let range = (timestamp(self.now - length), timestamp(self.now));
+                let summary = self.cluster().summary();
+                let profile = summary.profile(Some(&path), range, 10, &Unrestricted);
+                let text = describe_profile(&profile.unwrap());
+                self.lines.push((self.now, format!("{path}: {text}")));
+            }
             Command::MarkFault => {
                 let monitor = &self.cluster().monitor;
                 monitor.mark_as_fault(monitor.incidents()[0].id);
@@ -438,10 +451,60 @@ fn describe(row: &ProblemRow) -> String {
         row.blocker
             .as_ref()
             .map(|blocker| format!("blames {blocker}")),
+        match row.finding.statement.fact() {
+            Some(FindingFact::Overloaded(fact)) => {
+                let cause = fact
+                    .cause
+                    .as_ref()
+                    .map(|it| format!(" ({})", it.headline()));
+                Some(format!("{}%{}", fact.percent, cause.unwrap_or_default()))
+            }
+            _ => None,
+        },
         row.fix.as_ref().map(|fix| format!("offers {:?}", fix.kind)),
         row.muted_until.map(|_| "muted".to_owned()),
     ];
     parts.into_iter().flatten().collect::<Vec<_>>().join(", ")
+}
+
+fn describe_profile(profile: &ContentionProfile) -> String {
+    let figures = &profile.figures;
+    let parts = [
+        figures
+            .waiting
+            .map(|waiting| format!("{waiting:.1} waiting")),
+        figures
+            .busy
+            .map(|busy| format!("{:.0}% busy", busy * 100.0)),
+        figures
+            .acquisitions
+            .map(|count| format!("{count} acquired")),
+        figures.gave_up.map(|count| format!("{count} gave up")),
+        (figures.waited).map(|waited| format!("median wait {} ms", waited.p50_ms)),
+        profile
+            .may_be_election
+            .then(|| "may be an election".to_owned()),
+    ];
+    let parts = Vec::from_iter(parts.into_iter().flatten());
+    let sums = if parts.is_empty() {
+        "no turns".to_owned()
+    } else {
+        parts.join(", ")
+    };
+    let Some(explanation) = &profile.explanation else {
+        return format!("{sums}. No explanation.");
+    };
+
+    let time = |at: Timestamp| format_time(at.0 - timestamp(0).0);
+    let period = explanation
+        .change
+        .as_ref()
+        .map(|change| match change.until {
+            Some(until) => format!("From {} to {}: ", time(change.since), time(until)),
+            None => format!("Since {}: ", time(change.since)),
+        });
+    let causes = Vec::from_iter(explanation.causes.iter().map(ToString::to_string));
+    format!("{sums}. {}{}", period.unwrap_or_default(), causes.join(" "))
 }
 
 fn describe_lesson(lesson: &Lesson) -> String {

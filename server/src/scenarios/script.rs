@@ -1,5 +1,6 @@
 //! Reads the first part of a scenario. Times are in milliseconds since its start.
 
+use std::f64::consts::TAU;
 use std::ops::RangeInclusive;
 
 use zooscope_protocol::Declaration;
@@ -28,14 +29,24 @@ pub(super) struct Group {
     pub(super) from: i64,
     /// Between the starts of two threads.
     pub(super) stagger: i64,
-    pub(super) hold: RangeInclusive<i64>,
-    pub(super) pause: RangeInclusive<i64>,
+    pub(super) hold: Length,
+    pub(super) pause: Length,
     pub(super) every: Option<i64>,
     pub(super) timeout: Option<i64>,
     pub(super) turns: u32,
     pub(super) leases: usize,
     pub(super) label: String,
     pub(super) keeps_session: bool,
+}
+
+/// A random duration.
+#[derive(Debug, Clone)]
+pub(super) enum Length {
+    Between(RangeInclusive<i64>),
+    /// Log-normal with this median. One in a hundred is ten times as long.
+    HeavyTailed(i64),
+    /// At noon and at midnight. It changes smoothly in between.
+    DayAndNight(Box<[Self; 2]>),
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq, strum::EnumString)]
@@ -45,6 +56,7 @@ pub(super) enum Form {
     CuratorLock,
     AiozkLock,
     KazooSemaphore,
+    CuratorSemaphore,
     ZnodeLock,
     NumberedLock,
     /// Like `NumberedLock`, but it waits only for znodes with its own label.
@@ -75,6 +87,11 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
+    /// Notes the sums of a lock or family in the time before this step, and their explanation.
+    Explain {
+        path: String,
+        length: i64,
+    },
     /// An operator says that the newest incident was a fault.
     MarkFault,
     /// Replaces the only setting.
@@ -164,6 +181,10 @@ impl Script {
                 Command::Setting(toml::from_str(&table).expect(&table))
             }
             ["look"] => Command::Look,
+            ["explain", path, ref length @ ..] => Command::Explain {
+                path: path.to_owned(),
+                length: length.first().map_or(60 * MINUTE, |it| parse_time(it)),
+            },
             ["mark-fault"] => Command::MarkFault,
             [receiver, "answers", status] => Command::Answer {
                 receiver: receiver.to_owned(),
@@ -213,8 +234,8 @@ impl Group {
             threads: 1,
             from: SECOND,
             stagger: 300,
-            hold: SECOND..=SECOND,
-            pause: 0..=0,
+            hold: Length::Between(SECOND..=SECOND),
+            pause: Length::Between(0..=0),
             every: None,
             timeout: None,
             turns: u32::MAX,
@@ -234,8 +255,8 @@ impl Group {
             ("stagger", value) => self.stagger = parse_time(value),
             ("every", value) => self.every = Some(parse_time(value)),
             ("timeout", value) => self.timeout = Some(parse_time(value)),
-            ("hold", value) => self.hold = parse_range(value),
-            ("pause", value) => self.pause = parse_range(value),
+            ("hold", value) => self.hold = Length::parse(value),
+            ("pause", value) => self.pause = Length::parse(value),
             ("label", value) => value.clone_into(&mut self.label),
             ("session", "new") => self.keeps_session = false,
             _ => panic!("unknown option: {option}"),
@@ -243,9 +264,36 @@ impl Group {
     }
 }
 
-fn parse_range(text: &str) -> RangeInclusive<i64> {
-    let (shortest, longest) = text.split_once("..").unwrap_or((text, text));
-    parse_time(shortest)..=parse_time(longest)
+impl Length {
+    fn parse(text: &str) -> Self {
+        if let Some((day, night)) = text.split_once('/') {
+            return Self::DayAndNight(Box::new([day, night].map(Self::parse)));
+        }
+        if let Some(median) = text.strip_prefix('~') {
+            return Self::HeavyTailed(parse_time(median));
+        }
+
+        let (shortest, longest) = text.split_once("..").unwrap_or((text, text));
+        Self::Between(parse_time(shortest)..=parse_time(longest))
+    }
+
+    pub(super) fn draw(&self, random: &mut fastrand::Rng, now: i64) -> i64 {
+        match self {
+            Self::Between(range) => random.i64(range.clone()),
+            Self::HeavyTailed(median) => {
+                let radius = (-2.0 * (1.0 - random.f64()).ln()).sqrt();
+                let normal = radius * (TAU * random.f64()).cos();
+                (*median as f64 * normal.exp()) as i64
+            }
+            Self::DayAndNight(lengths) => {
+                let [day, night] = [0, 1].map(|index| lengths[index].draw(random, now) as f64);
+                let darkness = (TAU * now as f64 / (24 * 60 * MINUTE) as f64)
+                    .cos()
+                    .midpoint(1.0);
+                (day + (night - day) * darkness) as i64
+            }
+        }
+    }
 }
 
 fn parse_time(text: &str) -> i64 {

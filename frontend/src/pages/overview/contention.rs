@@ -51,7 +51,9 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let empty_text = move || {
         let text = match rewind.by.get() {
             ContentionBy::Lock => "No lock is held.",
-            ContentionBy::Client | ContentionBy::Session => "No client was blocked.",
+            ContentionBy::Client | ContentionBy::Holder | ContentionBy::Session => {
+                "No client was blocked."
+            }
         };
         is_empty.get().then(|| absence_note(text))
     };
@@ -96,7 +98,7 @@ fn table_head(rewind: Rewind) -> AnyView {
     let by = rewind.by.get();
     let name = match by {
         ContentionBy::Lock => "Lock",
-        ContentionBy::Client => "Client",
+        ContentionBy::Client | ContentionBy::Holder => "Client",
         ContentionBy::Session => "Session",
     };
 
@@ -107,7 +109,7 @@ fn table_head(rewind: Rewind) -> AnyView {
             <th scope="col" class="o-count right">"Waiting"</th>
         }
         .into_any(),
-        ContentionBy::Client | ContentionBy::Session => {
+        ContentionBy::Client | ContentionBy::Holder | ContentionBy::Session => {
             view! { <th scope="col" class="o-blocked right">"Blocked time"</th> }.into_any()
         }
     };
@@ -154,7 +156,7 @@ fn row_route(router: Router, entry: &ContentionEntry) -> Route {
     match entry.clone() {
         ContentionEntry::Lock(path) => router.link(Page::Lock(path)),
         ContentionEntry::Family(pattern) => router.link(Page::Family(pattern)),
-        ContentionEntry::Client(host) => router.link(Page::Sessions).with("q", &host),
+        ContentionEntry::Client(name) => router.link(Page::Sessions).with("q", &name),
         ContentionEntry::Session(id) => router.link(Page::Session(id)),
     }
 }

@@ -275,6 +275,7 @@ fn limit_field(form: Form, limit: Limit) -> AnyView {
     let field = form.draft.limit(limit);
     let hint = match limit {
         Limit::Depth | Limit::Wait => "No limit",
+        Limit::GiveUps => "10%",
         Limit::Hold | Limit::Claim | Limit::Pause => "Learned",
     };
 

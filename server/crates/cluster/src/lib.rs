@@ -32,7 +32,8 @@ pub use problems::{
     Monitor, ProblemHistory, Problems, upgrade_findings,
 };
 pub use recorder::{
-    ChangesQuery, ContentionQuery, ItemsQuery, LockRecords, PathFilter, Recorder, Summary,
+    ChangesQuery, ContentionCounters, ContentionQuery, ItemsQuery, LockCounters, LockRecords,
+    Recorder, Summary, SummedRange,
 };
 pub use recordings::Recordings;
 pub use servers::{QueryCounts, WATCHES_INTERVAL};

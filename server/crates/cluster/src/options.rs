@@ -51,6 +51,8 @@ pub struct Options {
     pub gap_cause: GapCause,
     /// Znodes whose data is never written to disk.
     pub masks: Vec<PathPattern>,
+    /// The locks that always get counters of their own.
+    pub metric_paths: Vec<PathPattern>,
 }
 
 /// Limits for the reads of the mirror, because other clients of ZooKeeper wait behind them.
@@ -185,6 +187,7 @@ impl Options {
             },
             gap_cause: GapCause::ConsoleNotRunning,
             masks: Vec::new(),
+            metric_paths: Vec::new(),
         }
     }
 }

@@ -4,13 +4,11 @@
 //! describes its whole period, because it begins with a copy of everything that existed. So old files can be thinned out or deleted.
 
 mod block;
-pub(crate) mod blocked_time;
 mod budget;
 mod changes;
 pub(crate) mod contention;
 mod durations;
 mod ends;
-mod families;
 mod file;
 #[cfg(test)]
 mod fortnight;
@@ -27,7 +25,7 @@ mod removals;
 mod servers;
 pub(crate) mod summary;
 pub(crate) mod summary_database;
-mod tenures;
+mod summed_range;
 #[cfg(test)]
 mod tests;
 mod thinned_copy;
@@ -60,8 +58,8 @@ use zooscope_protocol::item_history::ItemAction;
 use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
 
-use self::blocked_time::BlockedTime;
 use self::budget::Growth;
+use self::contention::Collector;
 use self::periods::{
     Periods, RecordedFile, folder_bytes, is_damage, remove_files, without_overlaps,
 };
@@ -72,11 +70,12 @@ use crate::mirror::Mirror;
 use crate::options::{HistoryLimits, Options};
 
 pub use changes::ChangesQuery;
-pub use contention::{ContentionQuery, PathFilter};
+pub use contention::{ContentionCounters, ContentionQuery, LockCounters};
 pub(crate) use ends::EndedHold;
 pub use items::ItemsQuery;
 pub(crate) use periods::is_period_file;
 pub use summary::Summary;
+pub use summed_range::SummedRange;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
@@ -94,8 +93,8 @@ pub struct Recorder {
     periods: Arc<Mutex<Periods>>,
     growth: Mutex<Growth>,
     readers: Arc<Semaphore>,
-    /// The recording thread adds up the waits, and the monitor saves them.
-    pub(crate) blocked: Mutex<BlockedTime>,
+    /// The recording thread adds up the turns, and the summary saves them.
+    pub(crate) sums: Mutex<Collector>,
     /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
     removed: Mutex<Removals>,
@@ -165,7 +164,7 @@ impl Recorder {
             retention: retention.clone(),
             growth: Mutex::default(),
             readers: Arc::new(Semaphore::new(MAX_READERS)),
-            blocked: Mutex::default(),
+            sums: Mutex::new(Collector::new(options)),
             expired: Mutex::default(),
             removed: Mutex::default(),
             writes: WriteTimer::default(),
@@ -192,6 +191,11 @@ impl Recorder {
             removed.add(znode, czxid, ItemAction { kind, user: None });
         }
         is_new
+    }
+
+    /// The sums of contention since the cluster's start. They are up to a second old, and are not redacted.
+    pub fn counters(&self) -> ContentionCounters {
+        self.sums.lock().counters()
     }
 
     /// The time range of the recording, which may have gaps. It reads the disk, so call it outside the async runtime.
@@ -380,16 +384,16 @@ impl Recorder {
         .await
     }
 
-    /// The records of a lock in a range of time.
+    /// The records of a lock in a range of time. `None` if the range has more than 100,000 contenders.
     ///
     /// # Errors
-    /// If the range has more than 100,000 contenders, or a file cannot be read.
+    /// If a file cannot be read.
     pub async fn lock_records(
         &self,
         lock: ZnodePath,
         from: Timestamp,
         to: Timestamp,
-    ) -> Result<LockRecords, Refusal> {
+    ) -> Result<Option<LockRecords>, Refusal> {
         const MAX_CONTENDERS: usize = 100_000;
 
         // Right after the start there is no file yet.
@@ -420,7 +424,9 @@ impl Recorder {
             Ok(Some(records))
         });
 
-        let mut records = records.await?.ok_or(ReadRefusal::TooManyClients)?;
+        let Some(mut records) = records.await? else {
+            return Ok(None);
+        };
 
         // Reading may have found a damaged file.
         records.gaps = self.gaps_of(&directory, from, to);
@@ -428,11 +434,16 @@ impl Recorder {
         records.thinned = self.thinned(from, to);
         records.thinned_claims = self.periods.lock().thinned_claims();
         records.known_until = to.min(self.clock.now());
-        Ok(records)
+        Ok(Some(records))
     }
 
     /// The gaps of one lock or queue, which include the times when it was left out.
-    fn gaps_of(&self, directory: &ZnodePath, from: Timestamp, to: Timestamp) -> Vec<RecordingGap> {
+    pub fn gaps_of(
+        &self,
+        directory: &ZnodePath,
+        from: Timestamp,
+        to: Timestamp,
+    ) -> Vec<RecordingGap> {
         let end = |gap: &RecordingGap| gap.until.unwrap_or(Timestamp(i64::MAX));
         let mut left_out = self.periods.lock().left_out_gaps(directory);
         left_out.retain(|gap| gap.since < to && end(gap) > from);

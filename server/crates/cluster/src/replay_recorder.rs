@@ -15,7 +15,6 @@ use crate::files::{Ends, FilesReader, OpenFilesError, ReplayClock, ReplayEvent};
 use crate::mirror::Mirror;
 use crate::options::Options;
 use crate::problems::Monitor;
-use crate::recorder::blocked_time::BlockedTime;
 use crate::recorder::summary_database::KEEP_MS;
 use crate::recorder::{Recorder, RecordingThread, Summary};
 
@@ -57,7 +56,7 @@ impl ReplayRecorder {
 
         let writer =
             RecordingThread::new(recorder.clone(), mirror.clone(), Demand::default(), options);
-        *recorder.blocked.lock() = BlockedTime::for_replay(files.end());
+        recorder.sums.lock().replay_until(files.end());
 
         Self {
             writer,
@@ -88,11 +87,11 @@ impl ReplayRecorder {
             false => self.end,
         };
 
-        let mut blocked = self.recorder.blocked.lock();
+        let mut sums = self.recorder.sums.lock();
         if self.newest.at < oldest {
-            blocked.advance(at.min(oldest));
+            sums.advance(at.min(oldest));
         }
-        blocked.advance_by_columns(at);
+        sums.advance_by_columns(at);
     }
 
     fn instant(&self, at: Timestamp) -> Instant {
@@ -210,7 +209,7 @@ impl ReplayRecorder {
     fn finish(mut self) -> Result<(), OpenFilesError> {
         self.clock.set(self.end);
         self.mirror.journal().list_all();
-        self.summary.save_waits(&self.newest, Duration::ZERO);
+        self.summary.save_sums(Duration::ZERO);
         self.monitor.save();
         self.commit()
     }

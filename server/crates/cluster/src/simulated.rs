@@ -2,11 +2,13 @@
 
 use std::path::Path;
 use std::sync::Arc;
+use std::sync::mpsc::{Receiver, sync_channel};
 use std::time::Duration;
 
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_host::retention::RetentionClock;
-use zooscope_model::Tree;
+use zooscope_model::{Revision, Tree};
+use zooscope_protocol::Timestamp;
 
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
@@ -22,6 +24,9 @@ pub struct SimulatedCluster {
     pub monitor: Monitor,
     writer: Writer,
     summary: Arc<Summary>,
+    recorder: Arc<Recorder>,
+    /// `None` unless it adds up the turns.
+    revisions: Option<Receiver<Arc<Revision>>>,
     start: ClockReading,
 }
 
@@ -50,7 +55,7 @@ impl SimulatedCluster {
             mirror.clone(),
             Demand::default(),
             Some(listener),
-            recorder,
+            recorder.clone(),
             summary.clone(),
             ensemble,
         );
@@ -60,13 +65,46 @@ impl SimulatedCluster {
             monitor,
             writer,
             summary,
+            recorder,
+            revisions: None,
             start: clock.read(),
         })
+    }
+
+    /// Keeps the sums of contention from now on. The columns before `first_read` are only as narrow as a reader gets them then.
+    pub fn add_up_turns(&mut self, first_read: Timestamp) {
+        const MAX_QUEUED_REVISIONS: usize = 1_024;
+
+        let (sender, revisions) = sync_channel(MAX_QUEUED_REVISIONS);
+        self.mirror.record_to(sender);
+        self.revisions = Some(revisions);
+        self.recorder.sums.lock().replay_until(first_read);
+    }
+
+    /// Has the sums of all turns so far.
+    pub fn summary(&self) -> &Summary {
+        self.count_turns();
+        self.summary.save_sums(Duration::ZERO);
+        &self.summary
+    }
+
+    fn count_turns(&self) {
+        let Some(revisions) = &self.revisions else {
+            return;
+        };
+
+        let mut sums = self.recorder.sums.lock();
+        for revision in revisions.try_iter() {
+            sums.advance_by_columns(revision.at);
+            sums.update(&revision, revision.at);
+        }
+        sums.advance_by_columns(self.mirror.clock().now());
     }
 
     /// Makes the mirror live with this tree. `None` begins a gap.
     pub fn publish(&mut self, tree: Option<Tree>) {
         self.writer.simulate(tree);
+        self.count_turns();
     }
 
     /// Does what the mirror and the monitor do once a second.
@@ -76,12 +114,17 @@ impl SimulatedCluster {
             self.start.instant + Duration::from_millis(self.start.time.millis_until(time));
 
         self.writer.tick();
+        self.count_turns();
+        if self.revisions.is_some() && self.mirror.current().overloaded_locks().next().is_some() {
+            self.summary().explain_overloads(instant);
+        }
         self.monitor
             .sample(&self.mirror.current(), ClockReading { instant, time });
     }
 
     /// Saves everything, as the tasks do at their end.
     pub fn stop(self) {
+        self.count_turns();
         self.monitor.save();
         self.summary.save_all();
     }

@@ -4,6 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
+use zooscope_protocol::wait_cause::WaitCause;
 use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath};
 
 use crate::learn::families::Families;
@@ -35,10 +36,11 @@ mod zxid_ages;
 pub(crate) use change_counts::ChangeCounts;
 use endings::Endings;
 use handovers::Handovers;
-pub(crate) use lock::acquisitions::Acquisitions;
 pub(crate) use lock::failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
 pub(crate) use lock::record::{LockRecord, Presence, ShortTerms, Vacancy};
-pub(crate) use lock::table::{LockClass, LockIndex, LockTable, LockTraits, NOT_HELD};
+pub(crate) use lock::table::{LockClass, LockIndex, LockTable, LockTraits, MIN_FOLDED, NOT_HELD};
+pub(crate) use lock::turns::{Acquisitions, TurnEvent, has_turns};
+pub use lock::turns::{CountedTurn, TurnOutcome};
 pub(crate) use lock::{Labels, LockTrack, MAX_TENURES, StalledWaiter, Tenure, hold_key};
 pub(crate) use missing_sessions::MissingSessions;
 pub(crate) use queue::backlog::BacklogTrend;
@@ -62,6 +64,10 @@ pub(crate) struct Observations {
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
+    /// What the step to this revision has done at each lock.
+    pub(crate) turns: Arc<Vec<(ZnodePath, Vec<TurnEvent>)>>,
+    /// Why the clients of some overloaded locks wait.
+    pub(crate) wait_causes: Arc<BTreeMap<ZnodePath, WaitCause>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
     /// `None` while the mirror is not live.
     pub(crate) change_counts: Option<ChangeCounts>,

@@ -1,5 +1,6 @@
 #![cfg_attr(doc, doc = include_str!("../README.md"))]
 
+pub mod contention;
 mod judge;
 mod learn;
 mod plan;
@@ -14,6 +15,7 @@ pub use judge::findings::left_over_locks;
 pub use judge::lessons::{RunningStall, StallPeriod};
 pub use learn::lessons::{Lessons, PathLessons};
 pub use learn::released_holders::ReleasedHolder;
+pub use learn::{CountedTurn, TurnOutcome};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,
     check_mirrored, check_reserved, checked_data_warning, deletable_tree, enclosing_lock,
@@ -33,8 +35,8 @@ pub use recognize::recipes::{
 };
 pub use recognize::roles::Role;
 pub use revision::{
-    Departure, Departures, Input, LockRecipe, Meanings, MissedContenders, MissedCount, PastClaim,
-    RecordedChanges, RecordedMoment, RecordedZnode, Revision, ZnodeChange, ensemble_causes,
+    Departure, Departures, Input, LockRecipe, Meanings, PastClaim, RecordedChanges, RecordedMoment,
+    RecordedZnode, Revision, ZnodeChange, ensemble_causes,
 };
 pub use state::locations::ClientAddress;
 pub use state::{ClusterState, RecordedName};

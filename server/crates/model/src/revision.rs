@@ -8,6 +8,7 @@ use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath};
 
 use crate::judge::findings::Findings;
 use crate::judge::wait_graph::{KnownDeadlocks, Shown, WaitAnalysis, Waits};
+use crate::learn::{CountedTurn, TurnEvent, TurnOutcome};
 use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 use crate::state::ClusterState;
@@ -23,7 +24,6 @@ mod followed_holds;
 mod forgetting;
 mod lock_notes;
 mod meanings;
-mod missed;
 mod recorded;
 mod restriction;
 mod vacancies;
@@ -34,7 +34,6 @@ pub(crate) use causes::Group;
 pub use causes::ensemble_causes;
 pub use departures::{Departure, Departures, PastClaim};
 pub use meanings::Meanings;
-pub use missed::{MissedContenders, MissedCount};
 pub use recorded::{LockRecipe, RecordedChanges, RecordedMoment, RecordedZnode, ZnodeChange};
 
 #[derive(Default)]
@@ -154,6 +153,37 @@ impl fmt::Debug for Revision {
 }
 
 impl Revision {
+    /// How many turns have ended in the step to this revision whose outcome its znodes do not show, by lock.
+    pub fn counted_turns(&self) -> impl Iterator<Item = (&ZnodePath, CountedTurn, u32)> {
+        self.turn_events().filter_map(|(lock, event)| match *event {
+            TurnEvent::Missed { outcome, count } => {
+                Some((lock, CountedTurn::Missed(outcome), count))
+            }
+            TurnEvent::Left {
+                outcome: TurnOutcome::GaveUp,
+                ..
+            } => Some((lock, CountedTurn::SeenGiveUp, 1)),
+            _ => None,
+        })
+    }
+
+    /// The waiters that got their lock and released it in the step to this revision.
+    pub fn brief_holders(&self) -> impl Iterator<Item = &ZnodePath> {
+        self.turn_events().filter_map(|(_, event)| match event {
+            TurnEvent::Left {
+                waiter,
+                outcome: TurnOutcome::Acquired,
+                ..
+            } => Some(&waiter.path),
+            _ => None,
+        })
+    }
+
+    pub(crate) fn turn_events(&self) -> impl Iterator<Item = (&ZnodePath, &TurnEvent)> {
+        let locks = self.observations.turns.iter();
+        locks.flat_map(|(lock, events)| events.iter().map(move |event| (lock, event)))
+    }
+
     /// The waits without hidden locks and contenders.
     pub(crate) fn waits(&self) -> &Waits {
         let Some(full) = self

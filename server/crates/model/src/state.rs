@@ -10,6 +10,7 @@ use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::protection::Protection;
+use zooscope_protocol::wait_cause::WaitCause;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, LockKind, Member, MemberState, PathPattern, Queue, RevisionId,
     SessionId, Timestamp, ZnodePath, Zxid,
@@ -140,43 +141,17 @@ impl ClusterState {
         }
     }
 
-    /// The holds that have ended since an earlier state of the same mirror, including those that no revision shows. They are
-    /// listed by pattern if [the family is one row](Self::family_of), and else by lock. The last holds of other locks that
-    /// have been deleted are listed under the root. Linear in the size of the difference.
-    pub fn acquisitions_since(&self, earlier: &Self) -> Vec<(ZnodePath, u32)> {
-        let old = &earlier.observations;
-        let new = &self.observations;
+    /// The locks at which clients have kept timing out for a minute, each with the start of that. They may soon have a finding.
+    pub fn overloaded_locks(&self) -> impl Iterator<Item = (&ZnodePath, Timestamp)> {
+        let locks = self.observations.locks.checked();
+        locks
+            .filter_map(|(path, record)| Some((path, record.track.overload.as_ref()?.since)))
+            .filter(|(_, since)| self.seconds_since(*since) >= 60)
+    }
 
-        let families = changed_values(&old.families.by_pattern, &new.families.by_pattern);
-        let families = families
-            .filter(|(pattern, ..)| self.folded_family(pattern).is_some())
-            .map(|(pattern, old, new)| {
-                (
-                    pattern,
-                    old.and_then(|old| old.acquisitions),
-                    new.acquisitions,
-                )
-            });
-
-        let meter = |record: &Arc<LockRecord>| Some(record.track.meter?.meter);
-        let locks = changed_values(old.locks.records(), new.locks.records())
-            .filter(|(path, ..)| self.family_of(path).is_none())
-            .map(|(path, old, new)| (path, old.and_then(meter), meter(new)));
-
-        let total = |meter: Option<RateMeter>| meter.map_or(0, |meter| meter.total);
-        let counts = families.chain(locks).filter_map(|(path, old, new)| {
-            let count = u32::try_from(total(new).saturating_sub(total(old))).ok()?;
-            (count > 0).then(|| (path.clone(), count))
-        });
-        let mut counts: Vec<(ZnodePath, u32)> = counts.collect();
-
-        // The meter of a lock is removed with its directory, so only the total has its last holds.
-        let all = total(new.acquisitions.total).saturating_sub(total(old.acquisitions.total));
-        let listed: u64 = counts.iter().map(|(_, count)| u64::from(*count)).sum();
-        if let Ok(others @ 1..) = u32::try_from(all.saturating_sub(listed)) {
-            counts.push((ZnodePath::root(), others));
-        }
-        counts
+    /// Those of the last `Input::WaitCauses`.
+    pub fn wait_causes(&self) -> &BTreeMap<ZnodePath, WaitCause> {
+        &self.observations.wait_causes
     }
 
     /// Acquisitions per second. `None` if they have not been measured.
@@ -258,8 +233,20 @@ impl ClusterState {
 
     /// Whether there is a lock at a path, and nothing tells it from an election.
     pub(crate) fn may_be_election(&self, path: &ZnodePath) -> bool {
-        let evidence = self.lock(path).map(|lock| self.kind_of(path, lock).1);
-        evidence == Some(KindEvidence::Missing)
+        let record = self.observations.locks.get(path);
+        record.is_some_and(LockRecord::may_be_election)
+    }
+
+    /// Whether there is a lock at a path whose waiters create no znodes.
+    pub fn has_unseen_waiters(&self, path: &ZnodePath) -> bool {
+        self.lock(path)
+            .is_some_and(|lock| !lock.rule.shows_waiters())
+    }
+
+    /// Whether the clients in line at a path are standbys, or may be. `None` if no lock is known there.
+    pub fn may_have_standbys(&self, path: &ZnodePath) -> Option<bool> {
+        let record = self.observations.locks.get(path)?;
+        Some(record.may_be_election() || record.status.kind == LockKind::Election)
     }
 
     /// Whether a waiter of this lock is blocked, unlike a candidate in an election.
@@ -614,19 +601,4 @@ fn count_paths<T: PartialEq>(
             }
         }
     }
-}
-
-/// The new and changed entries of a map, each with its old and its new value.
-fn changed_values<'a, T: PartialEq>(
-    before: &'a OrdMap<ZnodePath, T>,
-    after: &'a OrdMap<ZnodePath, T>,
-) -> impl Iterator<Item = (&'a ZnodePath, Option<&'a T>, &'a T)> {
-    before.diff(after).filter_map(|change| match change {
-        DiffItem::Add(path, new) => Some((path, None, new)),
-        DiffItem::Update {
-            old: (_, old),
-            new: (path, new),
-        } => Some((path, Some(old), new)),
-        DiffItem::Remove(..) => None,
-    })
 }

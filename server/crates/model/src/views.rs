@@ -6,7 +6,7 @@ use zooscope_protocol::fact::Statement;
 use zooscope_protocol::protection::Protection;
 use zooscope_protocol::redact::{Reader, Redact};
 use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
-use zooscope_protocol::{Finding, Member, MemberState, ZnodePath};
+use zooscope_protocol::{Finding, ZnodePath};
 
 use crate::recognize::recipes::DetectedRecipe;
 use crate::revision::Revision;
@@ -121,27 +121,6 @@ pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
 /// Excludes elections.
 pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
     crate::judge::findings::contended_locks(revision).map(|(path, _)| path)
-}
-
-/// The waiters of all [contended locks](contended_locks), each with its lock. At most 50,000 for one lock.
-pub fn blocked_waiters(revision: &Revision) -> impl Iterator<Item = (&ZnodePath, Member)> {
-    const MAX_WAITERS: usize = 50_000;
-
-    crate::judge::findings::contended_locks(revision).flat_map(|(path, lock)| {
-        let directory = revision.directory(path);
-        let waiters = directory.map(|directory| lock.rule.waiters(&directory, MAX_WAITERS));
-        waiters
-            .into_iter()
-            .flatten()
-            .map(move |waiter| (path, waiter))
-    })
-}
-
-/// The waiter or pending lease with this znode, and its lock. `None` in an election, as in [`contended_locks`].
-pub fn blocked_waiter(revision: &Revision, path: &ZnodePath) -> Option<(ZnodePath, Member)> {
-    let (lock_path, lock, member) = revision.contender(path)?;
-    let waits = matches!(member.state, MemberState::Waiting | MemberState::Pending);
-    (waits && revision.changes_hands(&lock_path, lock)).then_some((lock_path, member))
 }
 
 /// All findings, the worst first.

@@ -76,6 +76,14 @@ pub fn format_duration(millis: u64) -> String {
     }
 }
 
+/// Like [`format_duration`], but `390 ms` below a second.
+pub fn format_short_duration(millis: u64) -> String {
+    match millis {
+        0..1_000 => format!("{millis} ms"),
+        _ => format_duration(millis),
+    }
+}
+
 /// The usual hold of a lock: `0.4 s`, or `under 0.5 s, estimated`.
 pub fn format_usual_hold(millis: u32, is_estimate: bool) -> String {
     match is_estimate {

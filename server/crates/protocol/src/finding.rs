@@ -22,6 +22,7 @@ pub mod holds;
 pub mod items;
 pub mod leases;
 pub mod load;
+pub mod overload;
 pub mod queues;
 pub mod watches;
 

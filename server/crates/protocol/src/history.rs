@@ -197,6 +197,10 @@ pub struct LockTimeline {
     pub contenders: Vec<RecordedContender>,
     /// The number of contenders beyond the limit. The shortest are left out.
     pub left_out: u32,
+    /// Set if the range has too many turns to read them one by one. The figures then come from the sums of contention, and
+    /// `contenders` has only those that were present after this time.
+    #[serde(default)]
+    pub contenders_since: Option<Timestamp>,
     /// The gaps in the range.
     pub gaps: Vec<RecordingGap>,
     /// The parts of the range that lack short holds, the oldest first.
@@ -281,11 +285,13 @@ pub struct LockThroughput {
     pub from: Timestamp,
     /// The width of a column, in whole seconds.
     pub column_ms: u64,
-    /// The acquisitions that the console saw in each column, and the contenders that were too short to record and may have
-    /// held the lock. In a gap or a thinned period, 0 means unknown.
+    /// The acquisitions in each column, counted like the `rate` of a lock. In a gap or a thinned period, 0 means unknown.
     pub acquisitions: Vec<u64>,
-    /// The contenders that were too short to record while another client held the lock exclusively.
+    /// The contenders that gave up.
     pub failed_attempts: Vec<u64>,
+    /// Those of them that are not among the timeline's `contenders`.
+    #[serde(default)]
+    pub unrecorded_failures: Vec<u64>,
 }
 
 /// How long a lock was held and awaited. Every hold and wait that overlaps the range counts. One that still lasts at the end of the
@@ -301,7 +307,7 @@ pub struct LockDurations {
     pub missed: Option<u64>,
     /// From acquisition to end.
     pub held: Option<Percentiles>,
-    /// From arrival to acquisition, or until the client gave up.
+    /// From arrival to acquisition, or until the client gave up. `None` for a lock of one znode, whose waiters cannot be seen.
     pub waited: Option<Percentiles>,
     /// From the end of a holder to the next acquisition, while others waited.
     pub hand_over: Option<Percentiles>,
@@ -321,7 +327,7 @@ pub struct LockDurations {
 pub struct FamilyStatistics {
     /// The pattern of the family, or the path of a lock whose name has no number or id.
     pub pattern: ZnodePath,
-    /// The range is widened to whole minutes, after two hours to ten minutes, and after a day to hours.
+    /// The range is widened to whole columns of the contention map.
     pub from: Timestamp,
     /// At most the present.
     pub to: Timestamp,
@@ -336,7 +342,7 @@ pub struct FamilyStatistics {
     /// In the buckets of [`LockDurations`].
     pub held_histogram: Vec<u32>,
     pub waited_histogram: Vec<u32>,
-    /// Whether holds may be missing, because more than 500 families were in use at once. Those with the most holds are kept.
+    /// Whether holds may be missing, because too many locks were in use at once to store each of them.
     pub is_partial: bool,
 }
 
@@ -372,15 +378,18 @@ pub struct Percentiles {
 pub enum ContentionBy {
     #[default]
     Lock,
-    /// Addresses of clients.
+    /// The clients that waited, by name, or else by host.
     Client,
+    /// The sessions that waited.
     Session,
+    /// The clients that held a lock while others waited.
+    Holder,
 }
 
 /// How long clients were blocked and how often they acquired locks, by time.
 ///
-/// Columns are between a second and an hour wide. Each names up to 100 locks with the longest waits. If there are more, it names at
-/// most 20 of one family. The others count only for their family and the totals.
+/// Columns are between a second and an hour wide. Each names the locks and clients with the longest waits, as far as it has room. The
+/// others count only for their family and the totals.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionMap {
@@ -394,6 +403,9 @@ pub struct ContentionMap {
     pub recorded_ms: Vec<u64>,
     /// The sum of all waits in each column, in milliseconds, also of rows that are left out.
     pub total: Vec<u64>,
+    /// The part of `total` that is in none of the `rows`.
+    #[serde(default)]
+    pub others: Vec<u64>,
     /// The acquisitions in each column, counted like the `rate` of a lock. Empty if they are unknown, for example because the policy may
     /// hide locks from the caller.
     pub acquisitions: Vec<u64>,
@@ -403,6 +415,9 @@ pub struct ContentionMap {
     pub rows: Vec<ContentionRow>,
     /// The sums of locks whose names differ only in numbers or ids, in the same order. The name is a pattern, such as `/locks/order-*`.
     pub families: Vec<ContentionRow>,
+    /// The locks that may be elections, in the same order. Their waiters may be standbys, so they count for no other row or total.
+    #[serde(default)]
+    pub possible_elections: Vec<ContentionRow>,
     /// The number of rows and families with waits that are beyond the limit.
     pub left_out: u32,
     /// The same for the locks that have a `family`. They are not in `left_out`. At least 1 if a column has waits of unnamed members.
@@ -429,8 +444,8 @@ impl ContentionMap {
 
     /// The row or the family with this name.
     pub fn row(&self, name: &str) -> Option<&ContentionRow> {
-        let mut rows = self.rows.iter().chain(&self.families);
-        rows.find(|row| row.name == name)
+        let lists = [&self.rows, &self.families, &self.possible_elections];
+        lists.into_iter().flatten().find(|row| row.name == name)
     }
 }
 
@@ -438,7 +453,7 @@ impl ContentionMap {
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct ContentionRow {
-    /// The path of the lock, the pattern of the family, the address of the client, or the id of the session.
+    /// The path of the lock, the pattern of the family, the name or host of the client, or the id of the session.
     pub name: String,
     /// For a lock: the pattern of its family, if that is large enough to be shown in its place.
     pub family: Option<ZnodePath>,
@@ -446,7 +461,7 @@ pub struct ContentionRow {
     pub blocked_ms: u64,
     /// The sum of all waits in each column.
     pub columns: Vec<u64>,
-    /// The acquisitions in each column. They are not counted for clients and sessions, and those of a large family only for the family.
+    /// The acquisitions in each column. They are not counted for sessions, and those of a very large family only for the family.
     /// Empty if they are unknown.
     pub acquisitions: Vec<u64>,
 }

@@ -10,6 +10,7 @@ pub mod cluster_settings;
 pub mod codec;
 pub mod compare;
 pub mod connection_test;
+pub mod contention;
 pub mod delta;
 pub mod diff;
 pub mod duration;
@@ -59,6 +60,7 @@ pub mod stat;
 pub mod summary;
 pub mod team_note;
 pub mod view;
+pub mod wait_cause;
 mod wording;
 pub mod znode;
 

@@ -72,15 +72,18 @@ pub enum Limit {
     Pause,
     Depth,
     Wait,
+    /// The percentage of a lock's attempts that may wait and then give up.
+    GiveUps,
 }
 
 impl Limit {
-    pub const ALL: [Self; 5] = [
+    pub const ALL: [Self; 6] = [
         Self::Hold,
         Self::Claim,
         Self::Pause,
         Self::Depth,
         Self::Wait,
+        Self::GiveUps,
     ];
     /// A longer time needs an administrator.
     pub const MAX_OPERATOR_S: u32 = 86_400;
@@ -93,10 +96,20 @@ impl Limit {
             Self::Pause => "pause_s",
             Self::Depth => "max_depth",
             Self::Wait => "wait_s",
+            Self::GiveUps => "give_up_percent",
         }
     }
 
-    /// `500 items` or `20 minutes`, without rounding. [`Self::parse`] reads it.
+    pub fn is_time(self) -> bool {
+        !matches!(self, Self::Depth | Self::GiveUps)
+    }
+
+    /// All other limits are those of queues.
+    pub fn is_of_lock(self) -> bool {
+        matches!(self, Self::Hold | Self::GiveUps)
+    }
+
+    /// `500 items`, `30%` or `20 minutes`, without rounding. [`Self::parse`] reads it.
     pub fn format(self, value: u32) -> String {
         const UNITS: [(u32, &str); 3] = [(86_400, "day"), (3_600, "hour"), (60, "minute")];
 
@@ -104,6 +117,7 @@ impl Limit {
             .into_iter()
             .find(|(size, _)| value > 0 && value.is_multiple_of(*size));
         let (size, unit) = match self {
+            Self::GiveUps => return format!("{value}%"),
             Self::Depth => (1, "item"),
             _ => whole_unit.unwrap_or((1, "second")),
         };
@@ -115,6 +129,12 @@ impl Limit {
     /// Says what to write instead.
     pub fn parse(self, text: &str) -> Result<u32, &'static str> {
         let text = text.trim().to_lowercase();
+        if self == Self::GiveUps {
+            let number = text.trim_end_matches('%').trim().parse().ok();
+            return number
+                .filter(|percent| (1..=100).contains(percent))
+                .ok_or("write a percentage from 1 to 100, such as 30%");
+        }
         if self == Self::Depth {
             let number = text
                 .strip_suffix("items")
@@ -136,6 +156,7 @@ impl Limit {
     pub fn proposal(self, seen: u32) -> u32 {
         let twice = seen.clamp(1, u32::MAX / 4) * 2;
         let step = match (self, twice) {
+            (Self::GiveUps, _) => return twice.next_multiple_of(5).clamp(10, 100),
             (Self::Depth, _) => 10_u32.pow(twice.ilog10().saturating_sub(1)),
             (_, ..120) => 1,
             (_, 120..21_600) => 60,
@@ -151,7 +172,7 @@ impl Lesson {
         let subject = match self.limit {
             Limit::Claim => "a claim",
             Limit::Pause => "a pause",
-            Limit::Hold | Limit::Depth | Limit::Wait => "a hold",
+            Limit::Hold | Limit::Depth | Limit::Wait | Limit::GiveUps => "a hold",
         };
         let new = format_duration(self.warn_ms);
         let old = format_duration(self.earlier_warn_ms);
@@ -221,7 +242,11 @@ mod tests {
     fn formatted_limit_is_read_back() {
         for limit in Limit::ALL {
             for value in [1, 59, 60, 90, 3_600, 5_400, 86_400, u32::MAX] {
-                assert_eq!(limit.parse(&limit.format(value)), Ok(value));
+                let is_valid = limit != Limit::GiveUps || value <= 100;
+                assert_eq!(
+                    limit.parse(&limit.format(value)).ok(),
+                    is_valid.then_some(value)
+                );
             }
         }
 

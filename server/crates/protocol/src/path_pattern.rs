@@ -103,6 +103,12 @@ impl PathPattern {
             })
     }
 
+    /// Whether it covers a path, or can match one below it.
+    pub fn may_cover_within(&self, top: &ZnodePath) -> bool {
+        let step = |progress, name| self.covering_step(progress, name);
+        self.covers(top) || !top.segments().fold(self.start(), step).is_dead_end()
+    }
+
     /// The progress of the root.
     pub fn start(&self) -> PatternProgress {
         self.skip_any(1)

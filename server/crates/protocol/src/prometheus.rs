@@ -33,6 +33,22 @@ pub enum Metric {
     Waiters,
     /// The longest current wait for a lock
     LockLongestWaitSeconds,
+    /// Time that clients have waited for locks; its rate is the average number of waiting clients
+    WaitingSeconds,
+    /// Time for which locks were held, summed over all locks
+    HoldingSeconds,
+    /// Acquisitions of locks
+    Acquisitions,
+    /// Attempts to acquire a lock that were given up
+    GiveUps,
+    /// Time that clients have waited for this lock or family
+    LockWaitingSeconds,
+    /// Time for which this lock was held; for a family, the sum over its locks
+    LockHoldingSeconds,
+    /// Acquisitions of this lock or family
+    LockAcquisitions,
+    /// Attempts at this lock or family that were given up
+    LockGiveUps,
     /// Queues
     Queues,
     /// Items in all queues
@@ -99,7 +115,15 @@ impl Metric {
     pub fn is_counter(self) -> bool {
         matches!(
             self,
-            Self::Actions
+            Self::WaitingSeconds
+                | Self::HoldingSeconds
+                | Self::Acquisitions
+                | Self::GiveUps
+                | Self::LockWaitingSeconds
+                | Self::LockHoldingSeconds
+                | Self::LockAcquisitions
+                | Self::LockGiveUps
+                | Self::Actions
                 | Self::AlertsDelivered
                 | Self::AlertsFailed
                 | Self::AuditWriteFailures
@@ -119,6 +143,10 @@ impl Metric {
             | Self::Deadlocks
             | Self::Waiters
             | Self::LockLongestWaitSeconds
+            | Self::WaitingSeconds
+            | Self::HoldingSeconds
+            | Self::Acquisitions
+            | Self::GiveUps
             | Self::Queues
             | Self::QueueItems
             | Self::SeriesLeftOut
@@ -132,6 +160,10 @@ impl Metric {
             Self::Locks => &["cluster", "kind", "state"],
             Self::LockWaiters
             | Self::LockHeldSeconds
+            | Self::LockWaitingSeconds
+            | Self::LockHoldingSeconds
+            | Self::LockAcquisitions
+            | Self::LockGiveUps
             | Self::QueueDepth
             | Self::QueueOldestSeconds => &["cluster", "path"],
             Self::BuildInfo => &["version", "commit"],

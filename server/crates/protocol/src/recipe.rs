@@ -57,7 +57,10 @@ pub struct Declaration {
     /// After how many seconds a hold is a warning, if others want the lock. It can be critical at one and a half times that.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub hold_s: Option<u32>,
-    /// The same for the time that a consumer has an item.
+    /// From which share of a lock's attempts, 1 to 100, it is a warning if they wait and then give up. By default 10. With 100 it never is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub give_up_percent: Option<u32>,
+    /// Like `hold_s`, for the time that a consumer has an item.
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub claim_s: Option<u32>,
     /// The same for the time in which no item leaves although one is due.
@@ -117,6 +120,7 @@ impl Declaration {
             cluster: None,
             kind: None,
             hold_s: None,
+            give_up_percent: None,
             claim_s: None,
             pause_s: None,
             wait_s: None,
@@ -134,10 +138,11 @@ impl Declaration {
         }
     }
 
-    /// In seconds, or in items for the depth.
+    /// In seconds, in items for the depth, or in percent.
     pub fn limit(&self, limit: Limit) -> Option<u32> {
         match limit {
             Limit::Hold => self.hold_s,
+            Limit::GiveUps => self.give_up_percent,
             Limit::Claim => self.claim_s,
             Limit::Pause => self.pause_s,
             Limit::Wait => self.wait_s,
@@ -148,6 +153,7 @@ impl Declaration {
     pub fn set_limit(&mut self, limit: Limit, value: Option<u32>) {
         match limit {
             Limit::Hold => self.hold_s = value,
+            Limit::GiveUps => self.give_up_percent = value,
             Limit::Claim => self.claim_s = value,
             Limit::Pause => self.pause_s = value,
             Limit::Wait => self.wait_s = value,
@@ -226,10 +232,9 @@ impl DeclaredKind {
 
     pub fn has(self, limit: Limit) -> bool {
         match self {
-            Self::Mutex | Self::ReadWrite | Self::Semaphore | Self::SingleZnode => {
-                limit == Limit::Hold
-            }
-            Self::Queue | Self::PriorityQueue => limit != Limit::Hold,
+            Self::Mutex | Self::ReadWrite | Self::Semaphore => limit.is_of_lock(),
+            Self::SingleZnode => limit == Limit::Hold,
+            Self::Queue | Self::PriorityQueue => !limit.is_of_lock(),
             Self::Election | Self::Group | Self::Plain => false,
         }
     }

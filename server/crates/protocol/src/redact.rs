@@ -19,6 +19,19 @@ pub trait Reader {
     fn can_see_children(&self, _: &ZnodePath) -> bool {
         self.is_unrestricted()
     }
+
+    /// Like [`Self::can_see`], for the path of a lock or the pattern of a family, which may stand for a hidden lock.
+    fn can_see_locks(&self, path: &ZnodePath) -> bool {
+        match path.parent().filter(|_| path.name().contains('*')) {
+            Some(parent) => self.can_see_children(&parent),
+            None => self.can_see(path),
+        }
+    }
+
+    /// Whether nothing at or below the znode can be hidden or masked.
+    fn can_see_all_data(&self, _: &ZnodePath) -> bool {
+        self.is_unrestricted()
+    }
 }
 
 /// The disk as a reader: it sees every znode, but not the data of those that match a pattern.
@@ -36,6 +49,14 @@ impl Reader for Masks {
 
     fn can_see_data(&self, path: &ZnodePath) -> bool {
         !self.0.iter().any(|pattern| pattern.covers(path))
+    }
+
+    fn can_see_children(&self, _: &ZnodePath) -> bool {
+        true
+    }
+
+    fn can_see_all_data(&self, top: &ZnodePath) -> bool {
+        !self.0.iter().any(|pattern| pattern.may_cover_within(top))
     }
 }
 

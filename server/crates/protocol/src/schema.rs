@@ -14,6 +14,7 @@ use crate::audit::{AuditAction, AuditEntry, AuditPage};
 use crate::cluster_settings::{ClusterForm, ClusterList};
 use crate::compare::{ComparedZnode, Comparison, Upload};
 use crate::connection_test::ConnectionTest;
+use crate::contention::ContentionProfile;
 use crate::ensemble::{ClientHosts, Ensemble, LoadHistory};
 use crate::family::LockFamily;
 use crate::files::{Certainty, ChangePage, Deletion, FilesActivity, FilesSummary, Total};
@@ -95,6 +96,7 @@ schemas! {
     ExportRequest,
     FamiliesRequest,
     FamilyStatisticsRequest,
+    ContentionProfileRequest,
     FilesRequest,
     FilesSentencesRequest,
     FindingsRequest,
@@ -159,6 +161,7 @@ schemas! {
     Comparison,
     ConnectionTest,
     ContentionMap,
+    ContentionProfile,
     DataStatus,
     Declaration,
     DeletionBody,

@@ -184,7 +184,7 @@ pub struct PathActivity {
     pub seen: Vec<SeenValue>,
 }
 
-/// In seconds, rounded up, or in items for the depth.
+/// In seconds, rounded up, in items for the depth, or in percent.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 pub struct SeenValue {
@@ -251,6 +251,7 @@ impl Declaration {
             let value = limit.format(self.limit(limit)?);
             Some(match limit {
                 Limit::Hold => clause("Holds of up to ", &value, " are normal"),
+                Limit::GiveUps => clause("Up to ", &value, " of the attempts may give up"),
                 Limit::Claim => clause("An item may take ", &value, ""),
                 Limit::Pause => clause("Pauses of up to ", &value, " are normal"),
                 Limit::Depth => clause("Warn above ", &value, ""),
@@ -282,6 +283,7 @@ impl Finding {
     pub fn limit(&self) -> Option<Limit> {
         match self.code() {
             FindingCode::HeldLong | FindingCode::HeldLongOrElection => Some(Limit::Hold),
+            FindingCode::Overloaded => Some(Limit::GiveUps),
             FindingCode::TakenLong => Some(Limit::Claim),
             FindingCode::NoConsumer | FindingCode::StuckHead => Some(Limit::Pause),
             FindingCode::QueueTooDeep => Some(Limit::Depth),

@@ -26,6 +26,7 @@ mod startup;
 mod stop_reason;
 #[cfg(all(test, feature = "facts"))]
 pub(crate) mod tests;
+mod wait_cause;
 mod warning;
 
 use crate::fact::{Wording, counted};

@@ -2,8 +2,9 @@
 
 use std::sync::Arc;
 
-use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, PathFilter};
+use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, SummedRange};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::ensemble::{LoadHistory, MarkKind, Metric};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::{
@@ -12,8 +13,8 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::item_history::{ItemWaits, LeftItems};
 use zooscope_protocol::request::{
-    ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest, HistorySummary,
-    HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest, LoadHistoryRequest,
+    ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest,
+    HistorySummary, HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest, LoadHistoryRequest,
     LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery};
@@ -134,7 +135,27 @@ impl Read for LockTimelineRequest {
             return Err(not_recorded(&source, &lock, from, to));
         }
 
-        let mut records = recorder.lock_records(lock.clone(), from, to).await?;
+        let (cluster, path) = (source.unredacted.clone(), lock.clone());
+        let reader = Visibility::clone(&source.visible.visibility);
+        let sums = in_background(move || {
+            // The timeline of a narrow range needs no sums, so it does not fail with them.
+            let sums = cluster.summary().summed_range(&path, (from, to), &reader);
+            Ok(sums.ok())
+        });
+        let sums = sums.await?;
+
+        let mut records = match sums.as_ref().is_some_and(SummedRange::is_wide) {
+            true => None,
+            false => recorder.lock_records(lock.clone(), from, to).await?,
+        };
+        let sums = sums.filter(|_| records.is_none() && present_queue(&source, &lock).is_none());
+        let start = sums.as_ref().map_or(from, |sums| {
+            sums.detail_start(to.min(source.visible.now())).max(from)
+        });
+        if sums.is_some() {
+            records = recorder.lock_records(lock.clone(), start, to).await?;
+        }
+        let mut records = records.ok_or(ReadRefusal::TooManyClients)?;
 
         let is_queue =
             records.has_claims() || records.is_empty() && present_queue(&source, &lock).is_some();
@@ -149,7 +170,8 @@ impl Read for LockTimelineRequest {
         if records.is_empty() && (is_queue || source.visible.revision().get(&IsLockQuery(&lock))) {
             let now = source.visible.now();
             recorder.wait_until_written(to.min(now)).await;
-            records = recorder.lock_records(lock.clone(), from, to).await?;
+            let newer = recorder.lock_records(lock.clone(), start, to).await?;
+            records = newer.unwrap_or(records);
         }
 
         if is_queue || !sees_children {
@@ -162,7 +184,8 @@ impl Read for LockTimelineRequest {
             let visible = |revision| {
                 VisibleRevisions::default().get(Arc::new(revision), &source.visible.visibility)
             };
-            if !is_queue && !visible(records.revision()).get(&IsLockQuery(&lock)) {
+            let is_known = is_queue || sums.is_some();
+            if !is_known && !visible(records.revision()).get(&IsLockQuery(&lock)) {
                 return Err(not_recorded(&source, &lock, from, to));
             }
 
@@ -175,11 +198,17 @@ impl Read for LockTimelineRequest {
                 let revision = visible(revision);
                 move |member: &ZnodePath| revision.get(&MemberQuery { lock, member })
             };
+            let mut timeline = records.timeline(limit, members_of);
+            if let Some(sums) = &sums {
+                timeline = sums.widen(timeline, from);
+                timeline.gaps = source.unredacted.recorder().gaps_of(lock, from, to);
+            }
+
             Ok(LockTimeline {
                 is_queue,
                 marks: source.unredacted.summary().marks(from, to),
                 long_wait_ms: Some(long_wait_s * 1_000),
-                ..records.timeline(limit, members_of)
+                ..timeline
             })
         })
         .await
@@ -191,10 +220,9 @@ impl Read for FamilyStatisticsRequest {
         let range = time_range(&source, self.from, self.to)?;
 
         in_background(move || {
-            let filter = LockFilter(&source.visible.visibility);
             let summary = source.unredacted.summary();
             summary
-                .family_statistics(&self.path, range, &filter)
+                .family_statistics(&self.path, range, &source.visible.visibility)
                 .map_err(|error| internal_error("cannot read the statistics of a family", &error))
         })
         .await
@@ -282,28 +310,26 @@ impl Read for ContentionRequest {
 
         in_background(move || {
             let summary = source.unredacted.summary();
-            let mut map = summary
-                .contention(&query, &LockFilter(&source.visible.visibility))
-                .map_err(|error| internal_error("cannot read the contention map", &error))?;
-
-            let gaps = source.unredacted.recorder().gaps(map.from, map.to);
-            map.gaps.extend(gaps);
-            map.marks = summary.marks(map.from, map.to);
-            Ok(map)
+            summary
+                .contention(&query, &source.visible.visibility)
+                .map_err(|error| internal_error("cannot read the contention map", &error))
         })
         .await
     }
 }
 
-struct LockFilter<'a>(&'a Visibility);
+impl Read for ContentionProfileRequest {
+    async fn answer(self, source: Source) -> Result<ContentionProfile, Refusal> {
+        let limit = check_limit(self.limit, 50)?;
+        let range = time_range(&source, self.from, self.to)?;
 
-impl PathFilter for LockFilter<'_> {
-    fn can_see(&self, path: &ZnodePath) -> bool {
-        self.0.can_see(path)
-    }
-
-    fn can_see_subtree(&self, path: &ZnodePath) -> bool {
-        self.0.can_see_children(path)
+        in_background(move || {
+            let summary = source.unredacted.summary();
+            summary
+                .profile(self.path.as_ref(), range, limit, &source.visible.visibility)
+                .map_err(|error| internal_error("cannot read the sums of contention", &error))
+        })
+        .await
     }
 }
 

@@ -176,7 +176,7 @@ fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
 }
 
 fn past_incident(record: &IncidentRecord) -> Option<PastIncident> {
-    let limit = record.finding.limit()?;
+    let limit = record.finding.limit().filter(|it| *it != Limit::GiveUps)?;
     let longest_hold_ms = record.blockers.iter().map(Blocker::held_ms).max();
 
     let lasted_ms = match longest_hold_ms.filter(|_| limit != Limit::Pause) {

@@ -43,6 +43,11 @@ const EXAMPLES: &[(&str, &[(&str, &str)])] = &[
         ("Two days, from another console", "zooscope history /app/locks/billing --since 2d --url https://ops.example.com:9180"),
         ("From ZooKeeper's own files", "zooscope history /app/locks/billing --from /var/lib/zookeeper"),
     ]),
+    ("contention", &[
+        ("The locks that cost the most waiting", "zooscope contention --since 1h"),
+        ("Why one lock is slow, and who causes it", "zooscope contention /app/locks/billing"),
+        ("The hottest keys of a family, for a script", "zooscope contention '/locks/order-*' --json"),
+    ]),
     ("queues", &[
         ("Follow the length and the rates of all queues", "zooscope queues --watch"),
     ]),

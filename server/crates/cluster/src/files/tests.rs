@@ -116,6 +116,7 @@ async fn assert_hold(cluster: &Cluster, hold: &Value) {
         .recorder()
         .lock_records(lock.clone(), middle, next)
         .await
+        .unwrap()
         .unwrap();
     let timeline = records.timeline(100, |revision| {
         let lock = lock.clone();

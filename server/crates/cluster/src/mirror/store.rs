@@ -1,5 +1,6 @@
 //! The newest revision of the tree: [`Writer`] publishes it, [`Mirror`] reads it.
 
+use std::collections::BTreeMap;
 use std::sync::mpsc::SyncSender;
 use std::sync::{Arc, OnceLock};
 use std::time::Duration;
@@ -20,6 +21,7 @@ use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::memory::Oversize;
 use zooscope_protocol::mirror_error::{MirrorError, MirrorErrorCode};
+use zooscope_protocol::wait_cause::WaitCause;
 use zooscope_protocol::{
     Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
     Stat, Timestamp, ZnodePath, Zxid,
@@ -507,6 +509,14 @@ impl Mirror {
         self.publish(|newest| {
             (!changes.is_empty())
                 .then(|| newest.apply(Input::Locations(changes), self.clock().now()))
+        });
+    }
+
+    /// See [`Input::WaitCauses`].
+    pub(crate) fn set_wait_causes(&self, causes: BTreeMap<ZnodePath, WaitCause>) {
+        self.publish(|newest| {
+            (*newest.wait_causes() != causes)
+                .then(|| newest.apply(Input::WaitCauses(causes), self.clock().now()))
         });
     }
 

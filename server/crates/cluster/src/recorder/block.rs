@@ -10,7 +10,7 @@ use std::io::{self, Read as _, Write as _};
 use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
-use zooscope_model::Record;
+use zooscope_model::{CountedTurn, Record, TurnOutcome};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
@@ -56,8 +56,53 @@ pub(super) struct Row {
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
     pub(super) end: Option<ContenderEnd>,
-    /// If this is not 0, the row describes no znode. It counts the contenders of the lock at `path` that were too short to record.
+    /// If this is not 0, the row describes no znode. It is a [`TurnCount`] of the lock at `path`.
     pub(super) missed: u32,
+}
+
+/// Turns of one kind at a lock, in about a second.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) struct TurnCount {
+    /// When the last of them was counted.
+    pub(super) at: Timestamp,
+    pub(super) kind: CountedTurn,
+    /// At least 1.
+    pub(super) count: u32,
+}
+
+impl TurnCount {
+    /// The rows of earlier versions are not observed, so their outcome is unknown.
+    pub(super) fn of(row: &Row) -> Self {
+        let kind = match (row.is_observed, row.timed_out) {
+            (false, _) => CountedTurn::Missed(TurnOutcome::Unknown),
+            (true, 0) => CountedTurn::Missed(TurnOutcome::Acquired),
+            (true, 1) => CountedTurn::Missed(TurnOutcome::GaveUp),
+            (true, _) => CountedTurn::SeenGiveUp,
+        };
+        Self {
+            at: row.since,
+            kind,
+            count: row.missed,
+        }
+    }
+
+    pub(super) fn row(self, lock: ZnodePath) -> Row {
+        let (is_observed, timed_out) = match self.kind {
+            CountedTurn::Missed(TurnOutcome::Unknown) => (false, 0),
+            CountedTurn::Missed(TurnOutcome::Acquired) => (true, 0),
+            CountedTurn::Missed(TurnOutcome::GaveUp) => (true, 1),
+            CountedTurn::SeenGiveUp => (true, 2),
+        };
+        Row {
+            path: lock,
+            since: self.at,
+            until: Some(self.at),
+            missed: self.count,
+            is_observed,
+            timed_out,
+            ..Row::default()
+        }
+    }
 }
 
 impl Row {

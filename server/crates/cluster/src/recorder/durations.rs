@@ -1,11 +1,12 @@
 //! The statistics of a lock's timeline: how long it was held and awaited, and how often it was acquired.
 
-use std::ops::Range;
-
+use zooscope_model::{CountedTurn, TurnOutcome};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{
     LockDurations, LockThroughput, Percentiles, RecordingGap, histogram_position,
 };
+
+use super::block::TurnCount;
 
 const COLUMNS: u64 = 120;
 
@@ -18,7 +19,8 @@ pub(super) struct Tenure {
     /// Whether the console saw both the arrival and the acquisition.
     pub(super) is_start_observed: bool,
     pub(super) is_end_observed: bool,
-    pub(super) is_exclusive: bool,
+    /// False at a lock of one znode, whose clients create it only when they get the lock.
+    pub(super) shows_wait: bool,
 }
 
 impl Tenure {
@@ -42,25 +44,33 @@ pub(super) struct Observation<'a> {
     pub(super) to: Timestamp,
     pub(super) gaps: &'a [RecordingGap],
     pub(super) tenures: Vec<Tenure>,
-    /// The numbers of contenders that were too short to record, by time. `None` if they cannot be counted.
-    pub(super) missed: Option<&'a [(Timestamp, u64)]>,
+    /// `None` if they cannot be counted.
+    pub(super) missed: Option<&'a [TurnCount]>,
 }
 
 impl Observation<'_> {
     pub(super) fn durations(&self) -> LockDurations {
         let hold = |tenure: &Tenure| {
             let is_observed = tenure.is_start_observed && tenure.is_end_observed;
+            // A hold that began and ended between two revisions has no length.
+            let is_brief = tenure.joined < tenure.acquired? && tenure.acquired == tenure.ended;
             self.sample(tenure.acquired?, tenure.ended, is_observed)
+                .filter(|_| !is_brief)
         };
         let wait = |tenure: &Tenure| {
             let end = tenure.acquired.or(tenure.ended);
             self.sample(tenure.joined, end, tenure.is_start_observed)
-                .filter(|_| !tenure.was_found_holding())
+                .filter(|_| tenure.shows_wait && !tenure.was_found_holding())
         };
 
         let held: Vec<Sample> = self.tenures.iter().filter_map(hold).collect();
         let waited: Vec<Sample> = self.tenures.iter().filter_map(wait).collect();
-        let total = |missed: &[(Timestamp, u64)]| missed.iter().map(|(_, count)| count).sum();
+        let total = |counts: &[TurnCount]| {
+            let missed = counts
+                .iter()
+                .filter(|it| it.kind != CountedTurn::SeenGiveUp);
+            missed.map(|it| u64::from(it.count)).sum()
+        };
 
         LockDurations {
             acquisitions: self.acquisitions().count() as u64,
@@ -92,14 +102,14 @@ impl Observation<'_> {
             columns
         };
 
-        let taken = self.exclusive_periods();
-        let has_failed = |(at, _): &(Timestamp, u64)| {
-            let begun = &taken[..taken.partition_point(|period| period.start <= *at)];
-            begun.last().is_some_and(|period| period.contains(at))
+        let counts = |kind: CountedTurn| {
+            let counts = self.missed.unwrap_or_default().iter();
+            let counts = counts.filter(|count| count.kind == kind);
+            Vec::from_iter(counts.map(|count| (count.at, u64::from(count.count))))
         };
-        let missed = self.missed.unwrap_or_default().iter().copied();
-        let (failed, mut acquired): (Vec<_>, Vec<_>) = missed.partition(has_failed);
 
+        let unrecorded = counts(CountedTurn::Missed(TurnOutcome::GaveUp));
+        let mut acquired = counts(CountedTurn::Missed(TurnOutcome::Acquired));
         let seen = self
             .acquisitions()
             .filter(|(tenure, _)| !tenure.was_found_holding());
@@ -109,26 +119,11 @@ impl Observation<'_> {
             from,
             column_ms,
             acquisitions: columns(acquired),
-            failed_attempts: columns(failed),
+            failed_attempts: columns(
+                [unrecorded.clone(), counts(CountedTurn::SeenGiveUp)].concat(),
+            ),
+            unrecorded_failures: columns(unrecorded),
         }
-    }
-
-    /// The times in which a new contender could not get the lock, sorted by their start.
-    fn exclusive_periods(&self) -> Vec<Range<Timestamp>> {
-        /// A count near the start or the end of a hold may include short holds beside it.
-        const MARGIN_MS: i64 = 1_000;
-
-        let period = |tenure: &Tenure| {
-            let start = Timestamp(tenure.acquired?.0.saturating_add(MARGIN_MS));
-            let end = tenure
-                .ended
-                .map_or(self.to, |end| Timestamp(end.0.saturating_sub(MARGIN_MS)));
-            (tenure.is_exclusive && start < end).then_some(start..end)
-        };
-
-        let mut periods: Vec<_> = self.tenures.iter().filter_map(period).collect();
-        periods.sort_unstable_by_key(|period| period.start);
-        periods
     }
 
     fn acquisitions(&self) -> impl Iterator<Item = (&Tenure, Timestamp)> {
@@ -237,7 +232,7 @@ mod tests {
             ended: ended.map(Timestamp),
             is_start_observed: true,
             is_end_observed: true,
-            is_exclusive: true,
+            shows_wait: true,
         }
     }
 
@@ -325,22 +320,40 @@ mod tests {
     }
 
     #[test]
-    fn missed_contenders_fail_only_during_an_exclusive_hold() {
-        let missed = [(Timestamp(2_500), 3), (Timestamp(4_500), 7)];
-        let counts = |is_exclusive| {
-            let hold = Tenure {
-                is_exclusive,
-                ..tenure(0, Some(0), Some(4_000))
-            };
-            let recorded = Observation {
-                missed: Some(&missed),
-                ..observation(vec![hold], &[])
-            };
-            let throughput = recorded.throughput();
-            [throughput.failed_attempts, throughput.acquisitions]
+    fn missed_contenders_count_by_their_outcome() {
+        let missed = [
+            (1_500, CountedTurn::SeenGiveUp, 2),
+            (2_500, CountedTurn::Missed(TurnOutcome::GaveUp), 3),
+            (3_500, CountedTurn::Missed(TurnOutcome::Unknown), 5),
+            (4_500, CountedTurn::Missed(TurnOutcome::Acquired), 7),
+        ];
+        let missed = missed.map(|(at, kind, count)| TurnCount {
+            at: Timestamp(at),
+            kind,
+            count,
+        });
+        let recorded = Observation {
+            missed: Some(&missed),
+            ..observation(Vec::new(), &[])
         };
 
-        assert_eq!(counts(true), [[0, 3, 0, 0], [0, 0, 0, 7]]);
-        assert_eq!(counts(false), [[0, 0, 0, 0], [0, 3, 0, 7]]);
+        let throughput = recorded.throughput();
+        assert_eq!(throughput.failed_attempts, [2, 3, 0, 0]);
+        assert_eq!(throughput.unrecorded_failures, [0, 3, 0, 0]);
+        assert_eq!(throughput.acquisitions, [0, 0, 0, 7]);
+        assert_eq!(recorded.durations().missed, Some(15));
+    }
+
+    #[test]
+    fn wait_that_cannot_be_seen_is_unknown() {
+        let hold = Tenure {
+            shows_wait: false,
+            ..tenure(2_000, Some(2_000), Some(3_000))
+        };
+        let durations = observation(vec![hold], &[]).durations();
+        assert_eq!(
+            (durations.waited, longest(durations.held)),
+            (None, Some((1_000, false)))
+        );
     }
 }

@@ -15,14 +15,14 @@ use serde::Serialize;
 use zooscope_host::private;
 use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::FileError;
-use zooscope_model::{LeaveOut, MissedCount, RecordedZnode, ZnodeChange};
+use zooscope_model::{LeaveOut, RecordedZnode, ZnodeChange};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-use super::block::{self, MAX_ROWS, Row};
+use super::block::{self, MAX_ROWS, Row, TurnCount};
 use super::lock_filter;
 
 /// Blocks fill small pages better.
@@ -439,14 +439,8 @@ impl RecordingFile {
         )
     }
 
-    pub(super) fn add_missed(&mut self, missed: MissedCount) {
-        self.add_row(Row {
-            path: missed.lock,
-            since: missed.at,
-            until: Some(missed.at),
-            missed: missed.count,
-            ..Row::default()
-        });
+    pub(super) fn add_count(&mut self, lock: ZnodePath, count: TurnCount) {
+        self.add_row(count.row(lock));
     }
 
     pub(super) fn add_item(&mut self, row: Row) {

@@ -15,10 +15,11 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Record, Revision, Tree, views};
 use zooscope_protocol::gap::KeptHolds;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::periods::{DAY_MS, folder_bytes};
-use super::{PathFilter, Recorder, RecordingThread};
+use super::{Recorder, RecordingThread};
 use crate::demand::Demand;
 use crate::ensemble::EnsembleWatcher;
 use crate::files::Ends;
@@ -66,18 +67,6 @@ struct Simulation {
     /// The znodes of the running incident.
     stuck: Vec<ZnodePath>,
     peak_bytes: u64,
-}
-
-struct Everything;
-
-impl PathFilter for Everything {
-    fn can_see(&self, _: &ZnodePath) -> bool {
-        true
-    }
-
-    fn can_see_subtree(&self, _: &ZnodePath) -> bool {
-        true
-    }
 }
 
 fn path(text: &str) -> ZnodePath {
@@ -336,7 +325,7 @@ impl Simulation {
         let records = self
             .recorder
             .lock_records(lock.clone(), Timestamp(from), Timestamp(to));
-        let records = records.await.unwrap();
+        let records = records.await.unwrap().unwrap();
 
         records.timeline(10, |revision| {
             let lock = lock.clone();
@@ -402,7 +391,7 @@ impl Simulation {
         let first_day = (Timestamp(START), Timestamp(START + DAY_MS));
         let family = self
             .summary
-            .family_statistics(&order(0), first_day, &Everything);
+            .family_statistics(&order(0), first_day, &Unrestricted);
         let family = family.unwrap();
 
         let orders = self.order_at(START + DAY_MS);

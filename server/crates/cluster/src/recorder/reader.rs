@@ -18,7 +18,7 @@ use zooscope_protocol::history::Direction;
 use zooscope_protocol::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
-use super::block::{self, Row};
+use super::block::{self, Row, TurnCount};
 use super::lock_filter;
 
 /// A row with the values that it refers to.
@@ -114,8 +114,7 @@ pub(super) struct LockFile {
     pub(super) contenders: Vec<ZnodeRecord>,
     /// The lock at the end of the range.
     pub(super) moment: RecordedMoment,
-    /// The numbers of contenders that were too short to record, with the times at which they were counted.
-    pub(super) missed: Vec<(Timestamp, u64)>,
+    pub(super) missed: Vec<TurnCount>,
 }
 
 pub(super) fn read_lock(
@@ -146,9 +145,7 @@ pub(super) fn read_lock(
     }
 
     let counts = rows.iter().filter(|row| is_count(row));
-    let missed = counts
-        .map(|row| (row.since, u64::from(row.missed)))
-        .collect();
+    let missed = counts.map(TurnCount::of).collect();
 
     let contenders = rows.into_iter().filter(is_contender);
     Ok(LockFile {

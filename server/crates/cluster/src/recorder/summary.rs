@@ -8,25 +8,32 @@ use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
+use zooscope_model::contention::{SumsRange, main_causes, profile};
 use zooscope_model::{Lessons, ReleasedHolder, Revision};
+use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
-use zooscope_protocol::history::{ContentionMap, FamilyStatistics};
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::history::{ContentionMap, FamilyStatistics, RecordingGap};
+use zooscope_protocol::redact::{Masks, Reader, Unrestricted};
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
-use super::contention::{self, ContentionQuery, PathFilter, contention_map};
+use super::contention::{
+    self, ContentionQuery, RangeQuery, Scope, contention_map, family_statistics, lost_period,
+    read_range,
+};
 use super::summary_database::SummaryDatabase;
-use super::{Recorder, families, lessons, marks, released_holders, servers};
+use super::summed_range::SummedRange;
+use super::{Recorder, lessons, marks, released_holders, servers};
 use crate::ensemble::EnsembleWatcher;
 use crate::mirror::Mirror;
 use crate::options::Options;
 
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
-/// A reader of the contention map saves the newest waits first, but not more often than this.
+const EXPLAIN_INTERVAL: Duration = Duration::from_secs(30);
+/// A reader of contention saves the newest sums first, but not more often than this.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Blocked time, lessons, released holders, elections, outages and the states of the servers. Most are kept for 14 days.
+/// Contention, lessons, released holders, elections, outages and the states of the servers. Most are kept for 14 days.
 #[derive(Debug)]
 pub struct Summary {
     cluster: String,
@@ -40,8 +47,9 @@ pub struct Summary {
     saved: Mutex<Saved>,
     /// Locked while the states of the ensemble are saved, which keeps them in order.
     servers_saved_at: Mutex<Option<Instant>>,
-    /// The same for the waits.
-    waits_saved_at: Mutex<Option<Instant>>,
+    /// The same for the sums of contention.
+    sums_saved_at: Mutex<Option<Instant>>,
+    explained_at: Mutex<Option<Instant>>,
 }
 
 #[derive(Debug, Default)]
@@ -68,8 +76,14 @@ impl Summary {
             database: SummaryDatabase::open(&options.data_dir, &options.name, mirror.clock())?,
             saved: Mutex::default(),
             servers_saved_at: Mutex::default(),
-            waits_saved_at: Mutex::default(),
+            sums_saved_at: Mutex::default(),
+            explained_at: Mutex::default(),
         };
+        if summary.read_or_log("sums", contention::needs_upgrade) {
+            summary
+                .database
+                .write(|database| contention::upgrade(database));
+        }
 
         let lessons = summary.read_or_log("lessons", lessons::read);
         let released = Arc::new(summary.read_or_log("releases", released_holders::read));
@@ -115,7 +129,7 @@ impl Summary {
         self.save_servers(Duration::ZERO);
 
         let revision = self.mirror.current();
-        self.save_waits(&revision, Duration::ZERO);
+        self.save_sums(Duration::ZERO);
 
         let mut saved = self.saved.lock();
         self.save_lessons(&revision, &mut saved);
@@ -127,6 +141,7 @@ impl Summary {
         self.save_marks();
         self.save_servers(SAVE_INTERVAL);
         self.save_revision(&self.mirror.current(), Instant::now());
+        self.explain_overloads(Instant::now());
     }
 
     /// Saves the parts that are due, from the revision that is the newest at this time.
@@ -136,24 +151,45 @@ impl Summary {
 
         if revision.info.status == ClusterStatus::Live && is_due(&mut saved.at, SAVE_INTERVAL, now)
         {
-            self.save_waits(revision, Duration::ZERO);
+            self.save_sums(Duration::ZERO);
             self.save_lessons(revision, &mut saved);
         }
     }
 
     /// Does nothing if they were saved less than `interval` ago.
-    pub(crate) fn save_waits(&self, revision: &Revision, interval: Duration) {
-        let Some(_saving) = self.begin_saving(&self.waits_saved_at, interval) else {
+    pub(crate) fn save_sums(&self, interval: Duration) {
+        let Some(_saving) = self.begin_saving(&self.sums_saved_at, interval) else {
             return;
         };
 
-        let columns = self.recorder.blocked.lock().take();
+        let columns = self.recorder.sums.lock().take();
         if !columns.is_empty() {
-            let sessions = &revision.session_report;
             let retention_time = self.recorder.retention_time();
-            self.database.write(|transaction| {
-                contention::save(transaction, &columns, sessions, retention_time)
-            });
+            self.database
+                .write(|transaction| contention::save(transaction, &columns, retention_time));
+        }
+    }
+
+    /// Gives the mirror the main causes for the findings of overloaded locks. Those findings do not wait for them.
+    pub(crate) fn explain_overloads(&self, now: Instant) {
+        const MAX_LOCKS: usize = 100;
+        /// The cause may be older than the first timeout, and is compared with the time before it.
+        const LEAD_MS: i64 = 30 * 60 * 1_000;
+
+        let revision = self.mirror.current();
+        let (locks, starts): (Vec<_>, Vec<_>) = (revision.overloaded_locks().take(MAX_LOCKS))
+            .map(|(path, since)| (path.clone(), since))
+            .unzip();
+        let Some(since) = starts.into_iter().min() else {
+            return self.mirror.set_wait_causes(Default::default());
+        };
+        if !is_due(&mut self.explained_at.lock(), EXPLAIN_INTERVAL, now) {
+            return;
+        }
+
+        let range = (Timestamp(since.0 - LEAD_MS), self.mirror.clock().now());
+        if let Ok(sums) = self.read_sums(range, Scope::Profile, &Unrestricted) {
+            self.mirror.set_wait_causes(main_causes(&sums, &locks));
         }
     }
 
@@ -285,16 +321,50 @@ impl Summary {
     pub fn contention(
         &self,
         query: &ContentionQuery,
-        filter: &dyn PathFilter,
+        reader: &dyn Reader,
     ) -> rusqlite::Result<ContentionMap> {
-        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+        let sums = self.read_sums((query.from, query.to), Scope::All, reader)?;
+        let mut map = contention_map(&sums, query, reader);
 
-        let now = self.mirror.clock().now();
-        self.database
-            .read(|connection| contention_map(connection, query, now, filter))
+        map.gaps = self.gaps(map.from, map.to)?;
+        map.marks = self.marks(map.from, map.to);
+        Ok(map)
     }
 
-    /// The statistics of the family of a lock, or of a pattern. They are empty if `filter` may hide a member. Waits for SQLite.
+    /// Who waits at a lock, at a family or at all visible locks, and why. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn profile(
+        &self,
+        path: Option<&ZnodePath>,
+        range: (Timestamp, Timestamp),
+        limit: usize,
+        reader: &dyn Reader,
+    ) -> rusqlite::Result<ContentionProfile> {
+        let sums = self.read_sums(range, Scope::Profile, reader)?;
+        let mut profile = profile(&sums, path, limit);
+
+        profile.to = profile.to.min(self.mirror.clock().now());
+        profile.gaps = self.gaps(range.0, profile.to)?;
+        Ok(profile)
+    }
+
+    /// The sums of one lock, for a range that may have too many turns for its timeline. Waits for SQLite.
+    ///
+    /// # Errors
+    /// If SQLite cannot read the database.
+    pub fn summed_range(
+        &self,
+        lock: &ZnodePath,
+        range: (Timestamp, Timestamp),
+        reader: &dyn Reader,
+    ) -> rusqlite::Result<SummedRange> {
+        let sums = self.read_sums(range, Scope::Lock(lock), reader)?;
+        Ok(SummedRange::new(lock, sums))
+    }
+
+    /// The statistics of the family of a lock, or of a pattern. They are empty if a member may be hidden. Waits for SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -302,14 +372,49 @@ impl Summary {
         &self,
         path: &ZnodePath,
         range: (Timestamp, Timestamp),
-        filter: &dyn PathFilter,
+        reader: &dyn Reader,
     ) -> rusqlite::Result<FamilyStatistics> {
-        self.save_waits(&self.mirror.current(), MIN_SAVE_INTERVAL);
+        self.query_sums(range, reader, |database, query| {
+            family_statistics(database, query, path)
+        })
+    }
 
-        let now = self.mirror.clock().now();
-        let is_visible = |path: &ZnodePath| filter.can_see_subtree(path);
-        self.database
-            .read(|connection| families::read(connection, path, range, now, is_visible))
+    fn read_sums(
+        &self,
+        range: (Timestamp, Timestamp),
+        scope: Scope<'_>,
+        reader: &dyn Reader,
+    ) -> rusqlite::Result<SumsRange> {
+        self.query_sums(range, reader, |database, query| {
+            read_range(database, query, scope)
+        })
+    }
+
+    fn query_sums<T>(
+        &self,
+        (from, to): (Timestamp, Timestamp),
+        reader: &dyn Reader,
+        read: impl Fn(&Connection, &RangeQuery<'_>) -> rusqlite::Result<T>,
+    ) -> rusqlite::Result<T> {
+        self.save_sums(MIN_SAVE_INTERVAL);
+
+        let present = self.mirror.current();
+        let query = RangeQuery {
+            from,
+            to,
+            now: self.mirror.clock().now(),
+            reader,
+            present: &present,
+        };
+        self.database.read(|database| read(database, &query))
+    }
+
+    fn gaps(&self, from: Timestamp, to: Timestamp) -> rusqlite::Result<Vec<RecordingGap>> {
+        let lost = self.database.read(|database| lost_period(database, from))?;
+        Ok(lost
+            .into_iter()
+            .chain(self.recorder.gaps(from, to))
+            .collect())
     }
 }
 

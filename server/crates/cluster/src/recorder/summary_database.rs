@@ -1,4 +1,4 @@
-//! `history/CLUSTER/summary.db`: contention, incidents, the statistics of families and the load of the servers, which are small and therefore kept the longest.
+//! `history/CLUSTER/summary.db`: contention, incidents and the load of the servers, which are small and therefore kept the longest.
 
 use std::path::{Path, PathBuf};
 use std::sync::atomic::{AtomicBool, Ordering};
@@ -37,6 +37,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
         LESSONS,
         SETTINGS,
         EXAMPLES,
+        TURNS,
     ],
 };
 
@@ -180,6 +181,19 @@ const SETTINGS: &str = "";
 /// The peaks of a lesson become its examples, which the model joins to incidents when it reads them. Incidents gain the optional fields
 /// `gone_at`, `has_recurred` and `lesson`.
 const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
+
+/// `turns` has one row for each column of time and each lock, or for the others of a family. `sums` is a `LockSums`, and `key` a
+/// `ClientKey`, in postcard's format. `coverage.bytes` is the room of the column's rows. `contention::upgrade` then moves the rows of
+/// `wait` and `family` here, and drops those tables. Incidents gain the type `overloaded`.
+const TURNS: &str = "
+CREATE TABLE turns (
+    width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, is_others INTEGER NOT NULL, sums BLOB NOT NULL,
+    PRIMARY KEY (width, start, place, is_others)
+) STRICT, WITHOUT ROWID;
+CREATE TABLE client (id INTEGER PRIMARY KEY, key BLOB NOT NULL UNIQUE, used_at INTEGER NOT NULL) STRICT;
+ALTER TABLE coverage ADD COLUMN has_all_sums INTEGER NOT NULL DEFAULT 0;
+ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
+";
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;
@@ -359,7 +373,7 @@ fn open_file(path: &Path) -> rusqlite::Result<Connection> {
     private::open(path).ok();
     let connection = SCHEMA.open(path, "normal")?;
     connection.pragma_update(None, "wal_autocheckpoint", MAX_LOG_PAGES)?;
-    connection.set_prepared_statement_cache_capacity(32);
+    connection.set_prepared_statement_cache_capacity(48);
     Ok(connection)
 }
 

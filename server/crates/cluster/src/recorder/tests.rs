@@ -1,9 +1,7 @@
 //! Files that are written and read again, compared with the revisions that were recorded.
 
-use std::sync::Arc;
-
 use zooscope_model::views::Query;
-use zooscope_model::{MissedCount, Record, RecordedChanges, Revision, Tree, views};
+use zooscope_model::{CountedTurn, Record, RecordedChanges, Revision, Tree, TurnOutcome, views};
 use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap, TimeBounds};
 use zooscope_protocol::lock::LockSort;
@@ -12,7 +10,7 @@ use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };
 
-use super::blocked_time::BlockedTime;
+use super::block::TurnCount;
 use super::changes::{ChangesQuery, read_changes};
 use super::file::RecordingFile;
 use super::periods::{Periods, RecordedFile};
@@ -278,70 +276,12 @@ fn item_that_has_left_stops_ageing() {
     );
 }
 
-fn missed(at: i64, count: u32) -> MissedCount {
-    MissedCount {
-        lock: path("/l"),
+fn missed(at: i64, count: u32) -> TurnCount {
+    TurnCount {
         at: Timestamp(at),
+        kind: CountedTurn::Missed(TurnOutcome::Acquired),
         count,
     }
-}
-
-/// The start of each column, its recorded time, and how long the second contender was blocked in it.
-fn take_waits(blocked: &mut BlockedTime) -> Vec<(i64, u64, u64)> {
-    let columns = blocked.take().into_iter();
-    let waits = columns.map(|column| {
-        let sum = column.sums.get(&(path("/l"), 12));
-        let blocked_ms = sum.map_or(0, |sum| sum.blocked_ms);
-        (column.start.0, column.recorded_ms, blocked_ms)
-    });
-    waits.collect()
-}
-
-#[test]
-fn blocked_time_is_exact_and_split_by_second() {
-    let [empty, both, second] = revisions().map(Arc::new);
-    let mut blocked = BlockedTime::default();
-    blocked.restart(Some(empty.clone()), Timestamp(59_200));
-
-    blocked.update(
-        &both,
-        &RecordedChanges::between(&empty, &both),
-        Timestamp(59_930),
-    );
-    blocked.advance(Timestamp(60_010));
-    assert_eq!(
-        take_waits(&mut blocked),
-        [(59_000, 800, 70), (60_000, 10, 10)]
-    );
-
-    blocked.update(
-        &second,
-        &RecordedChanges::between(&both, &second),
-        Timestamp(60_133),
-    );
-    blocked.advance(Timestamp(62_000));
-    assert_eq!(
-        take_waits(&mut blocked),
-        [(60_000, 990, 123), (61_000, 1_000, 0)]
-    );
-    assert_eq!(take_waits(&mut blocked), []);
-}
-
-#[test]
-fn outages_and_clock_jumps_are_not_recorded_time() {
-    let [_, both, _] = revisions().map(Arc::new);
-    let mut blocked = BlockedTime::default();
-    blocked.restart(Some(both.clone()), Timestamp(1_000));
-    blocked.restart(None, Timestamp(1_100));
-    blocked.restart(Some(both), Timestamp(3_000));
-
-    for at in [3_020, 50_000, 50_003, 10_000] {
-        blocked.advance(Timestamp(at));
-    }
-    assert_eq!(
-        take_waits(&mut blocked),
-        [(1_000, 100, 100), (3_000, 20, 20), (50_000, 3, 3)]
-    );
 }
 
 #[test]
@@ -352,7 +292,7 @@ fn timeline_continues_in_the_next_file() {
     let mut first = RecordingFile::create(&files[0], Timestamp(1_500), None).unwrap();
     record(&mut first, &empty, &both);
     first.add_client(SessionId(12), "10.0.0.7:5").unwrap();
-    first.add_missed(missed(2_100, 3));
+    first.add_count(path("/l"), missed(2_100, 3));
     first.commit(Timestamp(2_500)).unwrap();
 
     let mut next = RecordingFile::create(&files[1], Timestamp(2_500), None).unwrap();
@@ -364,8 +304,8 @@ fn timeline_continues_in_the_next_file() {
     }
 
     record(&mut next, &both, &second);
-    next.add_missed(missed(3_100, 4));
-    next.add_missed(missed(9_000, 100));
+    next.add_count(path("/l"), missed(3_100, 4));
+    next.add_count(path("/l"), missed(9_000, 100));
     next.commit(Timestamp(4_000)).unwrap();
 
     let lock = path("/l");

@@ -7,11 +7,11 @@ use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::{
     LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
 };
-use zooscope_protocol::{ClusterInfo, LockMode, Member, SessionId, Timestamp, ZnodePath, Zxid};
+use zooscope_protocol::{ClusterInfo, Member, SessionId, Timestamp, ZnodePath, Zxid};
 
+use super::block::TurnCount;
 use super::durations::{Observation, Tenure};
 use super::reader::{LockFile, ZnodeRecord};
-use super::tenures::is_semaphore_request;
 
 /// The records of a lock in a range of time.
 #[derive(Debug)]
@@ -34,7 +34,7 @@ pub struct LockRecords {
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
     /// `None` if the caller may not know these counts.
-    missed: Option<Vec<(Timestamp, u64)>>,
+    missed: Option<Vec<TurnCount>>,
 }
 
 impl LockRecords {
@@ -188,7 +188,9 @@ impl LockRecords {
         limit: usize,
         members_of: impl Fn(Revision) -> F,
     ) -> LockTimeline {
-        let member = members_of(self.revision());
+        let revision = self.revision();
+        let shows_wait = !revision.has_unseen_waiters(&self.lock);
+        let member = members_of(revision);
         let is_queue = self.has_claims();
         let Self {
             lock,
@@ -210,7 +212,7 @@ impl LockRecords {
         let is_full = |at: Timestamp| !thinned.iter().any(|period| period.contains(at));
         let is_counted = |tenure: &Tenure| is_full(tenure.ended.unwrap_or(to).min(known_until));
         if let Some(missed) = &mut missed {
-            missed.retain(|(at, _)| is_full(*at));
+            missed.retain(|missed| is_full(missed.at));
         }
 
         // The directory of a single znode also counts its siblings. Short claims are not counted.
@@ -259,7 +261,10 @@ impl LockRecords {
             gaps: &gaps,
             tenures: contenders
                 .iter()
-                .map(tenure)
+                .map(|contender| Tenure {
+                    shows_wait,
+                    ..tenure(contender)
+                })
                 .chain(short_claims.iter().copied())
                 .filter(is_counted)
                 .collect(),
@@ -289,6 +294,7 @@ impl LockRecords {
             to,
             contenders,
             left_out,
+            contenders_since: None,
             gaps,
             thinned,
             durations,
@@ -327,7 +333,7 @@ fn tenure((record, member): &(ZnodeRecord, Member)) -> Tenure {
         ended: record.until,
         is_start_observed: record.is_observed,
         is_end_observed: record.is_end_observed,
-        is_exclusive: matches!(member.mode, LockMode::Exclusive | LockMode::Write),
+        shows_wait: true,
     }
 }
 
@@ -377,30 +383,60 @@ fn recorded_contender(
 }
 
 /// A client of a semaphore queues in one directory before it creates its lease in another. Both znodes are one contender.
+///
+/// The threads of a process share their session. But each deletes its request at the moment at which it gets its lease or gives up.
 fn merge_semaphore_znodes(
     lock: &ZnodePath,
     contenders: Vec<(ZnodeRecord, Member)>,
 ) -> Vec<(ZnodeRecord, Member)> {
-    let (requests, mut merged): (Vec<_>, Vec<_>) =
-        contenders.into_iter().partition(|(contender, _)| {
-            contender.znode.queue.is_none() && is_semaphore_request(&contender.path, lock)
-        });
-    let leases = merged.iter().enumerate();
-    let leases: BTreeMap<(Option<SessionId>, Timestamp), usize> = leases
-        .map(|(index, (lease, member))| ((member.session, lease.since), index))
+    const MAX_READ_DELAY_MS: i64 = 500;
+    const MAX_CANDIDATES: usize = 64;
+    const OPEN: Timestamp = Timestamp(i64::MAX);
+
+    let (requests, mut merged): (Vec<_>, Vec<_>) = contenders
+        .into_iter()
+        .partition(|(it, _)| it.znode.queue.is_none() && is_request(&it.path, lock));
+    if requests.is_empty() {
+        return merged;
+    }
+
+    let mut requests: BTreeMap<(Option<SessionId>, Timestamp, Zxid, usize), _> = (0..)
+        .zip(requests)
+        .map(|(index, (request, member))| {
+            let until = request.until.unwrap_or(OPEN);
+            (
+                (member.session, until, member.czxid, index),
+                (request, member),
+            )
+        })
         .collect();
 
-    for (request, member) in requests {
-        let since = request.since;
-        let until = request.until.unwrap_or(Timestamp(i64::MAX));
-        let lease = leases
-            .range((member.session, since)..=(member.session, until))
-            .next();
-        match lease.and_then(|(_, index)| merged.get_mut(*index)) {
-            Some((lease, _)) => lease.since = since,
-            None => merged.push((request, member)),
+    merged.sort_by_key(|(lease, member)| (lease.since, member.czxid));
+    for (lease, member) in &mut merged {
+        let decided = lease.acquired.or(lease.until).unwrap_or(OPEN);
+        let key = |offset_ms: i64, czxid: i64| {
+            let time = Timestamp(decided.0.saturating_add(offset_ms));
+            (member.session, time, Zxid(czxid), 0)
+        };
+
+        let earlier = requests.range(key(-MAX_READ_DELAY_MS, i64::MIN)..key(0, i64::MIN));
+        let later = requests.range(key(0, i64::MIN)..key(MAX_READ_DELAY_MS, i64::MAX));
+        let candidates = (earlier.rev().take(MAX_CANDIDATES)).chain(later.take(MAX_CANDIDATES));
+        let own = candidates
+            .map(|(key, _)| *key)
+            .filter(|(_, _, czxid, _)| *czxid <= member.czxid)
+            .min_by_key(|(_, until, czxid, _)| (until.0.abs_diff(decided.0), *czxid));
+
+        if let Some((request, _)) = own.and_then(|key| requests.remove(&key)) {
+            lease.since = lease.since.min(request.since);
         }
     }
 
+    merged.extend(requests.into_values());
     merged
+}
+
+fn is_request(contender: &ZnodePath, lock: &ZnodePath) -> bool {
+    let is_part = |parent: ZnodePath| parent != *lock && parent.name() != "leases";
+    contender != lock && contender.parent().is_some_and(is_part)
 }

@@ -2,7 +2,7 @@
 //!
 //! After an error it starts a new file with a full snapshot.
 
-use std::collections::HashMap;
+use std::collections::{BTreeMap, HashMap};
 use std::path::Path;
 use std::sync::Arc;
 use std::sync::mpsc::{Receiver, TryRecvError};
@@ -12,7 +12,7 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
-use zooscope_model::{Departures, MissedContenders, RecordedChanges, Revision, ZnodeChange, views};
+use zooscope_model::{CountedTurn, Departures, RecordedChanges, Revision, ZnodeChange, views};
 use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
 use zooscope_protocol::gap::GapCause;
@@ -22,6 +22,7 @@ use zooscope_protocol::queue::QueueSort;
 use zooscope_protocol::{ClusterStatus, PathPattern, Queue, SessionId, Timestamp, ZnodePath};
 
 use super::Recorder;
+use super::block::TurnCount;
 use super::ends::{EndTracker, EndedHold};
 use super::file::{Error, RecordingFile, ZnodeRow};
 use super::item_rows::{item_row, missed_row};
@@ -69,7 +70,6 @@ pub(crate) struct RecordingThread {
     ticks: u64,
     /// The addresses of clients that own ephemeral znodes.
     clients: HashMap<SessionId, String>,
-    missed_contenders: MissedContenders,
     departures: Departures,
     ends: EndTracker,
 }
@@ -83,6 +83,8 @@ struct Recording {
     first_size: i64,
     revision: Arc<Revision>,
     queues: HashMap<ZnodePath, Queue>,
+    /// The turns that were counted since the last commit, with the time of the last one.
+    counts: BTreeMap<(ZnodePath, CountedTurn), (u32, Timestamp)>,
 }
 
 impl RecordingThread {
@@ -116,7 +118,6 @@ impl RecordingThread {
             last_tick: now,
             ticks: 0,
             clients: HashMap::new(),
-            missed_contenders: MissedContenders::new(now.time),
             departures: Departures::default(),
             ends: EndTracker::default(),
         }
@@ -142,7 +143,7 @@ impl RecordingThread {
                     let now = self.recorder.clock.now();
                     if !self.is_status_overdue(now) {
                         self.seen_until = self.seen_until.max(Timestamp(now.0 - MAX_DELAY_MS));
-                        self.recorder.blocked.lock().advance(self.seen_until);
+                        self.recorder.sums.lock().advance(self.seen_until);
                     }
                     std::thread::sleep(POLL_INTERVAL);
                 }
@@ -196,7 +197,7 @@ impl RecordingThread {
             .max(revision.at.min(self.recorder.clock.now()));
 
         let previous = std::mem::replace(&mut self.newest, revision);
-        let changes = self.count_waits(&previous);
+        let changes = self.count_turns(&previous);
 
         if ends.is_none() && !Arc::ptr_eq(&previous.session_report, &self.newest.session_report) {
             self.ends.observe(&self.newest.session_report);
@@ -222,22 +223,17 @@ impl RecordingThread {
     }
 
     /// Returns the changes since the previous revision, if both are live.
-    fn count_waits(&self, previous: &Revision) -> Option<RecordedChanges> {
-        let is_live = |revision: &Revision| revision.info.status == ClusterStatus::Live;
-        if !is_live(previous) || !is_live(&self.newest) {
-            let live = is_live(&self.newest).then(|| self.newest.clone());
-            let mut blocked = self.recorder.blocked.lock();
-            if self.paused_since().is_some() {
-                blocked.pause();
-            }
-            blocked.restart(live, self.seen_until);
-            return None;
+    fn count_turns(&self, previous: &Revision) -> Option<RecordedChanges> {
+        let mut sums = self.recorder.sums.lock();
+        if self.paused_since().is_some() {
+            sums.pause();
         }
+        sums.update(&self.newest, self.seen_until);
+        drop(sums);
 
-        let changes = RecordedChanges::between(previous, &self.newest);
-        let mut blocked = self.recorder.blocked.lock();
-        blocked.update(&self.newest, &changes, self.seen_until);
-        Some(changes)
+        let is_live = |revision: &Revision| revision.info.status == ClusterStatus::Live;
+        (is_live(previous) && is_live(&self.newest))
+            .then(|| RecordedChanges::between(previous, &self.newest))
     }
 
     /// Writes the changes since the last recorded revision. If that is the previous revision, they are in `changes`.
@@ -302,11 +298,12 @@ impl RecordingThread {
         let is_observed = gap.is_none() && !recording.revision.tree.is_same(&newest.tree);
         let changes =
             changes.unwrap_or_else(|| RecordedChanges::between(&recording.revision, &newest));
-        if gap.is_some() {
-            self.missed_contenders = MissedContenders::new(at);
-        } else {
-            self.missed_contenders
-                .update(&recording.revision, &newest, &changes.znodes);
+        for (lock, kind, count) in newest.counted_turns() {
+            let (sum, last) = recording.counts.entry((lock.clone(), kind)).or_default();
+            (*sum, *last) = (sum.saturating_add(count), at);
+        }
+        for holder in newest.brief_holders() {
+            recording.file.acquire(holder, at, is_observed);
         }
 
         self.departures
@@ -417,7 +414,6 @@ impl RecordingThread {
         let is_live = self.newest.info.status == ClusterStatus::Live;
         let is_enabled = self.recorder.limits.keep_days > 0;
         if is_enabled && is_live && Instant::now() >= self.next_attempt {
-            self.missed_contenders = MissedContenders::new(self.seen_until);
             self.departures = Departures::default();
             self.begin_file()
         } else {
@@ -470,11 +466,10 @@ impl RecordingThread {
             recording.sample_queues(self.seen_until, self.ticks, MAX_SAMPLES)?;
         }
 
-        for missed in self
-            .missed_contenders
-            .take(&recording.revision, self.seen_until)
-        {
-            recording.file.add_missed(missed);
+        for ((lock, kind), (count, at)) in std::mem::take(&mut recording.counts) {
+            recording
+                .file
+                .add_count(lock, TurnCount { at, kind, count });
         }
 
         recording.file.commit_if_due(self.seen_until)?;
@@ -551,6 +546,7 @@ impl RecordingThread {
             first_size: 0,
             revision,
             queues: HashMap::new(),
+            counts: BTreeMap::new(),
         };
         recording.sample_queues(since, 0, usize::MAX)?;
         recording.file.commit(since)?;

@@ -71,6 +71,12 @@ impl<'a> JudgedLock<'a> {
             .ordinary
             .or(estimate.map(|usual| (usual.ms.into(), LimitBasis::Estimate)));
 
+        // The backup of Artemis 2.40 polls a Curator semaphore for as long as its primary is healthy.
+        let holds = state.lessons().holds(path);
+        let may_have_standby = lock.rule == HolderRule::CuratorSemaphore
+            && matches!(victims, Victims::TurnedAway(_))
+            && !holds.is_some_and(|holds| holds.shows_lock(&state.thresholds));
+
         let is_unsure = state.may_be_election(path) || self.doubt().is_some();
         Stall {
             blocker: tenure.map(|tenure| tenure.holder.clone()),
@@ -78,7 +84,9 @@ impl<'a> JudgedLock<'a> {
             victims,
             past,
             stated_s: state.declarations().limit(path, Limit::Hold),
-            ceiling: if is_unsure {
+            ceiling: if may_have_standby {
+                Severity::Info
+            } else if is_unsure {
                 Severity::Warn
             } else {
                 Severity::Critical

@@ -8,10 +8,11 @@ use zooscope_protocol::{
     Confidence, LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath, Zxid,
 };
 
-use self::acquisitions::LockMeter;
 use self::downgrades::possible_downgrades;
 pub(crate) use self::labels::Labels;
+use self::overload::Overload;
 use self::record::{LockRecord, Presence};
+use self::turns::{TurnCounter, TurnEvent, TurnOutcome, count_with};
 use super::baseline::{Baseline, BaselineKey, Measure};
 use super::lessons::Lessons;
 use super::{Change, FailedAttempts, Observations, Scene};
@@ -23,14 +24,15 @@ use crate::saturating_u32;
 use crate::tree::Name;
 use crate::tree::thresholds::Thresholds;
 
-pub(super) mod acquisitions;
 pub(super) mod downgrades;
 mod estimated_holds;
 pub(super) mod failed_attempts;
 pub(super) mod holds;
 mod labels;
+mod overload;
 pub(super) mod record;
 pub(super) mod table;
+pub(super) mod turns;
 
 /// Further holders of a shared lock are followed from when they move up.
 pub(crate) const MAX_TENURES: usize = 16;
@@ -54,7 +56,8 @@ pub(crate) struct LockTrack {
     /// Only for a hand-written lock.
     pub(crate) labels: Option<Box<Labels>>,
     /// `None` if its acquisitions cannot be counted, or may include hidden ones.
-    pub(crate) meter: Option<LockMeter>,
+    pub(crate) turns: Option<TurnCounter>,
+    pub(crate) overload: Option<Box<Overload>>,
     /// Whether the console could not read one of its holders.
     pub(crate) has_had_private_members: bool,
 }
@@ -110,6 +113,7 @@ impl LockTrack {
 
     fn is_unusual(&self) -> bool {
         self.attempts.is_some()
+            || self.overload.is_some()
             || self.stalled_waiter.is_some()
             || self.possible_downgrades.is_some()
     }
@@ -256,15 +260,22 @@ impl Observations {
         let without_past = LockTrack::default();
         let old = known.map_or(&without_past, |record| &record.track);
         let step = LockStep::new(path, known.map(|record| &record.track), change);
-        let listed = record.exists().then_some(record.detected.as_ref());
-        let (meter, acquisitions) = self.count_acquisitions(old.meter, listed, &step);
+        let (turns, mut events) = self.count_turns(&record.detected, &step);
+        let gave_up = count_with(&events, TurnOutcome::GaveUp);
+        if !change.is_complete {
+            let has_contenders = !step.before.is_empty() || !step.after.is_empty();
+            events = Vec::from_iter(has_contenders.then_some(TurnEvent::Reinterpreted));
+        }
 
+        let acquired = count_with(&events, TurnOutcome::Acquired);
+        let acquired = turns.is_some().then_some(acquired);
         let track = LockTrack {
-            meter,
+            turns,
+            overload: Overload::after(old.overload.as_deref(), &step, &events).map(Box::new),
             standbys_until: self.learn_holds(old.standbys_until, &mut record.short_terms, &step),
             contended_since: step.contended_since(old.contended_since),
             has_estimate: old.has_estimate && step.keeps_first_holder(),
-            attempts: FailedAttempts::after(old, &step).map(Box::new),
+            attempts: FailedAttempts::after(old, &step, gave_up).map(Box::new),
             stalled_waiter: step
                 .stalled_waiter(old.stalled_waiter.as_deref())
                 .map(Box::new),
@@ -280,7 +291,8 @@ impl Observations {
         }
 
         self.set_lock(path, Some(record), scene);
-        if let Some(count) = acquisitions {
+        self.add_turns(path, events);
+        if let Some(count) = acquired {
             self.families.count(path, count, change.at);
         }
     }
@@ -307,6 +319,14 @@ impl Observations {
         let earlier = self.locks.records().get(path).cloned();
         if record.as_ref() == earlier.as_deref() {
             return;
+        }
+
+        let [old, new] = [earlier.as_deref(), record.as_ref()].map(|it| {
+            let record = it.filter(|it| it.exists())?;
+            Some((record.status.kind, record.may_be_election()))
+        });
+        if old.zip(new).is_some_and(|(old, new)| old != new) {
+            self.add_turns(path, vec![TurnEvent::Reinterpreted]);
         }
 
         let record = record.map(Arc::new);

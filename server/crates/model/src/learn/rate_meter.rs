@@ -12,8 +12,6 @@ pub(crate) struct RateMeter {
     /// The step of `counts[0]`. The earlier steps follow it.
     newest_step: i64,
     counts: [u32; WINDOW_STEPS + 1],
-    /// All events since the start.
-    pub(crate) total: u64,
 }
 
 impl RateMeter {
@@ -22,7 +20,6 @@ impl RateMeter {
             since,
             newest_step: step_of(since),
             counts: [0; WINDOW_STEPS + 1],
-            total: 0,
         }
     }
 
@@ -35,7 +32,6 @@ impl RateMeter {
         self.newest_step = self.newest_step.max(step_of(at));
 
         self.counts[0] = self.counts[0].saturating_add(count);
-        self.total += u64::from(count);
     }
 
     /// Events per second, with two decimals. `None` until a whole step has passed since the start and since `complete_since`.

@@ -140,6 +140,24 @@ impl HolderRule {
             .unwrap_or_default()
     }
 
+    /// The znodes of the leading waiters, up to the first that `still_waits` in a later tree.
+    pub(crate) fn served_waiters(
+        &self,
+        directory: &Directory<'_>,
+        still_waits: impl Fn(&Member) -> bool,
+    ) -> Vec<ZnodePath> {
+        let mut limit = 8;
+        loop {
+            let waiters = self.waiters(directory, limit);
+            let end = waiters.iter().position(&still_waits);
+            if end.is_some() || waiters.len() < limit {
+                let served = waiters.into_iter().take(end.unwrap_or(limit));
+                return served.map(|waiter| waiter.path).collect();
+            }
+            limit *= 4;
+        }
+    }
+
     pub(crate) fn member(&self, directory: &Directory<'_>, path: &ZnodePath) -> Option<Member> {
         self.contenders(directory)?.member(path)
     }
@@ -203,6 +221,24 @@ impl HolderRule {
             | Self::Listed
             | Self::Znode { .. }
             | Self::Child { .. } => None,
+        }
+    }
+
+    /// The inner lock in which the clients of a semaphore queue. `None` for other locks.
+    pub(crate) fn request_directory(&self, path: &ZnodePath) -> Option<ZnodePath> {
+        match self {
+            Self::KazooSemaphore => inner_lock_path(path),
+            Self::CuratorSemaphore => path.child("locks").ok(),
+            _ => None,
+        }
+    }
+
+    /// The first znode of [that inner lock](Self::request_directory), even if its client has a pending lease.
+    pub(crate) fn first_request(&self, directory: &Directory<'_>) -> Option<Member> {
+        match self {
+            Self::KazooSemaphore => Semaphore::kazoo(directory).first_request(),
+            Self::CuratorSemaphore => Semaphore::curator(directory).first_request(),
+            _ => None,
         }
     }
 

@@ -623,6 +623,11 @@ impl<'a> MemberDirectory<'a> {
         names.filter_map(|name| self.position(&self.path.child(name).ok()?))
     }
 
+    pub(crate) fn holds_out_of_turn(&self, position: &Position) -> bool {
+        let evidence = &self.member_index.evidence;
+        evidence.holders_out_of_turn.contains(&position.name)
+    }
+
     pub(crate) fn path_of(&self, position: &Position) -> Option<ZnodePath> {
         self.path.child(&position.name).ok()
     }

@@ -5,6 +5,7 @@ use std::sync::Arc;
 
 use zooscope_protocol::limit::Lesson;
 use zooscope_protocol::location::Location;
+use zooscope_protocol::wait_cause::WaitCause;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
 };
@@ -51,6 +52,8 @@ pub enum Input<'a> {
     ReleasedHolders(Vec<ReleasedHolder>),
     /// Other locations for some sessions. `None` removes a location.
     Locations(Vec<(SessionId, Option<Location>)>),
+    /// The main causes of the waiting at the [overloaded locks](ClusterState::overloaded_locks), in place of the earlier ones.
+    WaitCauses(BTreeMap<ZnodePath, WaitCause>),
 }
 
 /// The paths that were examined again.
@@ -111,6 +114,9 @@ impl Revision {
             ..self.state.clone()
         };
         state.info.revision = state.id;
+        if !state.observations.turns.is_empty() {
+            state.observations.turns = Arc::default();
+        }
 
         let mut known_deadlocks = Arc::clone(&self.known_deadlocks);
         if let Some(analysis) = self.wait_analysis.get() {
@@ -158,6 +164,7 @@ impl Revision {
                 self.state.released_holders = Arc::new(holders);
                 self.observe_reacquisitions(|_| true);
             }
+            Input::WaitCauses(causes) => self.state.observations.wait_causes = Arc::new(causes),
             Input::Locations(changes) => {
                 for (session, location) in changes {
                     set_entry(&mut self.state.locations, &session, location.map(Arc::new));

@@ -572,31 +572,10 @@ fn find_acquired(
         .collect();
     let served = locks
         .iter()
-        .flat_map(|lock| first_waiters(before, lock, &still_waits));
+        .filter_map(|path| before.lock(path).zip(before.directory(path)))
+        .flat_map(|(lock, directory)| lock.rule.served_waiters(&directory, still_waits));
     let candidates = joined.map(|change| change.path.clone()).chain(served);
     candidates
         .filter(|path| state_of(path) == Some(MemberState::Holding))
         .collect()
-}
-
-/// The leading waiters that have stopped waiting. The rest need no check.
-fn first_waiters(
-    state: &ClusterState,
-    lock_path: &ZnodePath,
-    still_waits: &impl Fn(&Member) -> bool,
-) -> Vec<ZnodePath> {
-    let Some((lock, directory)) = state.lock(lock_path).zip(state.directory(lock_path)) else {
-        return Vec::new();
-    };
-
-    let mut limit = 8;
-    loop {
-        let waiters = lock.rule.waiters(&directory, limit);
-        let end = waiters.iter().position(still_waits);
-        if end.is_some() || waiters.len() < limit {
-            let served = waiters.into_iter().take(end.unwrap_or(limit));
-            return served.map(|waiter| waiter.path).collect();
-        }
-        limit *= 4;
-    }
 }

@@ -196,6 +196,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             missing_sessions,
             symptoms,
             // No view uses these fields.
+            turns: _,
+            wait_causes: _,
             endings,
             handovers,
             queue_roles,
@@ -238,6 +240,8 @@ impl<R: TreeRules> Restriction<'_, R> {
                 last_change,
             },
             change_counts: None,
+            turns: Arc::default(),
+            wait_causes: Arc::default(),
             lessons,
             missing_sessions,
             symptoms,
@@ -276,12 +280,13 @@ impl<R: TreeRules> Restriction<'_, R> {
             vacancy: _,
         } = record.as_ref();
         let LockTrack {
-            meter,
+            turns,
             // Views use these fields only for the contenders that they show.
             tenures: _,
             possible_downgrades: _,
             // Views use these fields only as counts and times.
             attempts: _,
+            overload: _,
             has_estimate: _,
             // No view uses these fields.
             standbys_until: _,
@@ -292,8 +297,8 @@ impl<R: TreeRules> Restriction<'_, R> {
         } = track;
 
         let mut visible = self.visible(path, record)?;
-        if meter.is_some() && self.may_hide(path) {
-            Arc::make_mut(&mut visible).track.meter = None;
+        if turns.is_some() && self.may_hide(path) {
+            Arc::make_mut(&mut visible).track.turns = None;
         }
         Some(visible)
     }

@@ -102,6 +102,7 @@ impl Thresholds {
             Threshold::LeaderChanges => {
                 (u64::from(self.leader_changes) + 1) * SHORT_TERM_MS / 1_000
             }
+            Threshold::Overload => 2 * 60 + LEAD_IN_S,
             Threshold::Queue => self.queue,
             Threshold::Returns => RETURN_WINDOW_MS / 1_000,
             Threshold::Outage => self.outage[0].max(LEAD_IN_S),

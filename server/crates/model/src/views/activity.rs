@@ -89,6 +89,12 @@ impl Survey<'_> {
             None,
             self.earlier(&family_pattern(path), Measure::Hold),
         );
+        if lock.rule.shows_waiters() {
+            let track = self.revision.observations.locks.track(path);
+            let overload =
+                track.and_then(|track| track.turns.as_ref().and(track.overload.as_ref()));
+            self.note(Limit::GiveUps, overload.map(|it| it.percent()), None);
+        }
         for tenure in judged
             .tenures()
             .iter()

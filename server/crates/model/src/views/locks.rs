@@ -143,14 +143,14 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let mut findings = revision.findings().at(path);
     findings.extend(directory.and_then(|directory| lease_finding(revision, lock, &directory)));
 
-    let meter = record.track.meter.as_ref();
+    let turns = record.track.turns.as_ref();
     let usual = revision
         .usual_hold(path)
         .filter(|_| revision.changes_hands(path, lock));
     Some(Lock {
         family: revision.family_of(path),
         waiters_unknown: !lock.rule.shows_waiters(),
-        rate: revision.rate(meter.map(|lock| &lock.meter)),
+        rate: revision.rate(turns.map(|turns| &turns.acquisitions)),
         usual_hold_ms: usual.map(|usual| usual.ms),
         usual_hold_estimated: usual.is_some_and(|usual| usual.is_estimate),
         hold_limit: JudgedLock::at(revision.full(), path).map(|lock| lock.limit(None)),

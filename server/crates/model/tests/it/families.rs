@@ -221,7 +221,6 @@ fn recreated_shards_do_not_add_up_to_a_family() {
 #[test]
 fn rate_counts_holds_that_no_revision_shows() {
     let mut run = Run::start(orders(10));
-    let start = run.zk.revision();
     assert_eq!(list(&run.now, "").families[0].rate, None);
     assert_eq!(overview(&run.now).rate, None);
 
@@ -233,41 +232,9 @@ fn rate_counts_holds_that_no_revision_shows() {
     let family = list(&run.now, "").families.remove(0);
     assert_eq!((family.locks, family.rate), (70, Some(3.0)));
     assert_eq!(overview(&run.now).rate, Some(3.0));
-    assert_eq!(run.now.acquisitions_since(&start), [(at(PATTERN), 60)]);
 
     let later = run.now.tick(Timestamp(run.now.at.0 + 40_000)).unwrap();
     assert_eq!(overview(&later).rate, Some(0.0));
-}
-
-#[test]
-fn hold_that_was_seen_counts_once() {
-    let mut zk = TestTree::default();
-    zk.kazoo("/lock", &[1, 2, 3]);
-    let start = zk.revision();
-    let mut run = Run::start(zk);
-
-    for _ in 0..3 {
-        run.release("/lock");
-        run.publish(1);
-    }
-    run.pass("/lock", 7);
-    run.publish(1);
-
-    assert_eq!(run.now.acquisitions_since(&start), [(at("/lock"), 4)]);
-}
-
-#[test]
-fn hold_counts_if_its_directory_is_deleted_with_it() {
-    let mut zk = TestTree::default();
-    zk.kazoo("/lock", &[1]);
-    let start = zk.revision();
-    let mut run = Run::start(zk);
-
-    run.release("/lock");
-    run.zk.delete("/lock");
-    run.publish(1);
-
-    assert_eq!(run.now.acquisitions_since(&start), [(at("/"), 1)]);
 }
 
 #[test]

@@ -442,7 +442,6 @@ fn standbys_are_not_blocked() {
     assert_eq!(run.verdicts(), []);
     assert_eq!(views::deadlocks(&run.now), []);
     assert_eq!(overview(&run.now).waiter_count, 1);
-    assert_eq!(views::blocked_waiters(&run.now).count(), 1);
 
     let election = lock_at(&run.now, "/reports");
     assert_eq!((election.waiter_count, election.blocked_total), (1, 0));

@@ -153,6 +153,7 @@ findings! {
     application_members::NoProvider,
     items::OrphanedClaim,
     ensemble::OutdatedConnectString,
+    overload::Overloaded,
     application_members::PartWithoutLeader,
     holders::PersistentContender,
     application_members::PersistentRegistration,

@@ -87,6 +87,8 @@ pub enum Threshold {
     Held,
     LeaderChanges,
     Outage,
+    /// It has no key, and is always two minutes.
+    Overload,
     Queue,
     Returns,
     Wedged,

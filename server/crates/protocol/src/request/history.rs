@@ -3,6 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Request;
+use crate::contention::ContentionProfile;
 use crate::ensemble::{EnsembleMark, LoadHistory};
 use crate::history::{
     ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
@@ -223,6 +224,26 @@ impl Request for ContentionRequest {
     type Answer = ContentionMap;
 }
 
+/// Which locks cost the most waiting in a time range, who waits, who causes it, and why.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ContentionProfileRequest {
+    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. By default all locks.
+    pub path: Option<ZnodePath>,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    /// The maximum number of locks, and of clients, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for ContentionProfileRequest {
+    const PATH: &str = "/clusters/{cluster}/history/profile";
+    type Answer = ContentionProfile;
+}
+
 nothing_to_redact!(HistoryStep);
 
 // The pattern follows from the request, and a family with hidden members has no values.
@@ -249,6 +270,13 @@ impl Redact for QueueHistory {
 
 /// Hidden locks were left out before the rows were counted.
 impl Redact for ContentionMap {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Hidden locks and masked names were left out before anything was added up.
+impl Redact for ContentionProfile {
     fn redact(&mut self, reader: &dyn Reader) {
         self.gaps.redact(reader);
     }

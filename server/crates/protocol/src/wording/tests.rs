@@ -62,6 +62,14 @@ enum Everything {
 }
 
 impl Reader for Everything {
+    fn can_see_children(&self, _: &ZnodePath) -> bool {
+        true
+    }
+
+    fn can_see_all_data(&self, path: &ZnodePath) -> bool {
+        self.can_see_data(path)
+    }
+
     fn is_unrestricted(&self) -> bool {
         false
     }

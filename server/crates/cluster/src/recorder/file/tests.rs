@@ -3,7 +3,7 @@
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::PathBuf;
 
-use zooscope_model::{LockRecipe, Record, RecordedName};
+use zooscope_model::{CountedTurn, LockRecipe, Record, RecordedName, TurnOutcome};
 use zooscope_protocol::history::Direction;
 use zooscope_protocol::{Confidence, RecipeNames, Stat, Zxid};
 
@@ -263,13 +263,15 @@ fn each_commit_is_read_from_blocks_and_journal() {
 fn missed_contender_takes_less_room_than_a_hold() {
     const COUNT: i64 = 3_000;
 
+    let count = |number| TurnCount {
+        at: time(number),
+        kind: CountedTurn::Missed(TurnOutcome::GaveUp),
+        count: 2,
+    };
+
     let mut fleet = Fleet::new(0);
     for number in 0..COUNT {
-        fleet.file.add_missed(MissedCount {
-            lock: lock(number),
-            at: time(number),
-            count: 2,
-        });
+        fleet.file.add_count(lock(number), count(number));
     }
     let before = fleet.file.size().unwrap();
     fleet.file.commit(time(60_000)).unwrap();
@@ -280,7 +282,7 @@ fn missed_contender_takes_less_room_than_a_hold() {
             .unwrap()
             .missed
     };
-    assert_eq!((missed(7), missed(8)), (vec![(time(7), 2)], Vec::new()));
+    assert_eq!((missed(7), missed(8)), (vec![count(7)], Vec::new()));
     for_each_znode(&fleet.path(), |record| panic!("{record:?}")).unwrap();
 }
 

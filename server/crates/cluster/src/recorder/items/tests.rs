@@ -369,7 +369,7 @@ async fn busy_queue_is_sampled_searched_and_rewound() {
 
 async fn claims(recorder: &Recorder, limit: usize) -> LockTimeline {
     let records = recorder.lock_records(path("/q"), Timestamp(START), recorder.clock.now());
-    let mut records = records.await.unwrap();
+    let mut records = records.await.unwrap().unwrap();
     records.select_claims(limit, |_| true);
     records.timeline(limit, |revision| {
         move |claim: &ZnodePath| views::lock_member(&revision, &path("/q"), claim)
@@ -406,6 +406,7 @@ async fn dropping_items_keeps_short_holds_and_long_claims() {
     let lock = recorder
         .lock_records(path("/l"), Timestamp(0), query.at)
         .await
+        .unwrap()
         .unwrap();
     assert_eq!((lock.contender_count(), lock.thinned.len()), (1, 0));
     assert_eq!(

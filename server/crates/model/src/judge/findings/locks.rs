@@ -9,6 +9,7 @@ use zooscope_protocol::finding::holds::{
     Demand, HeldLong, HeldLongOrElection, LongHold, WaitingLong,
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
+use zooscope_protocol::finding::overload::Overloaded;
 use zooscope_protocol::limit::Limit;
 use zooscope_protocol::{Finding, FindingFact, Member, Severity, ZnodePath};
 
@@ -24,6 +25,7 @@ use crate::state::ClusterState;
 
 pub(super) const CHECKS: &[Check] = &[
     long_holds,
+    overloaded,
     possibly_abandoned,
     holder_disconnected,
     wedged_semaphore,
@@ -145,6 +147,26 @@ fn long_wait(
     };
     let severity = hold.map_or(Severity::Info, |hold| hold.severity.min(by_length));
     Some(lock_finding(path, fact, severity, vec![waiter.path]))
+}
+
+/// The lock may be free for a moment, so this does not ask whether the tree shows it.
+fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
+    for (path, record) in state.observations.locks.checked() {
+        let Some(overload) = record.track.overload.as_ref().filter(|it| it.is_confirmed) else {
+            continue;
+        };
+        if state.may_have_standbys(path) != Some(false) || record.detected.recipe.is_probed {
+            continue;
+        }
+
+        let fact = Overloaded {
+            lock: path.into(),
+            since: overload.since,
+            percent: overload.percent(),
+            cause: state.wait_causes().get(path).cloned(),
+        };
+        found.push(lock_finding(path, fact, Severity::Warn, Vec::new()));
+    }
 }
 
 /// Old persistent leases of a semaphore. They belong to no session, so they stay when their client dies.

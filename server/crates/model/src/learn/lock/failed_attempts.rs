@@ -1,37 +1,25 @@
-//! Clients that try to acquire a lock and give up. Their znodes may be too short-lived to be seen, but the directory counts each deletion.
+//! Clients that keep trying to acquire a lock from the same holder, and give up.
 
 use imbl::OrdSet;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::{LockKind, LockMode, Member, MemberState, SessionId, Timestamp, ZnodePath};
+use zooscope_protocol::{LockKind, Member, MemberState, SessionId, Timestamp, ZnodePath};
 
 use super::LockStep;
 use super::{Change, LockTrack};
 use crate::recognize::holders::HolderRule;
-use crate::recognize::members::{MemberKind, inner_lock_path};
 use crate::saturating_u32;
-use crate::tree::Tree;
 
 const MIN_ATTEMPTS: u32 = 3;
 /// Closer deletions count as one: a process may end with many waiters, and the mirror may read those of earlier holders late.
 const MIN_INTERVAL_MS: u64 = 1_000;
 /// A waiter that leaves after this long may be a standby that restarts. If it was blocked, its wait had a finding of its own.
 const MIN_STANDBY_MS: u64 = 120_000;
-/// A Curator client that gets its lease at once also looks like a waiter, for a few milliseconds.
-const MIN_LEASE_WAIT_MS: u64 = 500;
 
 /// A client that stays for a second has waited. Its timeout starts before its znode exists, and the mirror reads that a little later.
 pub(crate) const MIN_WAIT_MS: u64 = 800;
 
 /// The longest pause after which a client is expected to try again.
 const MAX_PAUSE_MS: u64 = 3_600_000;
-
-/// What proves that an attempt has failed.
-enum Evidence {
-    /// Any deletion in this directory, because no other contender can acquire the lock.
-    Deletions(ZnodePath),
-    /// A waiter that was seen and has left. The counters also include short successes: of another reader, or at a free lease.
-    SeenWaiters { min_wait_ms: u64 },
-}
 
 /// The contenders that have left during one tenure without holding.
 #[derive(Debug, Clone, PartialEq, Eq)]
@@ -88,10 +76,12 @@ impl FailedAttempts {
         }
     }
 
-    /// `None` after a new first holder.
-    pub(super) fn after(track: &LockTrack, step: &LockStep<'_>) -> Option<Self> {
+    /// `gave_up` counts the attempts that have failed in this step. `None` after a new first holder.
+    pub(super) fn after(track: &LockTrack, step: &LockStep<'_>, gave_up: u32) -> Option<Self> {
         let LockStep { path, change, .. } = *step;
-        let evidence = step.keeps_first_holder().then(|| evidence(step))??;
+        if !stays_taken(step) {
+            return None;
+        }
         let known = track.attempts.as_deref();
 
         // The console's clock may differ from ZooKeeper's.
@@ -118,11 +108,7 @@ impl FailedAttempts {
                 .add(waiter);
         }
 
-        let has_failed = match evidence {
-            Evidence::Deletions(directory) => deletions(&directory, change) > 0,
-            Evidence::SeenWaiters { min_wait_ms } => longest_wait_ms >= Some(min_wait_ms),
-        };
-        if has_failed {
+        if gave_up > 0 {
             attempts.add(change);
         }
         if longest_wait_ms >= Some(MIN_STANDBY_MS) {
@@ -175,66 +161,27 @@ impl FailedAttempts {
     }
 }
 
-/// `None` if failed attempts leave no trace or are no fault, and if a semaphore has room or has changed hands.
-fn evidence(step: &LockStep<'_>) -> Option<Evidence> {
-    let LockStep { path, change, .. } = *step;
-    let lock = step.lock?;
+/// False if failed attempts leave no trace or are no fault, and if a semaphore has room or has changed hands.
+fn stays_taken(step: &LockStep<'_>) -> bool {
+    let Some(lock) = step.lock.filter(|_| step.keeps_first_holder()) else {
+        return false;
+    };
     let is_lock = matches!(
         lock.kind,
         LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore
     );
-    if !is_lock || lock.recipe.is_probed {
-        return None;
-    }
 
-    let directory = step.directory?;
-    let first = step.after.first()?;
-    let is_full = || {
-        lock.capacity
-            .is_some_and(|capacity| lock.counts.held_by >= capacity)
+    let is_taken = match lock.rule {
+        HolderRule::ReadWrite { .. } => true,
+        HolderRule::SeveralLibraries => lock.counts.held_by == 1,
+        HolderRule::FirstFew { .. } | HolderRule::KazooSemaphore => {
+            lock.capacity.is_some_and(|it| lock.counts.held_by >= it) && step.keeps_all_holders()
+        }
+        // Its capacity is not stored.
+        HolderRule::CuratorSemaphore => step.keeps_all_holders(),
+        _ => step.after.first().is_some_and(|it| step.is_exclusive(it)),
     };
-    let own_deletions = || Evidence::Deletions(path.clone());
-
-    match lock.rule {
-        HolderRule::First { .. } => Some(own_deletions()),
-        HolderRule::SeveralLibraries if lock.counts.held_by != 1 => None,
-        HolderRule::SeveralLibraries | HolderRule::ReadWrite { .. } => match first.mode {
-            LockMode::Read => Some(Evidence::SeenWaiters { min_wait_ms: 0 }),
-            _ => Some(own_deletions()),
-        },
-        // `SEMI_SHARED` admits readers.
-        HolderRule::All(MemberKind::HiveLock) => {
-            let is_exclusive = first.holder.name().starts_with("LOCK-EXCLUSIVE-");
-            is_exclusive.then(own_deletions)
-        }
-        HolderRule::FirstFew { .. } => (is_full() && step.keeps_all_holders()).then(own_deletions),
-        HolderRule::KazooSemaphore => {
-            let before = change.old_tree.get(path)?.stat();
-            let is_unchanged = before.cversion == directory.znode.stat().cversion;
-
-            // A client that has just created its lease leaves the inner lock, too.
-            let inner = inner_lock_path(path)?;
-            let is_acquiring = change
-                .old_tree
-                .get(&inner)
-                .is_some_and(|inner| inner.child_count() > 0 && inner.stat().pzxid < before.pzxid);
-
-            (is_full() && is_unchanged && !is_acquiring).then_some(Evidence::Deletions(inner))
-        }
-        // Its capacity is not stored, and each attempt creates a lease.
-        HolderRule::CuratorSemaphore => step.keeps_all_holders().then_some(Evidence::SeenWaiters {
-            min_wait_ms: MIN_LEASE_WAIT_MS,
-        }),
-        // A failed `create` leaves no trace, or the number of holders is unknown.
-        HolderRule::Znode { .. }
-        | HolderRule::FirstOfLabel
-        | HolderRule::Child { .. }
-        | HolderRule::Listed
-        | HolderRule::All(_)
-        | HolderRule::Group(_)
-        | HolderRule::Registrations
-        | HolderRule::Barrier(_) => None,
-    }
+    is_lock && is_taken && !lock.recipe.is_probed
 }
 
 /// The waiters whose znodes were deleted in this change.
@@ -272,16 +219,4 @@ fn deleted_children(directory: &ZnodePath, change: &Change<'_>) -> Vec<ZnodePath
         DiffItem::Add(..) | DiffItem::Update { .. } => None,
     });
     deleted.collect()
-}
-
-/// How many children were deleted in a change, as far as the directory's counter shows it.
-fn deletions(directory: &ZnodePath, change: &Change<'_>) -> u32 {
-    let stat = |tree: &Tree| tree.get(directory).map(|znode| znode.stat());
-    let Some(after) = stat(change.tree) else {
-        return 0;
-    };
-
-    let before = stat(change.old_tree).filter(|before| before.czxid == after.czxid);
-    let earlier = before.map_or(0, |before| before.children_deleted());
-    after.children_deleted().saturating_sub(earlier)
 }

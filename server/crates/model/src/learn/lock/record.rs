@@ -123,6 +123,11 @@ impl LockRecord {
         self.short_terms.is_some() || self.vacancy.is_some()
     }
 
+    /// Whether nothing tells the lock from an election.
+    pub(crate) fn may_be_election(&self) -> bool {
+        self.status.kind_evidence == KindEvidence::Missing
+    }
+
     pub(crate) fn is_held(&self) -> bool {
         self.detected.counts.held_by > 0 && !self.status.has_lease_ended
     }
@@ -175,6 +180,10 @@ impl LockRecord {
         if let Some(stopped) = next.track.attempts.take_if(|it| it.have_stopped(at)) {
             next.track.attempts = stopped.after_pause().map(Box::new);
         }
+        next.track.overload = next.track.overload.take().and_then(|overload| {
+            let overload = overload.judged(path, &scene.catalog.declarations, at);
+            overload.map(Box::new)
+        });
         next.short_terms
             .take_if(|terms| terms.until.millis_until(at) >= SHORT_TERM_MS);
         next.vacancy.take_if(|vacancy| vacancy.is_outdated(at));

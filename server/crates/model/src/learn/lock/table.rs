@@ -92,7 +92,7 @@ impl LockTraits {
             is_held: record.is_held(),
             is_left_over: record.status.is_left_over,
             has_application: record.detected.recipe.application.is_some(),
-            has_meter: record.track.meter.is_some(),
+            has_meter: record.track.turns.is_some(),
         }
     }
 }

@@ -64,6 +64,20 @@ impl<'a> ReadWrite<'a> {
             .collect()
     }
 
+    /// Whether [`Self::downgraded`] has this reader.
+    fn is_downgraded(&self, reader: &Position) -> bool {
+        let may_downgrade = self.readers == ReaderRule::Curator && reader.mode == LockMode::Read;
+        let owner = |position: &Position| {
+            let znode = self.directory.znode.child(&position.name)?;
+            znode.stat().owner()
+        };
+
+        self.holding_writer().is_some_and(|writer| {
+            let has_same_owner = || owner(writer).is_some() && owner(writer) == owner(reader);
+            may_downgrade && (reader.sequence == writer.sequence || has_same_owner())
+        })
+    }
+
     fn has_turn(&self, position: &Position) -> bool {
         let members = self.directory.members;
         match position.mode {
@@ -81,13 +95,16 @@ impl<'a> ReadWrite<'a> {
         all.filter(|position| !self.has_turn(position)).collect()
     }
 
-    fn holds(&self, position: &Position, out_of_turn: &BTreeSet<Position>) -> bool {
-        self.has_turn(position) || out_of_turn.contains(position)
+    /// Takes logarithmic time, because a timeline asks for each of thousands of contenders.
+    fn holds(&self, position: &Position) -> bool {
+        self.has_turn(position)
+            || self.directory.holds_out_of_turn(position)
+            || self.is_downgraded(position)
     }
 
-    fn to_member(&self, position: &Position, out_of_turn: &BTreeSet<Position>) -> Option<Member> {
+    fn to_member(&self, position: &Position) -> Option<Member> {
         let members = self.directory.members;
-        if self.holds(position, out_of_turn) {
+        if self.holds(position) {
             return self
                 .directory
                 .member(position, position.mode, MemberState::Holding, None);
@@ -135,7 +152,7 @@ impl Contenders for ReadWrite<'_> {
 
         holders
             .take(limit)
-            .filter_map(|position| self.to_member(position, &out_of_turn))
+            .filter_map(|position| self.to_member(position))
             .collect()
     }
 
@@ -145,17 +162,14 @@ impl Contenders for ReadWrite<'_> {
             return Vec::new();
         };
 
-        let out_of_turn = self.out_of_turn();
         let waiting = self.directory.members.ordered.range(writer.clone()..);
-        let waiting = waiting
-            .filter(|position| !self.holds(position, &out_of_turn))
-            .take(limit);
+        let waiting = waiting.filter(|position| !self.holds(position)).take(limit);
         waiting
-            .filter_map(|position| self.to_member(position, &out_of_turn))
+            .filter_map(|position| self.to_member(position))
             .collect()
     }
 
     fn member(&self, path: &ZnodePath) -> Option<Member> {
-        self.to_member(&self.directory.position(path)?, &self.out_of_turn())
+        self.to_member(&self.directory.position(path)?)
     }
 }

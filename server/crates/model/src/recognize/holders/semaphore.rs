@@ -47,6 +47,10 @@ impl<'a> Semaphore<'a> {
         }
     }
 
+    pub(super) fn first_request(&self) -> Option<Member> {
+        self.queued_member(self.queue.as_ref()?.members.first()?)
+    }
+
     fn first_queued(&self) -> Option<Stat> {
         let queue = self.queue.as_ref()?;
         queue

@@ -93,12 +93,16 @@ fn validate_limit(declaration: &Declaration, limit: Limit) -> Result<(), Declara
         return Ok(());
     };
 
-    let reason = if limit != Limit::Depth && !(1..=MAX_S).contains(&value) {
+    let reason = if limit.is_time() && !(1..=MAX_S).contains(&value) {
         "a time must be between a second and a year"
+    } else if limit == Limit::GiveUps && !(1..=100).contains(&value) {
+        "a percentage must be between 1 and 100"
     } else if declaration.kind.is_none_or(|kind| kind.has(limit)) {
         return Ok(());
     } else if limit == Limit::Hold {
         "only a lock has a time for its holds; remove it, or change the type"
+    } else if limit == Limit::GiveUps {
+        "only a lock has clients that give up; remove that limit, or change the type"
     } else {
         "only a queue has claims, pauses, waits and a depth; remove that limit, or change the type"
     };

@@ -1,0 +1,275 @@
+//! Adds sums to the columns of each width in the summary database.
+
+use std::collections::hash_map::Entry;
+use std::collections::{BTreeMap, HashMap};
+use std::sync::Arc;
+
+use rusqlite::types::Type;
+use rusqlite::{Connection, OptionalExtension as _, params};
+use serde::de::DeserializeOwned;
+use zooscope_model::contention::{ClientKey, Place};
+use zooscope_model::family_pattern;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::columns::{Column, HOUR_MS, LEVELS, Level, column_start};
+use super::crowding::{Cells, StoredSums, add_to, fitted, row_bytes};
+use crate::recorder::summary_database::KEEP_MS;
+
+/// The parts that fall into one stored column.
+#[derive(Default)]
+struct Addition {
+    recorded_ms: u64,
+    items: Option<u64>,
+    cells: Cells,
+}
+
+/// Adds the parts to the columns of each width. Old columns expire by `retention_time`.
+pub(crate) fn save(
+    database: &Connection,
+    parts: &[Column],
+    retention_time: Timestamp,
+) -> rusqlite::Result<()> {
+    let cells = stored_cells(database, parts)?;
+
+    let mut has_expired = false;
+    for level in LEVELS {
+        let mut additions: BTreeMap<i64, Addition> = BTreeMap::new();
+        let narrower = parts.iter().zip(&cells);
+        for (part, cells) in narrower.filter(|(part, _)| part.width <= level.width) {
+            let start = column_start(part.start.0, level.width);
+            let addition = additions.entry(start).or_default();
+
+            addition.recorded_ms += part.recorded_ms;
+            addition.items = part.items.or(addition.items);
+            for (place, sums) in cells {
+                addition.cells.entry(place.clone()).or_default().add(sums);
+            }
+        }
+
+        for (start, addition) in additions {
+            if let Some(ended) = ended_column(database, level.width, start)? {
+                trim_column(database, level, ended, level.max_bytes)?;
+                has_expired |= delete_columns(database, level, retention_time)?;
+
+                if has_expired && level.width == HOUR_MS {
+                    delete_unused_names(database, retention_time)?;
+                }
+            }
+
+            add_coverage(database, level.width, start, &addition)?;
+            let cells = fitted(addition.cells, level.max_bytes);
+            add_cells(database, level.width, start, cells)?;
+
+            // A running column has more room, so that a lock can catch up with those that came earlier.
+            trim_column(database, level, start, 2 * level.max_bytes)?;
+        }
+    }
+
+    Ok(())
+}
+
+/// The cells of each part. Where an application takes a new lock for each request, those without waiting count only for their family.
+fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
+    const MAX_SINGLE_USES: usize = 100;
+
+    let mut uses: HashMap<&ZnodePath, u64> = HashMap::new();
+    for (lock, sums) in parts.iter().flat_map(|part| &part.locks) {
+        let weight = sums.total.requests() + 2 * sums.total.waited_ms;
+        *uses.entry(lock).or_default() += weight;
+    }
+
+    let single = uses.into_iter().filter(|(_, weight)| *weight <= 1);
+    let single: HashMap<_, _> = single.map(|(it, _)| (it, family_pattern(it))).collect();
+    let mut family_sizes: HashMap<&ZnodePath, usize> = HashMap::new();
+    for pattern in single.values() {
+        *family_sizes.entry(pattern).or_default() += 1;
+    }
+
+    let mut ids: HashMap<&Arc<ClientKey>, i64> = HashMap::new();
+    let mut all = Vec::new();
+    for part in parts {
+        let mut cells = Cells::new();
+        for (lock, sums) in &part.locks {
+            for client in sums.clients.keys() {
+                if let Entry::Vacant(unknown) = ids.entry(client) {
+                    let newest = parts.last().map_or(part.start, |last| last.start);
+                    unknown.insert(client_id(database, client, newest)?);
+                }
+            }
+
+            let sums = sums.clone().map_clients(|client| ids.get(client).copied());
+            match single
+                .get(lock)
+                .filter(|it| family_sizes[it] > MAX_SINGLE_USES)
+            {
+                Some(pattern) => {
+                    let others = cells.entry(Place::Others(pattern.clone()));
+                    add_to(others.or_default(), sums);
+                }
+                None => _ = cells.insert(Place::Lock(lock.clone()), sums),
+            }
+        }
+
+        // Thousands of clients may take such locks, and none of them matters for the waiting.
+        for (_, sums) in cells
+            .iter_mut()
+            .filter(|(it, _)| matches!(it, Place::Others(_)))
+        {
+            sums.keep_largest(8);
+        }
+        all.push(cells);
+    }
+    Ok(all)
+}
+
+pub(super) fn client_id(
+    database: &Connection,
+    client: &ClientKey,
+    used_at: Timestamp,
+) -> rusqlite::Result<i64> {
+    let sql = "INSERT INTO client (key, used_at) VALUES (?, ?)
+               ON CONFLICT (key) DO UPDATE SET used_at = max(used_at, excluded.used_at) RETURNING id";
+    let values = params![encode(client), column_start(used_at.0, HOUR_MS)];
+    (database.prepare_cached(sql)?).query_row(values, |row| row.get(0))
+}
+
+/// The start of the stored column that is complete because this one begins.
+fn ended_column(database: &Connection, width: i64, next: i64) -> rusqlite::Result<Option<i64>> {
+    // Later columns are from a clock that was ahead.
+    let sql = "SELECT max(start) FROM coverage WHERE width = ? AND start <= ?";
+    let mut statement = database.prepare_cached(sql)?;
+    let newest: Option<i64> = statement.query_row([width, next], |row| row.get(0))?;
+
+    Ok(newest.filter(|newest| *newest < next))
+}
+
+/// Returns whether any sums were deleted.
+fn delete_columns(database: &Connection, level: Level, now: Timestamp) -> rusqlite::Result<bool> {
+    // A range begins with the whole column that contains its start.
+    let before = now.0 - level.keep_ms - level.width;
+    let delete = |sql| database.prepare_cached(sql)?.execute([level.width, before]);
+
+    delete("DELETE FROM coverage WHERE width = ? AND start < ?")?;
+    Ok(delete("DELETE FROM turns WHERE width = ? AND start < ?")? > 0)
+}
+
+fn delete_unused_names(database: &Connection, now: Timestamp) -> rusqlite::Result<()> {
+    database.execute(
+        "DELETE FROM place WHERE id NOT IN (SELECT place FROM turns)",
+        [],
+    )?;
+    let oldest = now.0 - KEEP_MS - 2 * HOUR_MS;
+    database.execute("DELETE FROM client WHERE used_at < ?", [oldest])?;
+    Ok(())
+}
+
+/// The column that was running during an upgrade keeps its mark.
+fn add_coverage(
+    database: &Connection,
+    width: i64,
+    start: i64,
+    addition: &Addition,
+) -> rusqlite::Result<()> {
+    let sql = "INSERT INTO coverage (width, start, recorded_ms, items, has_all_sums) VALUES (?, ?, ?, ?, 1)
+               ON CONFLICT DO UPDATE SET recorded_ms = min(recorded_ms + excluded.recorded_ms, width), items = coalesce(excluded.items, items)";
+
+    database.prepare_cached(sql)?.execute(params![
+        width,
+        start,
+        addition.recorded_ms.cast_signed(),
+        addition.items.map(u64::cast_signed)
+    ])?;
+    Ok(())
+}
+
+pub(super) fn add_cells(
+    database: &Connection,
+    width: i64,
+    start: i64,
+    cells: Cells,
+) -> rusqlite::Result<()> {
+    let place = "INSERT INTO place (path) VALUES (?) ON CONFLICT (path) DO UPDATE SET path = excluded.path RETURNING id";
+    let mut place_id = database.prepare_cached(place)?;
+    let select =
+        "SELECT sums FROM turns WHERE width = ? AND start = ? AND place = ? AND is_others = ?";
+    let mut select = database.prepare_cached(select)?;
+    let insert = "INSERT OR REPLACE INTO turns (width, start, place, is_others, sums) VALUES (?, ?, ?, ?, ?)";
+    let mut insert = database.prepare_cached(insert)?;
+
+    // Rows that arrive in the order of their key fill their pages.
+    let mut rows = BTreeMap::new();
+    for (place, sums) in cells {
+        let id: i64 = place_id.query_row([place.path().as_str()], |row| row.get(0))?;
+        rows.insert((id, matches!(place, Place::Others(_))), sums);
+    }
+
+    let mut growth = 0;
+    for ((id, is_others), mut sums) in rows {
+        let saved = select.query_row(params![width, start, id, is_others], |row| {
+            Ok((
+                row.get_ref(0)?.as_blob()?.len(),
+                decode::<StoredSums>(row, 0)?,
+            ))
+        });
+        if let Some((bytes, mut saved)) = saved.optional()? {
+            saved.add(&sums);
+            sums = saved;
+            growth -= row_bytes(bytes) as i64;
+        }
+
+        let encoded = encode(&sums);
+        growth += row_bytes(encoded.len()) as i64;
+        insert.execute(params![width, start, id, is_others, encoded])?;
+    }
+
+    let sql = "UPDATE coverage SET bytes = bytes + ? WHERE width = ? AND start = ?";
+    (database.prepare_cached(sql)?).execute([growth, width, start])?;
+    Ok(())
+}
+
+/// Makes a column fit its room if it has more than `limit` bytes. Each save may have added other locks and clients.
+fn trim_column(
+    database: &Connection,
+    level: Level,
+    start: i64,
+    limit: usize,
+) -> rusqlite::Result<()> {
+    let sql = "UPDATE coverage SET bytes = 0 WHERE width = ? AND start = ? AND bytes > ?";
+    if (database.prepare_cached(sql)?).execute([level.width, start, limit as i64])? == 0 {
+        return Ok(());
+    }
+
+    let sql = "SELECT path, is_others, sums FROM turns JOIN place ON place.id = turns.place WHERE width = ? AND start = ?";
+    let mut select = database.prepare_cached(sql)?;
+    let cells = select.query_map([level.width, start], |row| {
+        let path = ZnodePath::parse(row.get_ref(0)?.as_str()?).unwrap_or_default();
+        Ok((place(path, row.get(1)?), decode(row, 2)?))
+    })?;
+    let cells = cells.collect::<rusqlite::Result<Cells>>()?;
+
+    let delete = "DELETE FROM turns WHERE width = ? AND start = ?";
+    (database.prepare_cached(delete)?).execute([level.width, start])?;
+    add_cells(database, level.width, start, fitted(cells, level.max_bytes))
+}
+
+pub(super) fn place(path: ZnodePath, is_others: bool) -> Place {
+    match is_others {
+        true => Place::Others(path),
+        false => Place::Lock(path),
+    }
+}
+
+/// Serialising the sums and the keys cannot fail.
+fn encode(value: &impl serde::Serialize) -> Vec<u8> {
+    postcard::to_stdvec(value).unwrap_or_default()
+}
+
+/// Its error counts as damage of the file.
+pub(super) fn decode<T: DeserializeOwned>(
+    row: &rusqlite::Row<'_>,
+    column: usize,
+) -> rusqlite::Result<T> {
+    postcard::from_bytes(row.get_ref(column)?.as_blob()?).map_err(|error| {
+        rusqlite::Error::FromSqlConversionFailure(column, Type::Blob, error.to_string().into())
+    })
+}

@@ -1,0 +1,544 @@
+use std::sync::Arc;
+
+use rusqlite::Connection;
+use zooscope_model::contention::{ClientKey, Histogram, LockSums, SumsRange, TurnSums, profile};
+use zooscope_model::{ClusterState, Record, Revision, Tree};
+use zooscope_protocol::history::{ContentionBy, ContentionMap};
+use zooscope_protocol::redact::{Reader, Unrestricted};
+use zooscope_protocol::{
+    ClusterInfo, ClusterStatus, PathPattern, Stat, Timestamp, ZnodePath, Zxid,
+};
+
+use super::columns::{Column, HOUR_MS, LEVELS, MINUTE_MS, SECOND_MS};
+use super::counters::Counters;
+use super::*;
+use crate::recorder::summary_database::{KEEP_MS, SummaryDatabase};
+
+/// A multiple of all widths.
+const START: i64 = 500_000 * HOUR_MS;
+
+type Sums = LockSums<Arc<ClientKey>>;
+
+/// Hides the first path and masks the second, with their subtrees.
+struct Rules(&'static str, &'static str);
+
+impl Reader for Rules {
+    fn is_unrestricted(&self) -> bool {
+        false
+    }
+
+    fn can_see(&self, znode: &ZnodePath) -> bool {
+        !znode.is_within(&path(self.0))
+    }
+
+    fn can_see_data(&self, znode: &ZnodePath) -> bool {
+        self.can_see(znode) && !znode.is_within(&path(self.1))
+    }
+
+    fn can_see_children(&self, top: &ZnodePath) -> bool {
+        self.can_see(top) && !path(self.0).is_within(top)
+    }
+
+    fn can_see_all_data(&self, top: &ZnodePath) -> bool {
+        self.can_see_children(top) && self.can_see_data(top) && !path(self.1).is_within(top)
+    }
+}
+
+fn path(text: &str) -> ZnodePath {
+    ZnodePath::parse(text).unwrap()
+}
+
+/// The session has the number of the client. The name of client 9 comes from its registration.
+fn client(number: i64) -> Arc<ClientKey> {
+    Arc::new(ClientKey {
+        name: Some(format!("pod-{number}")),
+        host: Some(format!("10.0.0.{number}")),
+        sources: Vec::from_iter((number == 9).then(|| path("/registry"))),
+    })
+}
+
+/// Each of these clients has waited so long, and has then got the lock.
+fn waits(lock: &str, clients: &[(i64, u64)]) -> (ZnodePath, Sums) {
+    let mut sums = Sums::default();
+    for &(number, waited_ms) in clients {
+        let turn = TurnSums {
+            acquired: 1,
+            waited_ms,
+            ..TurnSums::default()
+        };
+        sums.count(Some(&client(number)), &turn);
+        sums.sessions.insert(number, waited_ms);
+        sums.waits.add(waited_ms);
+    }
+    (path(lock), sums)
+}
+
+/// Times count from `START`.
+fn column(at: i64, width: i64, locks: Vec<(ZnodePath, Sums)>) -> Column {
+    Column {
+        recorded_ms: width.cast_unsigned(),
+        items: Some(7),
+        locks,
+        ..Column::containing(Timestamp(START + at), width)
+    }
+}
+
+struct Store {
+    database: SummaryDatabase,
+    _folder: tempfile::TempDir,
+}
+
+impl Store {
+    fn new() -> Self {
+        let folder = tempfile::tempdir().unwrap();
+        Self {
+            database: SummaryDatabase::for_tests(folder.path()),
+            _folder: folder,
+        }
+    }
+
+    fn save(&self, at: i64, locks: Vec<(ZnodePath, Sums)>) {
+        self.save_column(column(at, SECOND_MS, locks), at);
+    }
+
+    fn save_column(&self, column: Column, retention_time: i64) {
+        let parts = [column];
+        let retention_time = Timestamp(START + retention_time);
+        assert!(self.database.write(|it| save(it, &parts, retention_time)));
+    }
+
+    fn range(&self, span_ms: i64, scope: Scope<'_>, reader: &dyn Reader) -> SumsRange {
+        let query = RangeQuery {
+            from: Timestamp(START),
+            to: Timestamp(START + span_ms),
+            now: Timestamp(START + span_ms),
+            reader,
+            present: &ClusterState::default(),
+        };
+        let read = |database: &Connection| read_range(database, &query, scope);
+        self.database.read(read).unwrap()
+    }
+
+    fn map(&self, span_ms: i64, by: ContentionBy, reader: &dyn Reader) -> ContentionMap {
+        let query = ContentionQuery {
+            from: Timestamp(START),
+            to: Timestamp(START + span_ms),
+            by,
+            family: None,
+            limit: 2,
+        };
+        contention_map(&self.range(span_ms, Scope::All, reader), &query, reader)
+    }
+
+    fn number(&self, sql: &str) -> i64 {
+        let read = |database: &Connection| database.query_row(sql, [], |row| row.get(0));
+        self.database.read(read).unwrap()
+    }
+}
+
+fn rows(map: &ContentionMap) -> Vec<(&str, u64)> {
+    Vec::from_iter(map.rows.iter().map(|it| (it.name.as_str(), it.blocked_ms)))
+}
+
+#[test]
+fn hidden_locks_are_left_out_before_totals() {
+    let store = Store::new();
+    let locks = vec![
+        waits("/a", &[(1, 10), (2, 20)]),
+        waits("/b", &[(1, 5)]),
+        waits("/c", &[(3, 1)]),
+    ];
+    for minute in [0, 1, 70] {
+        store.save(minute * MINUTE_MS + 30_000, locks.clone());
+    }
+
+    let all = store.map(HOUR_MS, ContentionBy::Lock, &Unrestricted);
+    assert_eq!((all.column_ms, all.total.len()), (60_000, 60));
+    assert_eq!(
+        (&all.total[..3], &all.others[..3]),
+        (&[36, 36, 0][..], &[1, 1, 0][..])
+    );
+    assert_eq!(
+        (rows(&all), all.left_out),
+        (vec![("/a", 60), ("/b", 10)], 1)
+    );
+    assert_eq!(all.items[..3], [Some(7), Some(7), None]);
+
+    let visible = store.map(HOUR_MS, ContentionBy::Lock, &Rules("/a", "/x"));
+    assert_eq!(
+        (rows(&visible), visible.left_out),
+        (vec![("/b", 10), ("/c", 2)], 0)
+    );
+    assert_eq!((visible.total[0], visible.items[0]), (6, None));
+    assert!(visible.acquisitions.is_empty());
+
+    let day = store.map(24 * HOUR_MS, ContentionBy::Session, &Rules("/c", "/x"));
+    assert_eq!(
+        (day.column_ms, day.total[0], day.total[7]),
+        (600_000, 70, 35)
+    );
+    assert_eq!(
+        rows(&day),
+        [("0x0000000000000002", 60), ("0x0000000000000001", 45)]
+    );
+
+    let week = store.map(7 * 24 * HOUR_MS, ContentionBy::Client, &Unrestricted);
+    assert_eq!(
+        (week.column_ms, &week.total[..2]),
+        (3_600_000, &[72, 36][..])
+    );
+    assert_eq!(
+        (rows(&week), week.others[0]),
+        (vec![("pod-2", 60), ("pod-1", 45)], 2)
+    );
+}
+
+#[test]
+fn stored_names_and_inner_locks_follow_the_present_rules() {
+    let store = Store::new();
+    let mut outer = waits("/a", &[(1, 20), (9, 10)]);
+    outer.1.nested.entry(path("/inner")).or_default().holds = 1;
+    store.save(0, vec![outer]);
+
+    let seen_by = |reader: &dyn Reader| {
+        let range = store.range(SECOND_MS, Scope::Profile, reader);
+        let profile = profile(&range, Some(&path("/a")), 10);
+        let names = profile.clients.into_iter().map(|client| client.name);
+        (
+            Vec::from_iter(names).join(" "),
+            profile.figures.nested.len(),
+        )
+    };
+
+    assert_eq!(seen_by(&Unrestricted), ("pod-1 pod-9".into(), 1));
+    assert_eq!(
+        seen_by(&Rules("/inner", "/a")),
+        ("10.0.0.1 10.0.0.9".into(), 0)
+    );
+    assert_eq!(
+        seen_by(&Rules("/x", "/registry/9")),
+        ("pod-1 10.0.0.9".into(), 1)
+    );
+    assert_eq!(seen_by(&Rules("/a/contender", "/x")), (String::new(), 0));
+}
+
+#[test]
+fn possible_election_has_sums_but_counts_for_no_total() {
+    let store = Store::new();
+    let mut election = waits("/leader", &[(1, 900)]);
+    election.1.may_be_election = true;
+    store.save(0, vec![election, waits("/a", &[(2, 100)])]);
+
+    let map = store.map(SECOND_MS, ContentionBy::Lock, &Unrestricted);
+    assert_eq!((map.total[0], rows(&map)), (100, vec![("/a", 100)]));
+    assert_eq!(map.row("/leader").unwrap().blocked_ms, 900);
+
+    let range = store.range(SECOND_MS, Scope::Profile, &Unrestricted);
+    let all = profile(&range, None, 10);
+    assert_eq!(
+        (all.figures.waiting, all.locks.len(), all.clients.len()),
+        (Some(0.1), 1, 1)
+    );
+
+    let own = profile(&range, Some(&path("/leader")), 10);
+    assert_eq!(
+        (own.figures.waiting, own.may_be_election),
+        (Some(0.9), true)
+    );
+}
+
+#[test]
+fn gaps_are_left_out_of_averages() {
+    let store = Store::new();
+    store.save(1_000, vec![waits("/a", &[(1, 900)])]);
+    store.save(3_000, Vec::new());
+
+    let map = store.map(4_000, ContentionBy::Lock, &Unrestricted);
+    assert_eq!(
+        (map.total, map.recorded_ms),
+        (vec![0, 900, 0, 0], vec![0, 1_000, 0, 1_000])
+    );
+
+    let all = profile(
+        &store.range(HOUR_MS, Scope::Profile, &Unrestricted),
+        None,
+        1,
+    );
+    assert_eq!(
+        (all.figures.recorded_ms, all.figures.waiting),
+        (2_000, Some(0.45))
+    );
+}
+
+#[test]
+fn sums_of_an_earlier_version_survive_and_lack_the_rest() {
+    let store = Store::new();
+    let mut held = Histogram::default();
+    held.add(250);
+    let held = postcard::to_stdvec(&held).unwrap();
+    let held = Vec::from_iter(held.iter().map(|byte| format!("{byte:02x}"))).concat();
+
+    let old = format!(
+        "INSERT INTO place VALUES (1, '/a'), (2, '/order-*');
+         INSERT INTO coverage (width, start, recorded_ms, items) VALUES (60000, {START}, 60000, 0);
+         INSERT INTO wait VALUES (60000, {START}, 1, 5, '10.0.0.5', 6000, 0), (60000, {START}, 1, 0, NULL, 3000, 4),
+             (60000, {START}, 2, {}, NULL, 600, 9);
+         INSERT INTO family VALUES (60000, {START}, '/a', 4, x'{held}', x'{held}');",
+        i64::MIN
+    );
+    assert!(
+        store
+            .database
+            .write(|it| it.execute_batch(&old).and_then(|()| upgrade(it)))
+    );
+    assert!(!store.database.read(needs_upgrade).unwrap());
+
+    let map = store.map(HOUR_MS, ContentionBy::Client, &Unrestricted);
+    assert_eq!((map.total[0], map.acquisitions[0]), (9_600, 13));
+    assert_eq!(rows(&map), [("10.0.0.5", 6_000)]);
+
+    let range = store.range(HOUR_MS, Scope::All, &Unrestricted);
+    let figures = profile(&range, Some(&path("/a")), 1).figures;
+    assert_eq!(
+        (figures.waiting, figures.acquisitions),
+        (Some(0.15), Some(4))
+    );
+    assert_eq!(
+        (figures.busy, figures.gave_up, figures.requests),
+        (None, None, None)
+    );
+    assert_eq!(figures.held.unwrap().max_ms, 250);
+}
+
+#[test]
+fn locks_for_single_requests_count_only_for_their_family() {
+    let store = Store::new();
+    let order = |number| waits(&format!("/locks/order-{number}"), &[(1, 0)]);
+    let mut locks = Vec::from_iter((100..249).map(order));
+    locks.extend([
+        waits("/locks/order-249", &[(2, 40)]),
+        waits("/mail", &[(3, 0)]),
+    ]);
+    store.save(0, locks);
+
+    let all = store.map(SECOND_MS, ContentionBy::Lock, &Unrestricted);
+    let family = all.row("/locks/order-*").unwrap();
+    assert_eq!(
+        (
+            family.blocked_ms,
+            family.acquisitions[0],
+            all.acquisitions[0]
+        ),
+        (40, 150, 151)
+    );
+    assert_eq!(rows(&all), [("/locks/order-249", 40), ("/mail", 0)]);
+    assert_eq!(store.number("SELECT count(*) FROM place"), 3);
+
+    let partial = store.map(
+        SECOND_MS,
+        ContentionBy::Lock,
+        &Rules("/locks/order-100", "/x"),
+    );
+    assert!(partial.families[0].acquisitions.is_empty());
+}
+
+#[test]
+fn columns_expire_by_the_retention_clock() {
+    let store = Store::new();
+    let save_at = |at, retention_time| {
+        store.save_column(
+            column(at, SECOND_MS, vec![waits("/a", &[(at, 7)])]),
+            retention_time,
+        );
+    };
+    let hour = || store.map(HOUR_MS, ContentionBy::Lock, &Unrestricted);
+
+    save_at(0, 0);
+    save_at(30 * KEEP_MS, MINUTE_MS);
+    assert_eq!(rows(&hour()), [("/a", 7)]);
+
+    save_at(2 * KEEP_MS, 2 * KEEP_MS);
+    assert_eq!((rows(&hour()), hour().recorded_ms[0]), (vec![], 0));
+    assert_eq!(store.number("SELECT count(*) FROM client"), 2);
+}
+
+#[test]
+fn range_of_the_earliest_times_is_empty() {
+    let query = RangeQuery {
+        from: Timestamp(i64::MIN),
+        to: Timestamp(i64::MIN + 1),
+        now: Timestamp(START),
+        reader: &Unrestricted,
+        present: &ClusterState::default(),
+    };
+    let read = |database: &Connection| read_range(database, &query, Scope::Profile);
+    assert!(Store::new().database.read(read).unwrap().columns.is_empty());
+}
+
+#[test]
+fn lock_keeps_its_counters_for_a_day() {
+    let mut counters = Counters::new(vec![PathPattern::parse("/wanted").unwrap()]);
+    let lock = |number: u8, waited_ms| waits(&format!("/{number}/lock"), &[(1, waited_ms)]);
+    let mut paths_after = |at: i64, locks| {
+        counters.add(&column(at, SECOND_MS, locks));
+        let locks = counters.snapshot().locks.into_iter();
+        Vec::from_iter(locks.map(|(path, _)| path.to_string()))
+    };
+
+    let first = paths_after(0, Vec::from_iter((0..60).map(|number| lock(number, 500))));
+    assert_eq!(first.len(), 50);
+    assert_eq!(paths_after(23 * HOUR_MS, vec![lock(99, 9_000)]), first);
+
+    let later = paths_after(
+        24 * HOUR_MS,
+        vec![lock(99, 9_000), waits("/wanted", &[(1, 0)])],
+    );
+    assert_eq!(later.len(), 51);
+    assert!(later.contains(&"/99/lock".into()) && later.contains(&"/wanted".into()));
+    assert_eq!(counters.snapshot().total.unwrap().waiting_ms, Some(48_000));
+}
+
+/// A lock before its two contenders, with both, and with the second.
+fn revisions() -> [Arc<Revision>; 3] {
+    let contender = |number: i64| path(&format!("/l/{number:032x}__lock__{number:010}"));
+    let record = |czxid, ephemeral_owner| Record {
+        stat: Stat {
+            czxid: Zxid(czxid),
+            ephemeral_owner,
+            ..Stat::default()
+        },
+        ..Record::default()
+    };
+    let info = ClusterInfo {
+        status: ClusterStatus::Live,
+        ..ClusterInfo::default()
+    };
+
+    let mut tree = Tree::default();
+    tree.put(&path("/l"), record(1, 0));
+    let empty = Revision::default().next(tree.clone(), info.clone(), Timestamp(1_000));
+
+    tree.put(&contender(1), record(2, 11));
+    tree.put(&contender(2), record(3, 12));
+    let both = empty.next(tree.clone(), info.clone(), Timestamp(2_000));
+
+    tree.remove(&contender(1));
+    let second = both.next(tree, info, Timestamp(3_000));
+    [empty, both, second].map(Arc::new)
+}
+
+/// The start of each column, its recorded time, and its waiting.
+fn take_waits(collector: &mut Collector) -> Vec<(i64, u64, u64)> {
+    Vec::from_iter(collector.take().into_iter().map(|column| {
+        let waits = column.locks.iter().map(|(_, sums)| sums.total.waited_ms);
+        (column.start.0, column.recorded_ms, waits.sum())
+    }))
+}
+
+#[test]
+fn waiting_is_exact_and_split_by_second() {
+    let [empty, both, second] = revisions();
+    let mut collector = Collector::default();
+    collector.update(&empty, Timestamp(59_200));
+    collector.update(&both, Timestamp(59_930));
+    collector.advance(Timestamp(60_010));
+    assert_eq!(
+        take_waits(&mut collector),
+        [(59_000, 800, 70), (60_000, 10, 10)]
+    );
+
+    collector.update(&second, Timestamp(60_133));
+    collector.advance(Timestamp(62_000));
+    assert_eq!(
+        take_waits(&mut collector),
+        [(60_000, 990, 123), (61_000, 1_000, 0)]
+    );
+    assert_eq!(take_waits(&mut collector), []);
+}
+
+#[test]
+fn outages_and_clock_jumps_are_not_recorded_time() {
+    let [_, both, _] = revisions();
+    let stale = Arc::new(both.next(both.tree.clone(), ClusterInfo::default(), Timestamp(1_100)));
+
+    let mut collector = Collector::default();
+    collector.update(&both, Timestamp(1_000));
+    collector.update(&stale, Timestamp(1_100));
+    collector.update(&both, Timestamp(3_000));
+    for at in [3_020, 50_000, 50_003, 10_000] {
+        collector.advance(Timestamp(at));
+    }
+
+    let expected = [(1_000, 100, 100), (3_000, 20, 20), (50_000, 3, 3)];
+    assert_eq!(take_waits(&mut collector), expected);
+}
+
+mod heavy {
+    use super::*;
+
+    /// 1,000 contended locks. Each has up to 200 clients, and the first ones have the most.
+    fn crowd(random: &mut fastrand::Rng) -> Vec<(ZnodePath, Sums)> {
+        let lock = |number: i64| {
+            let clients = (0..(2_000 / (number + 1)).clamp(6, 200)).map(|_| {
+                let scale = 1 << random.u32(4..20);
+                (random.i64(0..200), random.u64(1..scale))
+            });
+            let (path, mut sums) = waits(
+                &format!("/tenants/{number}/invoices"),
+                &Vec::from_iter(clients),
+            );
+
+            for own in sums.clients.clone() {
+                let held_ms = random.u64(1..5_000);
+                sums.count(Some(&own.0), &TurnSums::of_hold(held_ms));
+                sums.holds.add(held_ms);
+            }
+            (path, sums)
+        };
+        (0..1_000).map(lock).collect()
+    }
+
+    /// Fills some columns of each width in several saves, and multiplies their pages by the number of columns that are kept.
+    #[test]
+    fn fortnight_of_a_thousand_locks_fits_and_adds_up() {
+        const COLUMNS: i64 = 12;
+
+        let mut random = fastrand::Rng::with_seed(1);
+        let mut bytes = 0;
+        for level in LEVELS {
+            let store = Store::new();
+            let mut waited_ms = 0;
+            for part in 0..2 * COLUMNS {
+                let locks = crowd(&mut random);
+                waited_ms += locks.iter().map(|it| it.1.total.waited_ms).sum::<u64>();
+                store.save_column(column(part / 2 * level.width, level.width, locks), 0);
+            }
+            store.save_column(column(COLUMNS * level.width, level.width, Vec::new()), 0);
+
+            let range = store.range(COLUMNS * level.width, Scope::Profile, &Unrestricted);
+            if range.column_ms == level.width.cast_unsigned() {
+                let all = profile(&range, None, 10_000);
+                let listed: u64 = all
+                    .locks
+                    .iter()
+                    .filter_map(|it| it.figures.waiting_ms)
+                    .sum();
+                let by_client: u64 = all.clients.iter().map(|it| it.waited_ms).sum();
+                assert_eq!(listed + all.other_locks_ms, waited_ms);
+                assert_eq!(by_client + all.other_clients.waited_ms, waited_ms);
+            }
+
+            let pages = || {
+                store.number("SELECT page_count - freelist_count FROM pragma_page_count, pragma_freelist_count")
+            };
+            let with_sums = pages();
+            let delete = format!("DELETE FROM turns WHERE width = {}", level.width);
+            assert!(store.database.write(|it| it.execute_batch(&delete)));
+            bytes += (with_sums - pages()) * 4_096 * (level.keep_ms / level.width) / COLUMNS;
+        }
+
+        let mib = bytes >> 20;
+        println!("{mib} MiB");
+        assert!((100..=190).contains(&mib), "{mib} MiB");
+    }
+}

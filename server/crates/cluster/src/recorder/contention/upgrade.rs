@@ -1,0 +1,92 @@
+//! Moves the sums of earlier versions into the present table. SQL cannot write its format, so this follows the steps of the schema.
+
+use rusqlite::Connection;
+use zooscope_model::contention::{ClientKey, Place, TurnSums};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::crowding::Cells;
+use super::store::{add_cells, client_id, decode, place};
+
+/// The session of a row that summed up the other sessions of a lock.
+const OTHER_SESSIONS: i64 = 0;
+/// The session of a row that summed up several locks.
+const OTHER_LOCKS: i64 = i64::MIN;
+
+pub(crate) fn needs_upgrade(database: &Connection) -> rusqlite::Result<bool> {
+    database.table_exists(None, "wait")
+}
+
+pub(crate) fn upgrade(database: &Connection) -> rusqlite::Result<()> {
+    let mut columns = database.prepare("SELECT width, start FROM coverage")?;
+    let columns = columns.query_map([], |row| Ok([row.get(0)?, row.get(1)?]))?;
+    for column in columns.collect::<rusqlite::Result<Vec<[i64; 2]>>>()? {
+        let mut cells = Cells::new();
+        add_waits(database, column, &mut cells)?;
+        add_distributions(database, column, &mut cells)?;
+
+        // The new rows take the pages of the old ones.
+        let delete = "DELETE FROM wait WHERE width = ? AND start = ?";
+        database.prepare_cached(delete)?.execute(column)?;
+        add_cells(database, column[0], column[1], cells)?;
+    }
+
+    database.execute_batch("DROP TABLE wait; DROP TABLE family; DROP TABLE family_column;")
+}
+
+fn add_waits(database: &Connection, column: [i64; 2], cells: &mut Cells) -> rusqlite::Result<()> {
+    let sql = "SELECT path, session, client, blocked_ms, acquisitions FROM wait JOIN place ON place.id = wait.place
+               WHERE width = ? AND start = ?";
+    let mut select = database.prepare_cached(sql)?;
+    let mut rows = select.query(column)?;
+
+    while let Some(row) = rows.next()? {
+        let path = ZnodePath::parse(row.get_ref(0)?.as_str()?).unwrap_or_default();
+        let session: i64 = row.get(1)?;
+        let turns = TurnSums {
+            waited_ms: row.get::<_, i64>(3)?.cast_unsigned(),
+            acquired: row.get::<_, i64>(4)?.cast_unsigned(),
+            ..TurnSums::default()
+        };
+
+        let client = row.get::<_, Option<String>>(2)?.map(|host| {
+            let key = ClientKey {
+                host: Some(host),
+                ..ClientKey::default()
+            };
+            client_id(database, &key, Timestamp(column[1]))
+        });
+
+        let sums = cells
+            .entry(place(path, session == OTHER_LOCKS))
+            .or_default();
+        sums.count(client.transpose()?.as_ref(), &turns);
+        if ![OTHER_SESSIONS, OTHER_LOCKS].contains(&session) {
+            sums.sessions.insert(session, turns.waited_ms);
+        }
+    }
+    Ok(())
+}
+
+/// They were kept by family, in the columns of a minute and wider. The format of a histogram has not changed.
+fn add_distributions(
+    database: &Connection,
+    column: [i64; 2],
+    cells: &mut Cells,
+) -> rusqlite::Result<()> {
+    let sql = "SELECT pattern, held, waited FROM family WHERE width = ? AND start = ?";
+    let mut select = database.prepare_cached(sql)?;
+    let mut rows = select.query(column)?;
+
+    while let Some(row) = rows.next()? {
+        let pattern = ZnodePath::parse(row.get_ref(0)?.as_str()?).unwrap_or_default();
+        let place = match pattern.name().contains('*') {
+            true => Place::Others(pattern),
+            false => Place::Lock(pattern),
+        };
+
+        let sums = cells.entry(place).or_default();
+        sums.holds = decode(row, 1)?;
+        sums.waits = decode(row, 2)?;
+    }
+    Ok(())
+}

@@ -1,0 +1,133 @@
+//! Finds the period in which a series was higher than before, if chance cannot explain that.
+//!
+//! The search tries each period, and takes the one that differs most from the rest. Its test allows for columns that vary more than their
+//! single values suggest, and for neighbours that resemble each other. Both are usual where clients queue.
+
+use std::ops::Range;
+
+/// The values in one column.
+#[derive(Debug, Clone, Copy, Default)]
+pub(super) struct Sample {
+    /// How many values there are, or for a rate the seconds.
+    pub(super) weight: f64,
+    pub(super) sum: f64,
+    pub(super) squares: f64,
+}
+
+#[derive(Debug, Clone, Copy)]
+pub(super) enum Series {
+    /// The logarithms of durations.
+    Holds,
+    /// Counts of events, whose variance equals their mean if they are independent.
+    Requests,
+}
+
+/// The least that the time before a change, and the time since, must have.
+#[derive(Debug, Clone, Copy)]
+pub(super) struct Minimum {
+    pub(super) columns: usize,
+    pub(super) weight: f64,
+}
+
+impl Sample {
+    pub(super) fn total(samples: &[Self]) -> Self {
+        samples.iter().fold(Self::default(), |total, sample| Self {
+            weight: total.weight + sample.weight,
+            sum: total.sum + sample.sum,
+            squares: total.squares + sample.squares,
+        })
+    }
+
+    pub(super) fn mean(self) -> f64 {
+        self.sum / self.weight
+    }
+
+    fn variance(self, series: Series) -> f64 {
+        /// Holds that are all alike must not make the smallest difference certain.
+        const MIN_VARIANCE: f64 = 0.1 * 0.1;
+
+        match series {
+            Series::Holds => (self.squares / self.weight - self.mean().powi(2)).max(MIN_VARIANCE),
+            Series::Requests => self.sum.max(1.0) / self.weight,
+        }
+    }
+}
+
+/// The columns that are highest compared with all others. Quadratic in the number of columns.
+pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Range<usize>> {
+    let total = Sample::total(samples);
+
+    // The weight before each column, and how far its sum is above the mean.
+    let mut prefixes = vec![(0.0, 0.0)];
+    for sample in samples {
+        let (weight, excess) = prefixes[prefixes.len() - 1];
+        let own = sample.sum - sample.weight * total.mean();
+        prefixes.push((weight + sample.weight, excess + own));
+    }
+
+    let mut best = (0.0, 0..0);
+    for (start, (weight_before, excess_before)) in prefixes.iter().enumerate() {
+        if start < minimum.columns || *weight_before < minimum.weight {
+            continue;
+        }
+
+        let ends = prefixes.iter().enumerate().skip(start + minimum.columns);
+        for (end, (weight, excess)) in ends {
+            let (weight, excess) = (weight - weight_before, excess - excess_before);
+            if excess > 0.0 && weight >= minimum.weight {
+                let score = excess * excess / (weight * (total.weight - weight));
+                if score > best.0 {
+                    best = (score, start..end);
+                }
+            }
+        }
+    }
+
+    let (_, period) = best;
+    (!period.is_empty()).then(|| extended(samples, period, minimum))
+}
+
+/// The change has not ended unless enough later values are nearer to the earlier ones. If no value marks its start, that is in the
+/// middle of the empty columns.
+fn extended(samples: &[Sample], period: Range<usize>, minimum: Minimum) -> Range<usize> {
+    let [before, inside, after] = [0..period.start, period.clone(), period.end..samples.len()]
+        .map(|columns| Sample::total(&samples[columns]));
+    let has_ended = samples.len() - period.end >= minimum.columns
+        && after.weight >= minimum.weight
+        && after.mean() < before.mean().midpoint(inside.mean());
+
+    let first = samples[period.clone()].iter();
+    let empty = first.take_while(|sample| sample.weight == 0.0).count();
+    period.start + empty / 2..if has_ended { period.end } else { samples.len() }
+}
+
+/// By how many standard errors a period is above the columns before it.
+pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Series) -> f64 {
+    const MAX_CORRELATION: f64 = 0.9;
+
+    let parts = [&samples[..period.start], &samples[period.clone()]];
+    let [before, inside] = parts.map(Sample::total);
+    if before.weight == 0.0 || inside.weight == 0.0 {
+        return 0.0;
+    }
+
+    let mut residuals = Vec::new();
+    for (columns, total) in parts.into_iter().zip([before, inside]) {
+        let filled = columns.iter().filter(|sample| sample.weight > 0.0);
+        residuals.extend(filled.map(|sample| {
+            (sample.sum - sample.weight * total.mean())
+                / (sample.weight * total.variance(series)).sqrt()
+        }));
+    }
+
+    let squares: f64 = residuals.iter().map(|residual| residual * residual).sum();
+    let neighbours: f64 = residuals.windows(2).map(|pair| pair[0] * pair[1]).sum();
+    let correlation = (neighbours / squares.max(1.0)).clamp(0.0, MAX_CORRELATION);
+    let dispersion = squares / (residuals.len() as f64 - 2.0).max(1.0);
+    let inflation = (dispersion * (1.0 + correlation) / (1.0 - correlation)).max(1.0);
+
+    // The few values of a short period may be alike by chance.
+    let inside_variance = inside.variance(series).max(before.variance(series));
+    let variance = before.variance(series) / before.weight + inside_variance / inside.weight;
+    (inside.mean() - before.mean()) / (variance * inflation).sqrt()
+}

@@ -1,0 +1,480 @@
+//! Explains the waiting at a lock or family from its sums.
+//!
+//! Waiting follows from holds and requests, but is far noisier than either. So the explanation looks for a change of those two, and
+//! only checks that the waiting has risen with it.
+
+use std::collections::BTreeMap;
+use std::ops::Range;
+
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::contention::{WaitChange, WaitExplanation};
+use zooscope_protocol::wait_cause::{ClientLabel, InnerLock, SlowerLocks, WaitCause};
+
+use super::change::{Minimum, Sample, Series, highest_period, significance};
+use super::range::{Cell, ClientName, SumsRange};
+use super::sums::{LockSums, TurnSums};
+use crate::saturating_u32;
+
+/// For any explanation, and for the time before a change.
+const MIN_TURNS: u64 = 30;
+/// For the time since a change, and for one client.
+const MIN_HOLDS: f64 = 8.0;
+const MIN_PERIOD_MS: u64 = 45_000;
+
+/// A change must be large, and far beyond chance: thousands of periods are tried for each lock.
+const MIN_FACTOR: f64 = 1.5;
+const MIN_CLIENT_FACTOR: f64 = 2.0;
+const MIN_HOLD_SIGNIFICANCE: f64 = 6.0;
+const MIN_REQUEST_SIGNIFICANCE: f64 = 5.0;
+/// Shorter differences are those of round trips.
+const MIN_DIFFERENCE_MS: u64 = 20;
+
+/// A lock or a family, with its sums in each column.
+pub(super) struct Subject<'a> {
+    pub(super) path: ZnodePath,
+    pub(super) cells: Vec<&'a Cell>,
+    /// The locks of a family, each with its waiting. `None` for a single lock.
+    pub(super) keys: Option<Vec<(&'a ZnodePath, u64)>>,
+    pub(super) sums: LockSums<ClientName>,
+}
+
+/// The turns of a subject in each column from its first request to its last.
+struct History<'a> {
+    range: &'a SumsRange,
+    subject: &'a Subject<'a>,
+    /// The index of the first column in the range.
+    offset: usize,
+    /// 0 where the sums are unknown or incomplete.
+    recorded_ms: Vec<u64>,
+    total: Vec<TurnSums>,
+    clients: BTreeMap<&'a ClientName, Vec<TurnSums>>,
+}
+
+/// The sums before a period, and in it.
+#[derive(Clone, Copy)]
+struct Comparison {
+    before: TurnSums,
+    after: TurnSums,
+}
+
+struct Change {
+    columns: Range<usize>,
+    cause: WaitCause,
+    /// By how much it alone makes the lock busier.
+    load_factor: f64,
+}
+
+/// Why the clients of `subject` wait. `all` has every lock and family, also this one. `None` with too few turns, and if nobody waits.
+pub(super) fn explain(
+    range: &SumsRange,
+    subject: &Subject<'_>,
+    all: &[Subject<'_>],
+) -> Option<WaitExplanation> {
+    let total = &subject.sums.total;
+    if total.requests() < MIN_TURNS || total.waited_ms == 0 && !subject.sums.has_unseen_waiters {
+        return None;
+    }
+
+    let history = History::of(range, subject)?;
+    let changes = [history.longer_holds(), history.more_requests()];
+    let change = (changes.into_iter().flatten())
+        .filter(|change| history.has_more_waiting(&change.columns))
+        .max_by(|a, b| a.load_factor.total_cmp(&b.load_factor))
+        .map(|change| history.with_other_locks(change, all));
+
+    let mut causes = Vec::from_iter(change.as_ref().map(|change| change.cause.clone()));
+    causes.extend(hot_key(subject));
+    causes.extend(nested_lock(&subject.sums));
+    if causes.is_empty() {
+        causes.extend(history.main_holder());
+    }
+
+    Some(WaitExplanation {
+        headline: causes.first()?.headline(),
+        causes: causes.into_iter().map(Into::into).collect(),
+        change: change.map(|change| history.describe(&change.columns)),
+    })
+}
+
+fn hot_key(subject: &Subject<'_>) -> Option<WaitCause> {
+    /// Of two locks, one always has half the waiting.
+    const MIN_KEYS: usize = 4;
+    /// A single collision has all the waiting of a family that has hardly any.
+    const MIN_WAITS: u64 = 10;
+
+    let keys = subject
+        .keys
+        .as_ref()
+        .filter(|keys| keys.len() >= MIN_KEYS)?;
+    let (key, waited_ms) = keys.iter().max_by_key(|(_, waited_ms)| *waited_ms)?;
+    let percent = percent(*waited_ms, subject.sums.total.waited_ms);
+
+    (percent >= 50 && subject.sums.waits.count_above_zero() >= MIN_WAITS).then(|| {
+        let key = (*key).into();
+        WaitCause::HotKey { key, percent }
+    })
+}
+
+/// Other threads of a session also take turns during a hold. But if they do so in most holds, they do it several times in many.
+fn nested_lock(sums: &LockSums<ClientName>) -> Option<WaitCause> {
+    let total = &sums.total;
+    let regular = sums.nested.iter().filter(|(_, nested)| {
+        percent(nested.holds, total.holds) >= 60 && percent(nested.holds, nested.turns) >= 80
+    });
+
+    let (lock, nested) = regular.max_by_key(|(_, nested)| nested.waited_ms)?;
+    let percent = percent(nested.waited_ms, total.held_ms);
+    (percent >= 25 && total.holds >= MIN_TURNS).then(|| {
+        let lock = InnerLock(Some(lock.clone()));
+        WaitCause::NestedLock { lock, percent }
+    })
+}
+
+fn percent(part: u64, whole: u64) -> u32 {
+    (100.0 * part as f64 / whole.max(1) as f64)
+        .round()
+        .min(100.0) as u32
+}
+
+impl<'a> History<'a> {
+    /// A lock that nobody had asked for yet has not got more requests.
+    fn of(range: &'a SumsRange, subject: &'a Subject<'a>) -> Option<Self> {
+        let is_complete =
+            |column: usize| range.columns.get(column).is_some_and(|it| it.has_all_sums);
+        let cells = subject.cells.iter().filter(|cell| is_complete(cell.column));
+        let cells = Vec::from_iter(cells);
+
+        let used = cells.iter().filter(|cell| cell.sums.total.requests() > 0);
+        let offset = used.clone().map(|cell| cell.column).min()?;
+        let end = used.map(|cell| cell.column).max()? + 1;
+
+        let crowded = range.crowded_columns(&subject.path, &subject.cells);
+        let recorded_ms =
+            (offset..end).map(
+                |column| match is_complete(column) && !crowded.contains(&column) {
+                    true => range.columns[column].recorded_ms,
+                    false => 0,
+                },
+            );
+
+        let empty = vec![TurnSums::default(); end - offset];
+        let mut total = empty.clone();
+        let mut clients = BTreeMap::new();
+        for cell in cells.iter().filter(|it| (offset..end).contains(&it.column)) {
+            total[cell.column - offset].add(&cell.sums.total);
+            for (client, sums) in &cell.sums.clients {
+                let own = clients.entry(client).or_insert_with(|| empty.clone());
+                own[cell.column - offset].add(sums);
+            }
+        }
+
+        Some(Self {
+            range,
+            subject,
+            offset,
+            recorded_ms: recorded_ms.collect(),
+            total,
+            clients,
+        })
+    }
+
+    fn minimum(&self, weight: f64) -> Minimum {
+        let columns = MIN_PERIOD_MS.div_ceil(self.range.column_ms.max(1));
+        Minimum {
+            columns: columns as usize,
+            weight,
+        }
+    }
+
+    /// One slow client among many hardly moves the typical hold of the lock, so the main holders are searched one by one, too.
+    fn longer_holds(&self) -> Option<Change> {
+        const MAX_SEARCHED_CLIENTS: usize = 5;
+
+        let mut clients = Vec::from_iter(self.clients.iter());
+        clients.sort_by_cached_key(|(name, _)| {
+            let sums = self.subject.sums.clients.get(**name);
+            std::cmp::Reverse(sums.map(|sums| (sums.caused_ms, sums.held_ms)))
+        });
+        let clients = clients.into_iter().take(MAX_SEARCHED_CLIENTS);
+
+        let mut found = Vec::new();
+        for columns in clients.map(|(_, columns)| columns).chain([&self.total]) {
+            // A new client is compared with those before it.
+            let unused = columns.iter().take_while(|sums| sums.holds == 0).count();
+            let samples = hold_samples(&[&self.total[..unused], &columns[unused..]].concat());
+            let Some(period) = highest_period(&samples, self.minimum(MIN_HOLDS)) else {
+                continue;
+            };
+
+            let significance = significance(&samples, &period, Series::Holds);
+            if significance >= MIN_HOLD_SIGNIFICANCE {
+                found.extend(
+                    self.judge_holds(period)
+                        .map(|change| (significance, change)),
+                );
+            }
+        }
+
+        let best = found.into_iter().max_by(|a, b| a.0.total_cmp(&b.0));
+        best.map(|(_, change)| change)
+    }
+
+    fn judge_holds(&self, columns: Range<usize>) -> Option<Change> {
+        let all = Comparison::of(&self.total, &columns);
+        if all.before.holds < MIN_TURNS {
+            return None;
+        }
+
+        let longer_holds = || {
+            let (before_ms, after_ms) = all.longer_by(MIN_FACTOR)?;
+            Some(WaitCause::LongerHolds {
+                before_ms,
+                after_ms,
+            })
+        };
+        let mean = |sums: TurnSums| sums.held_ms.max(1) as f64 / sums.holds.max(1) as f64;
+        Some(Change {
+            cause: self.slow_client(&columns).or_else(longer_holds)?,
+            load_factor: mean(all.after) / mean(all.before),
+            columns,
+        })
+    }
+
+    /// The client whose holds have grown most, if those of the others have hardly grown. A new client is compared with the others.
+    fn slow_client(&self, columns: &Range<usize>) -> Option<WaitCause> {
+        const MIN_MISSING_HOLDS: u64 = 15;
+
+        let all = Comparison::of(&self.total, columns);
+
+        let slower = self.clients.iter().filter_map(|(name, own)| {
+            let own = Comparison::of(own, columns);
+            let others = Comparison {
+                before: all.before.without(&own.before),
+                after: all.after.without(&own.after),
+            };
+            // A client that is merely rare may have been slow all along.
+            let expected = own.after.holds * all.before.holds / all.after.holds.max(1);
+            let is_new = own.before.holds <= 1 && expected >= MIN_MISSING_HOLDS;
+            let own = Comparison {
+                before: if is_new { all.before } else { own.before },
+                ..own
+            };
+
+            let (before_ms, after_ms) = own.longer_by(MIN_CLIENT_FACTOR)?;
+            let is_alone = others.hold_factor()? < own.hold_factor()?.sqrt().min(MIN_FACTOR);
+            let cause = WaitCause::SlowClient {
+                client: self.label(name),
+                before_ms,
+                after_ms,
+                percent: percent(own.after.caused_ms, all.after.waited_ms),
+            };
+            is_alone.then(|| {
+                (
+                    (after_ms - before_ms).saturating_mul(own.after.holds),
+                    cause,
+                )
+            })
+        });
+        let (_, cause) = slower.max_by_key(|(excess_ms, _)| *excess_ms)?;
+        Some(cause)
+    }
+
+    fn more_requests(&self) -> Option<Change> {
+        let samples = self.total.iter().zip(&self.recorded_ms);
+        let samples = Vec::from_iter(samples.map(|(sums, recorded_ms)| Sample {
+            weight: *recorded_ms as f64 / 1_000.0,
+            sum: if *recorded_ms > 0 {
+                sums.requests() as f64
+            } else {
+                0.0
+            },
+            squares: 0.0,
+        }));
+
+        let columns = highest_period(&samples, self.minimum(MIN_PERIOD_MS as f64 / 1_000.0))?;
+        let before = Sample::total(&samples[..columns.start]);
+        let after = Sample::total(&samples[columns.clone()]);
+        let load_factor = after.mean() / before.mean();
+
+        let is_change = before.sum >= MIN_TURNS as f64
+            && load_factor >= MIN_FACTOR
+            && significance(&samples, &columns, Series::Requests) >= MIN_REQUEST_SIGNIFICANCE;
+        is_change.then(|| Change {
+            cause: WaitCause::MoreRequests {
+                before_per_hour: (before.mean() * 3_600.0).round() as u64,
+                after_per_hour: (after.mean() * 3_600.0).round() as u64,
+            },
+            columns,
+            load_factor,
+        })
+    }
+
+    fn has_more_waiting(&self, columns: &Range<usize>) -> bool {
+        let average = |columns: Range<usize>| {
+            let recorded_ms: u64 = self.recorded_ms[columns.clone()].iter().sum();
+            sum(&self.total[columns]).waited_ms as f64 / recorded_ms.max(1) as f64
+        };
+        self.subject.sums.has_unseen_waiters
+            || average(columns.clone()) > 1.2 * average(0..columns.start)
+    }
+
+    /// Replaces longer holds by the slowdown of most busy locks, if they have had one in the same period.
+    fn with_other_locks(&self, change: Change, all: &[Subject<'_>]) -> Change {
+        const MIN_LOCKS: usize = 3;
+        /// The same delay is a smaller part of a longer hold.
+        const MIN_SHARED_FACTOR: f64 = 1.25;
+        const MIN_SHARED_SIGNIFICANCE: f64 = 3.0;
+
+        let own = Comparison::of(&self.total, &change.columns).longer_by(MIN_SHARED_FACTOR);
+        let is_about_holds = !matches!(change.cause, WaitCause::MoreRequests { .. });
+        let Some((before_ms, after_ms)) = own.filter(|_| is_about_holds) else {
+            return change;
+        };
+
+        let (mut busy, mut slower) = (0, 0);
+        let others = all.iter().filter(|it| it.sums.total.holds >= MIN_TURNS);
+        for other in others.filter_map(|subject| History::of(self.range, subject)) {
+            let [start, end] = [change.columns.start, change.columns.end].map(|column| {
+                (column + self.offset)
+                    .saturating_sub(other.offset)
+                    .min(other.total.len())
+            });
+            let holds = Comparison::of(&other.total, &(start..end));
+            if holds.before.holds < MIN_TURNS || holds.hold_factor().is_none() {
+                continue;
+            }
+
+            let samples = hold_samples(&other.total);
+            let is_slower = holds.longer_by(MIN_SHARED_FACTOR).is_some()
+                && significance(&samples, &(start..end), Series::Holds) >= MIN_SHARED_SIGNIFICANCE
+                && other.slow_client(&(start..end)).is_none();
+            busy += 1;
+            slower += usize::from(is_slower);
+        }
+
+        if slower < MIN_LOCKS || 2 * slower <= busy {
+            return change;
+        }
+        let counts = Some((saturating_u32(slower), saturating_u32(busy)));
+        Change {
+            cause: WaitCause::AllLocksSlower {
+                before_ms,
+                after_ms,
+                locks: SlowerLocks { counts },
+            },
+            ..change
+        }
+    }
+
+    /// `None` if most holders have no name.
+    fn main_holder(&self) -> Option<WaitCause> {
+        let sums = &self.subject.sums;
+        let holders = sums.clients.iter().filter(|(_, own)| own.caused_ms > 0);
+        let mut holders = Vec::from_iter(holders.map(|(name, own)| (own.caused_ms, name)));
+        holders.sort_unstable_by(|a, b| b.cmp(a));
+
+        let named_ms: u64 = holders.iter().map(|(caused_ms, _)| caused_ms).sum();
+        if percent(named_ms, sums.total.waited_ms) < 50 {
+            return None;
+        }
+
+        let (first_ms, first) = *holders.first()?;
+        let second_ms = holders.get(1).map_or(0, |(caused_ms, _)| *caused_ms);
+        let percent = percent(first_ms, sums.total.waited_ms);
+
+        // A few unlucky holds can cause much waiting, so a smaller share must also show in the holding time.
+        let held_ms = sums.clients.get(first).map_or(0, |own| own.held_ms);
+        let holds_most = held_ms * holders.len() as u64 >= sums.total.held_ms * 2;
+        let stands_out = first_ms >= 2 * second_ms && (percent >= 40 || holds_most);
+
+        Some(match stands_out {
+            true => WaitCause::MainHolder {
+                client: self.label(first),
+                percent,
+            },
+            false => WaitCause::Even {
+                clients: saturating_u32(holders.len()),
+            },
+        })
+    }
+
+    fn label(&self, name: &ClientName) -> ClientLabel {
+        let sources = self.range.name_sources.get(name).into_iter().flatten();
+        let path = &self.subject.path;
+        let own = match self.subject.keys {
+            Some(_) => path.parent().unwrap_or_default(),
+            None => path.clone(),
+        };
+        ClientLabel::new(name, sources.cloned().chain([own]).collect())
+    }
+
+    fn describe(&self, columns: &Range<usize>) -> WaitChange {
+        let range = self.range;
+        let (start, end) = (columns.start + self.offset, columns.end + self.offset);
+
+        // A lock that has had no request for a moment is still in use.
+        let later = range.columns[end..].iter();
+        let later_ms: u64 = later.map(|column| column.recorded_ms).sum();
+        let has_ended = columns.end < self.total.len() || later_ms > 2 * MIN_PERIOD_MS;
+
+        let figures = |columns: Range<usize>| {
+            let sums = SumsRange::sum(&self.subject.cells, &columns);
+            range.figures(&sums, columns, self.subject.keys.is_none())
+        };
+        WaitChange {
+            since: range.column_start(start),
+            until: has_ended.then(|| range.column_start(end)),
+            before: figures(self.offset..start),
+            after: figures(start..end),
+        }
+    }
+}
+
+impl Comparison {
+    fn of(columns: &[TurnSums], period: &Range<usize>) -> Self {
+        Self {
+            before: sum(&columns[..period.start]),
+            after: sum(&columns[period.clone()]),
+        }
+    }
+
+    /// The typical holds before and after. `None` with too few of either.
+    fn typical_ms(&self) -> Option<(u64, u64)> {
+        let typical = |sums: &TurnSums| {
+            let is_enough = sums.holds as f64 >= MIN_HOLDS / 2.0;
+            sums.typical_hold_ms().filter(|_| is_enough)
+        };
+        Some((typical(&self.before)?.max(1), typical(&self.after)?))
+    }
+
+    fn hold_factor(&self) -> Option<f64> {
+        let (before_ms, after_ms) = self.typical_ms()?;
+        Some(after_ms as f64 / before_ms as f64)
+    }
+
+    /// The typical holds, if they have grown by at least this factor.
+    fn longer_by(&self, factor: f64) -> Option<(u64, u64)> {
+        let (before_ms, after_ms) = self.typical_ms()?;
+        let is_longer = self.hold_factor()? >= factor
+            && after_ms >= before_ms.saturating_add(MIN_DIFFERENCE_MS);
+        is_longer.then_some((before_ms, after_ms))
+    }
+}
+
+fn sum(columns: &[TurnSums]) -> TurnSums {
+    let mut total = TurnSums::default();
+    columns.iter().for_each(|sums| total.add(sums));
+    total
+}
+
+fn hold_samples(columns: &[TurnSums]) -> Vec<Sample> {
+    let sample = |sums: &TurnSums| {
+        let (sum, squares) = sums.logarithms();
+        Sample {
+            weight: sums.holds as f64,
+            sum,
+            squares,
+        }
+    };
+    columns.iter().map(sample).collect()
+}

@@ -1,0 +1,97 @@
+//! Durations on a logarithmic scale, which can be added up across locks and times.
+
+use std::collections::BTreeMap;
+
+use serde::{Deserialize, Serialize};
+use zooscope_protocol::history::{Percentiles, histogram_position};
+
+/// The number of saved buckets in each bucket of a chart. Their middle is within 4 % of each of their durations.
+const BUCKETS_PER_BAR: u16 = 4;
+
+/// Its fields are saved.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Histogram {
+    /// The number of durations of 0 ms.
+    zeros: u64,
+    buckets: BTreeMap<u16, u64>,
+    max_ms: u64,
+}
+
+impl Histogram {
+    pub fn add(&mut self, millis: u64) {
+        let bucket = (histogram_position(millis) * f64::from(BUCKETS_PER_BAR)) as u16;
+        match millis {
+            0 => self.zeros += 1,
+            _ => *self.buckets.entry(bucket).or_default() += 1,
+        }
+        self.max_ms = self.max_ms.max(millis);
+    }
+
+    pub fn merge(&mut self, other: &Self) {
+        self.zeros = self.zeros.saturating_add(other.zeros);
+        self.max_ms = self.max_ms.max(other.max_ms);
+        for (bucket, count) in &other.buckets {
+            let sum = self.buckets.entry(*bucket).or_default();
+            *sum = sum.saturating_add(*count);
+        }
+    }
+
+    pub fn count(&self) -> u64 {
+        let counts = self.buckets.values().copied();
+        counts.fold(self.zeros, u64::saturating_add)
+    }
+
+    pub fn count_above_zero(&self) -> u64 {
+        self.count() - self.zeros
+    }
+
+    /// `None` without durations.
+    pub fn percentiles(&self) -> Option<Percentiles> {
+        let count = Some(self.count()).filter(|count| *count > 0)?;
+        let at = |percent: u64| self.duration_at(count.saturating_mul(percent).div_ceil(100));
+
+        Some(Percentiles {
+            p50_ms: at(50),
+            p95_ms: at(95),
+            p99_ms: at(99),
+            max_ms: self.max_ms,
+            lower_bounds_from_ms: None,
+        })
+    }
+
+    /// The shortest duration has the rank 1.
+    fn duration_at(&self, rank: u64) -> u64 {
+        let mut seen = self.zeros;
+        if rank <= seen {
+            return 0;
+        }
+
+        let found = self.buckets.iter().find(|(_, count)| {
+            seen = seen.saturating_add(**count);
+            rank <= seen
+        });
+        let buckets_per_decade = histogram_position(10) * f64::from(BUCKETS_PER_BAR);
+        let middle = |bucket: u16| 10_f64.powf((f64::from(bucket) + 0.5) / buckets_per_decade);
+
+        found.map_or(self.max_ms, |(bucket, _)| {
+            self.max_ms.min(middle(*bucket).round() as u64)
+        })
+    }
+
+    /// The counts in the buckets of a chart.
+    pub fn bars(&self) -> Vec<u32> {
+        let zeros = u32::try_from(self.zeros).unwrap_or(u32::MAX);
+        let mut bars = Vec::from_iter((zeros > 0).then_some(zeros));
+        for (bucket, count) in &self.buckets {
+            let bar = usize::from(bucket / BUCKETS_PER_BAR);
+            bars.resize(bars.len().max(bar + 1), 0);
+            bars[bar] = bars[bar].saturating_add(u32::try_from(*count).unwrap_or(u32::MAX));
+        }
+        bars
+    }
+
+    /// The number of buckets that are not empty.
+    pub fn size(&self) -> usize {
+        self.buckets.len()
+    }
+}

@@ -1,0 +1,164 @@
+//! The stored sums of a time range, as one reader may see them.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::ops::Range;
+use std::sync::Arc;
+
+use zooscope_protocol::contention::{NestedTurns, TurnFigures};
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use super::sums::LockSums;
+use crate::recognize::family_patterns::family_pattern;
+
+/// The name or the host by which a reader knows a client.
+pub type ClientName = Arc<str>;
+
+/// Columns of equal width, with the sums of each lock in each.
+#[derive(Debug, Clone, Default)]
+pub struct SumsRange {
+    /// The start of the first column.
+    pub from: Timestamp,
+    pub column_ms: u64,
+    pub columns: Vec<Coverage>,
+    /// The cells of each place are sorted by column.
+    pub places: BTreeMap<Place, Vec<Cell>>,
+    /// The locks whose waiters may be standbys.
+    pub possible_elections: BTreeSet<ZnodePath>,
+    /// The tops of the subtrees from which each name is taken.
+    pub name_sources: BTreeMap<ClientName, BTreeSet<ZnodePath>>,
+}
+
+#[derive(Debug, Clone, Copy, Default)]
+pub struct Coverage {
+    /// For how long the console was counting.
+    pub recorded_ms: u64,
+    /// False for the columns of earlier versions, which have only the waiting, perhaps acquisitions, and some distributions.
+    pub has_all_sums: bool,
+    /// The number of items in all queues at its end. The earliest versions have neither this number nor acquisitions.
+    pub items: Option<u64>,
+}
+
+/// What a row of sums belongs to.
+#[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
+pub enum Place {
+    Lock(ZnodePath),
+    /// The locks that did not fit: those of the family with this pattern, or with the root those of any other.
+    Others(ZnodePath),
+}
+
+#[derive(Debug, Clone)]
+pub struct Cell {
+    pub column: usize,
+    pub sums: LockSums<ClientName>,
+}
+
+impl Place {
+    pub fn path(&self) -> &ZnodePath {
+        match self {
+            Self::Lock(path) | Self::Others(path) => path,
+        }
+    }
+
+    /// The pattern of its family. `None` if its name has no number or id.
+    pub fn family(&self) -> Option<ZnodePath> {
+        match self {
+            Self::Lock(path) => Some(family_pattern(path)).filter(|pattern| pattern != path),
+            Self::Others(pattern) => (!pattern.is_root()).then(|| pattern.clone()),
+        }
+    }
+
+    /// Whether it is the lock at a path, or a part of the family with that pattern.
+    pub fn belongs_to(&self, path: &ZnodePath) -> bool {
+        match self {
+            Self::Lock(own) if own == path => true,
+            _ => self.family().as_ref() == Some(path),
+        }
+    }
+}
+
+impl SumsRange {
+    pub fn column_start(&self, column: usize) -> Timestamp {
+        let offset_ms = self.column_ms.saturating_mul(column as u64);
+        Timestamp(self.from.0.saturating_add_unsigned(offset_ms))
+    }
+
+    pub fn all_columns(&self) -> Range<usize> {
+        0..self.columns.len()
+    }
+
+    pub fn is_possible_election(&self, place: &Place) -> bool {
+        matches!(place, Place::Lock(path) if self.possible_elections.contains(path))
+    }
+
+    /// The cells of a lock, or of a family without its possible elections.
+    pub fn cells_of(&self, path: &ZnodePath) -> Vec<&Cell> {
+        let is_counted = |place: &Place| place.path() == path || !self.is_possible_election(place);
+        let places = self.places.iter();
+        let places = places.filter(|(place, _)| place.belongs_to(path) && is_counted(place));
+        places.flat_map(|(_, cells)| cells).collect()
+    }
+
+    /// The columns in which a lock or family has no sums of its own, although its turns may be among the others.
+    pub fn crowded_columns(&self, path: &ZnodePath, cells: &[&Cell]) -> BTreeSet<usize> {
+        let family = Place::Lock(path.clone()).family();
+        let places = [Some(ZnodePath::root()), family].into_iter().flatten();
+        let others = places.filter_map(|top| self.places.get(&Place::Others(top)));
+
+        let with_turns = others.flatten().filter(|cell| !cell.sums.is_empty());
+        let mut columns = BTreeSet::from_iter(with_turns.map(|cell| cell.column));
+        for cell in cells {
+            columns.remove(&cell.column);
+        }
+        columns
+    }
+
+    pub fn sum(cells: &[&Cell], columns: &Range<usize>) -> LockSums<ClientName> {
+        let mut sums = LockSums::default();
+        for cell in cells.iter().filter(|cell| columns.contains(&cell.column)) {
+            sums.add(&cell.sums);
+        }
+        sums
+    }
+
+    /// `sums` must be those of these columns.
+    pub fn figures(
+        &self,
+        sums: &LockSums<ClientName>,
+        columns: Range<usize>,
+        is_one_lock: bool,
+    ) -> TurnFigures {
+        let recorded = self.columns.get(columns).unwrap_or_default().iter();
+        let recorded = Vec::from_iter(recorded.filter(|column| column.recorded_ms > 0));
+        let recorded_ms: u64 = recorded.iter().map(|column| column.recorded_ms).sum();
+
+        let is_recorded = recorded_ms > 0;
+        let has_all_sums = is_recorded && recorded.iter().all(|column| column.has_all_sums);
+        let has_acquisitions = is_recorded && recorded.iter().all(|column| column.items.is_some());
+        let share = |millis: u64| (millis as f64 / recorded_ms as f64 * 1e4).round() / 1e4;
+
+        let total = &sums.total;
+        let waiting_ms = (is_recorded && !sums.has_unseen_waiters).then_some(total.waited_ms);
+        let mut nested = Vec::from_iter(sums.nested.iter().map(|(lock, sums)| NestedTurns {
+            lock: lock.clone(),
+            holds: sums.holds,
+            turns: sums.turns,
+            waited_ms: sums.waited_ms,
+        }));
+        nested.sort_by_key(|turns| std::cmp::Reverse(turns.holds));
+
+        TurnFigures {
+            recorded_ms,
+            waiting: waiting_ms.map(share),
+            waiting_ms,
+            busy: (has_all_sums && is_one_lock).then(|| share(sums.busy_ms).min(1.0)),
+            requests: has_all_sums.then(|| total.requests()),
+            acquisitions: has_acquisitions.then_some(total.acquired),
+            gave_up: (has_all_sums && !sums.has_unseen_waiters).then_some(total.gave_up),
+            held: sums.holds.percentiles(),
+            waited: sums.waits.percentiles(),
+            held_histogram: sums.holds.bars(),
+            waited_histogram: sums.waits.bars(),
+            nested,
+        }
+    }
+}

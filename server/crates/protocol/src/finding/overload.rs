@@ -1,0 +1,139 @@
+//! A lock that keeps changing hands, but turns its clients away.
+
+use super::definition::{FindingType, Names, Past};
+#[cfg(test)]
+use super::examples::{SINCE, path};
+use super::profile::{Evidence, FindingRole, Profile, Threshold};
+use crate::Timestamp;
+use crate::fact::{FactPath, Wording as _, fact};
+use crate::summary::{Phrase, Summary};
+use crate::wait_cause::WaitCause;
+
+fact!(
+    /// Many attempts wait for a lock and then give up, although no holder is stuck.
+    pub struct Overloaded {
+        pub lock: FactPath,
+        /// When the first of them gave up.
+        pub since: Timestamp,
+        /// Their share of all attempts in the last two minutes.
+        pub percent: u32,
+        /// The main cause of the waiting, if it is known.
+        pub cause: Option<WaitCause>,
+    }
+);
+
+impl FindingType for Overloaded {
+    const PROFILE: Profile = Profile {
+        role: FindingRole::Fault,
+        evidence: Evidence::Changes(Threshold::Overload),
+        fix: None,
+        figure: None,
+    };
+    const NAMES: Names = Names {
+        singular: "overloaded lock",
+        plural: "overloaded locks",
+        label: "clients time out",
+    };
+    const MEANING: &str = "\
+        The lock keeps changing hands, but not fast enough. For two minutes, and behind at least \
+        ten different holds, a tenth or more of the attempts have waited and then given up. The \
+        warning ends below a twentieth. Attempts that give up within 0.2 seconds do not count as \
+        waiting. To allow a higher share, set `give_up_percent` for the path.";
+    const FIX: &str = "\
+        Run `zooscope contention PATH` to see whether one client is slow, all holds are longer, or \
+        there are more requests. Then do less work while holding the lock, ask for it less often, \
+        or split it into several locks. A release does not help, because no holder is stuck.";
+
+    fn sentence(&self) -> String {
+        let cause = self.cause.as_ref().map(|it| format!(" {}", it.sentence()));
+        format!(
+            "{}% of the attempts to acquire {} wait and then give up, although it keeps changing hands. That began at {:#}.{}",
+            self.percent,
+            self.lock.text(),
+            self.since,
+            cause.unwrap_or_default()
+        )
+    }
+
+    fn summary(&self) -> impl Into<Summary> {
+        let mut summary = Summary {
+            headline: vec![format!("{}% of the attempts time out", self.percent).into()],
+            detail: vec![
+                Phrase::Path(self.lock.text().to_owned()),
+                " keeps changing hands.".into(),
+            ],
+        };
+        if let Some(cause) = &self.cause {
+            summary.add_sentence([format!("{}.", cause.headline()).into()]);
+        }
+        summary
+    }
+
+    fn past(&self) -> Past {
+        Past::brief("Many clients waited for this lock and gave up.".to_owned())
+    }
+
+    fn blocker(&self) -> Option<String> {
+        None
+    }
+
+    fn began(&self) -> Option<Timestamp> {
+        Some(self.since)
+    }
+
+    #[cfg(test)]
+    fn examples() -> Vec<Self> {
+        use crate::wait_cause::{ClientLabel, InnerLock, SlowerLocks};
+        use crate::wording::tests::CLIENT_NAME;
+
+        let lock = path("locks/pay");
+        let client = || ClientLabel::new(CLIENT_NAME, Vec::from_iter(lock.path().cloned()));
+        let (before_ms, after_ms) = (78, 390);
+
+        let causes = [
+            WaitCause::SlowClient {
+                client: client(),
+                before_ms,
+                after_ms,
+                percent: 54,
+            },
+            WaitCause::LongerHolds {
+                before_ms: 400,
+                after_ms: 1_000,
+            },
+            WaitCause::MoreRequests {
+                before_per_hour: 7_200,
+                after_per_hour: 14_400,
+            },
+            WaitCause::AllLocksSlower {
+                before_ms,
+                after_ms,
+                locks: SlowerLocks {
+                    counts: Some((5, 6)),
+                },
+            },
+            WaitCause::HotKey {
+                key: path("account/4387"),
+                percent: 92,
+            },
+            WaitCause::NestedLock {
+                lock: InnerLock(path("locks/ledger").path().cloned()),
+                percent: 80,
+            },
+            WaitCause::MainHolder {
+                client: client(),
+                percent: 92,
+            },
+            WaitCause::Even { clients: 6 },
+        ];
+
+        let causes = [None].into_iter().chain(causes.map(Some));
+        let example = |cause| Self {
+            lock: lock.clone(),
+            since: SINCE,
+            percent: 23,
+            cause,
+        };
+        causes.map(example).collect()
+    }
+}

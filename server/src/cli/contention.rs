@@ -1,0 +1,241 @@
+//! The text of `zooscope contention`.
+
+use zooscope_protocol::contention::{
+    ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange, WaitExplanation,
+};
+use zooscope_protocol::duration::{format_duration, format_short_duration};
+use zooscope_protocol::history::Percentiles;
+
+use super::table::{cell, table};
+use super::terminal::{Tone, one_line, paragraph};
+
+pub(super) fn report(profile: &ContentionProfile) -> String {
+    let figures = &profile.figures;
+    if figures.recorded_ms == 0 {
+        return "The console was not counting in this time.\n".to_owned();
+    }
+
+    let mut parts = vec![paragraph(&summary(profile))];
+    if let Some(explanation) = &profile.explanation {
+        parts.push(explain(explanation));
+    }
+    if profile.path.is_some() && figures.acquisitions > Some(0) {
+        let change = profile
+            .explanation
+            .as_ref()
+            .and_then(|it| it.change.as_ref());
+        parts.push(comparison(figures, change));
+    }
+
+    if !profile.locks.is_empty() {
+        parts.push(ranking(profile));
+    }
+    if profile.path.is_some() && !profile.clients.is_empty() {
+        parts.push(clients(profile));
+    }
+
+    parts.extend(remarks(profile).iter().map(|remark| paragraph(remark)));
+    parts.join("\n")
+}
+
+fn summary(profile: &ContentionProfile) -> String {
+    let figures = &profile.figures;
+    let period = format!("From {:#} to {:#}", profile.from, profile.to);
+    let place = profile.path.as_ref().map_or("locks", |path| path.as_str());
+
+    match (figures.waiting_ms, figures.waiting) {
+        (None, _) if figures.acquisitions.is_none() && figures.held.is_none() => {
+            format!("{period}, the console counted no turn at {place}.")
+        }
+        (Some(0), _) => format!("{period}, no client was seen waiting for {place}."),
+        (_, Some(waiting)) => {
+            let waiting = average(waiting);
+            format!("{period}, on average {waiting} clients were waiting for {place}.")
+        }
+        (_, None) => {
+            format!("{period}, the waiting for {place} is unknown: waiters create no znodes there.")
+        }
+    }
+}
+
+fn explain(explanation: &WaitExplanation) -> String {
+    let period = match &explanation.change {
+        None => String::new(),
+        Some(WaitChange {
+            since, until: None, ..
+        }) => format!(", since {since:#}"),
+        Some(WaitChange {
+            since,
+            until: Some(until),
+            ..
+        }) => format!(", from {since:#} to {until:#}"),
+    };
+
+    let headline = paragraph(&format!("{}{period}", explanation.headline));
+    let sentences = Vec::from_iter(explanation.causes.iter().map(ToString::to_string));
+    Tone::Heading.paint(headline.trim_end()) + "\n" + &paragraph(&sentences.join(" "))
+}
+
+fn comparison(whole: &TurnFigures, change: Option<&WaitChange>) -> String {
+    let row = |(name, figures): (&str, &TurnFigures)| {
+        let per_minute = |count: u64| count as f64 * 60_000.0 / figures.recorded_ms.max(1) as f64;
+        [
+            name.to_owned(),
+            cell(figures.waiting.map(average)),
+            cell(figures.busy.map(percent)),
+            cell(
+                figures
+                    .requests
+                    .map(|count| format!("{:.1}/min", per_minute(count))),
+            ),
+            cell(figures.acquisitions),
+            cell(figures.gave_up),
+            percentiles(figures.held),
+            percentiles(figures.waited),
+        ]
+    };
+
+    let parts = change.map(|change| [("before", &change.before), ("after", &change.after)]);
+    let periods = [("all", whole)]
+        .into_iter()
+        .chain(parts.into_iter().flatten());
+    let headings = [
+        "TIME",
+        "WAITING",
+        "BUSY",
+        "REQUESTS",
+        "ACQUIRED",
+        "GAVE UP",
+        "HOLD P50/P95",
+        "WAIT P50/P95",
+    ];
+    table(headings, periods.map(row))
+}
+
+fn ranking(profile: &ContentionProfile) -> String {
+    let whole = &profile.figures;
+    let row = |lock: &RankedLock| {
+        let figures = &lock.figures;
+        [
+            cell(&lock.path),
+            cell(figures.waiting_ms.map(|part| share(part, whole))),
+            cell(figures.waiting.map(average)),
+            cell(figures.busy.map(percent)),
+            cell(figures.waited.map(|it| format_short_duration(it.p95_ms))),
+            cell(figures.gave_up),
+            cell(lock.explanation.as_ref().map(|it| &it.headline)),
+        ]
+    };
+
+    let others = (profile.other_locks_ms > 0).then(|| {
+        let mut row = [(); 7].map(|()| String::new());
+        row[0] = "(others)".to_owned();
+        row[1] = share(profile.other_locks_ms, whole);
+        row[2] = average(profile.other_locks_ms as f64 / whole.recorded_ms as f64);
+        row
+    });
+
+    let headings = [
+        "LOCK",
+        "SHARE",
+        "WAITING",
+        "BUSY",
+        "WAIT P95",
+        "GAVE UP",
+        "MAIN CAUSE",
+    ];
+    table(headings, profile.locks.iter().map(row).chain(others))
+}
+
+fn clients(profile: &ContentionProfile) -> String {
+    let whole = &profile.figures;
+    let row = |client: &ClientFigures| {
+        [
+            match client.name.is_empty() {
+                true => "(others)".to_owned(),
+                false => cell(&client.name),
+            },
+            cell(whole.waiting_ms.map(|_| share(client.caused_ms, whole))),
+            cell(whole.waiting_ms.map(|_| share(client.waited_ms, whole))),
+            cell(whole.acquisitions.map(|_| client.acquisitions)),
+            cell(whole.gave_up.map(|_| client.gave_up)),
+            cell(client.typical_hold_ms.map(format_short_duration)),
+        ]
+    };
+
+    // A handover leaves a few milliseconds to nobody.
+    let others = Some(&profile.other_clients).filter(|others| {
+        let waiting_ms = others.caused_ms.max(others.waited_ms);
+        others.acquisitions + others.gave_up > 0 || Some(200 * waiting_ms) > whole.waiting_ms
+    });
+    let headings = [
+        "CLIENT",
+        "CAUSED",
+        "SUFFERED",
+        "ACQUIRED",
+        "GAVE UP",
+        "TYPICAL HOLD",
+    ];
+    table(headings, profile.clients.iter().chain(others).map(row))
+}
+
+fn remarks(profile: &ContentionProfile) -> Vec<String> {
+    let figures = &profile.figures;
+    let mut remarks = Vec::new();
+
+    if profile.may_be_election {
+        remarks.push("This may be an election, so its waiters may be standbys.".to_owned());
+    } else if profile.path.is_some()
+        && profile.explanation.is_none()
+        && figures.waiting_ms > Some(0)
+    {
+        remarks.push("Too little is known about its turns for an explanation.".to_owned());
+    }
+
+    if !profile.possible_elections.is_empty() {
+        let paths = profile
+            .possible_elections
+            .iter()
+            .map(|it| one_line(it.path.as_str()));
+        let paths = Vec::from_iter(paths).join(", ");
+        remarks.push(format!(
+            "Not counted, because they may be elections: {paths}"
+        ));
+    }
+    if profile.is_partial {
+        remarks.push(
+            "Some turns may be missing, because too many locks were in use to store each."
+                .to_owned(),
+        );
+    }
+    if !profile.gaps.is_empty() {
+        let recorded = format_duration(figures.recorded_ms);
+        remarks.push(format!("This time has gaps. The averages are those of the {recorded} in which the console was counting."));
+    }
+    remarks
+}
+
+fn average(waiting: f64) -> String {
+    match waiting {
+        0.0 => "0".to_owned(),
+        ..0.005 => "<0.01".to_owned(),
+        ..10.0 => format!("{waiting:.2}"),
+        _ => format!("{waiting:.0}"),
+    }
+}
+
+fn percent(share: f64) -> String {
+    format!("{:.0}%", share * 100.0)
+}
+
+fn share(part_ms: u64, whole: &TurnFigures) -> String {
+    percent(part_ms as f64 / whole.waiting_ms.unwrap_or(0).max(1) as f64)
+}
+
+fn percentiles(durations: Option<Percentiles>) -> String {
+    cell(durations.map(|it| {
+        [it.p50_ms, it.p95_ms]
+            .map(format_short_duration)
+            .join(" / ")
+    }))
+}
