@@ -7,6 +7,7 @@ mod files;
 mod fleet;
 mod health;
 mod large_files;
+mod lock_week;
 mod oversize;
 mod screens;
 mod stream;
@@ -44,6 +45,7 @@ pub(crate) const ROWS: &[&str] = &[
     "undo",
     "files",
     "open",
+    "lock-week",
     "fleet",
     "fleet-quiet",
     "fleet-3.8",
@@ -86,6 +88,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
         ("undo", tree_writes::rows().boxed_local()),
         ("files", files::rows().boxed_local()),
         ("open", large_files::rows().boxed_local()),
+        ("lock-week", lock_week::rows().boxed_local()),
         ("fleet", fleet::rows().boxed_local()),
         ("fleet-quiet", fleet::quiet().boxed_local()),
         ("fleet-3.8", fleet::previous_version().boxed_local()),

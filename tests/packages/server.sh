@@ -46,7 +46,7 @@ sh -c "${refusal#*can be read by others; }"
 # Each page builds on those before it. The runbooks come before the sign-in, because they use no token.
 {
   documented install/packages.md
-  documented runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
+  documented runbooks/slow-lock.md runbooks/stuck-lock.md runbooks/deadlock.md runbooks/stopped-queue.md
   documented runbooks/zookeeper-unhealthy.md runbooks/console-unhealthy.md
   documented znodes.md subtrees.md configuration.md
   documented install/sign-in.md | sed "1,/$own_start/d"

@@ -3,6 +3,7 @@
 mod applications;
 mod claim_places;
 mod console_faults;
+mod contention;
 mod damaged_files;
 mod deadlocks;
 mod declared_recipes;

@@ -171,7 +171,7 @@ async fn open(data: &Path) -> Result<Opened, Box<dyn Error>> {
     })
 }
 
-async fn wait_for_cluster(console: &Console, is_ready: fn(&Value) -> bool) {
+pub(super) async fn wait_for_cluster(console: &Console, is_ready: fn(&Value) -> bool) {
     loop {
         let clusters: Value = console.get_json("/clusters").await;
         assert_eq!(clusters[0]["opening"]["error"], Value::Null);
