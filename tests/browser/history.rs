@@ -242,11 +242,7 @@ async fn timeline_and_map_show_who_blocked() {
     let map = format!("/clusters/{CLUSTER}/history/contention?from={from}&to={to}&by=lock&limit=9");
     eventually("the waits are recorded", TIMEOUT, async || {
         let map: ContentionMap = fixture.console.get_json(&map).await;
-        if map
-            .rows
-            .iter()
-            .any(|row| row.name == LOCK && row.blocked_ms > 0)
-        {
+        if map.row(LOCK).is_some_and(|row| row.blocked_ms > 0) {
             Ok(())
         } else {
             Err(map)

@@ -79,8 +79,7 @@ async fn blocked_time_equals_the_recorded_waits() {
             let recorded: u64 = waits.iter().sum();
 
             let map: ContentionMap = console.get_json("/clusters/test/history/contention").await;
-            let row = map.rows.iter().find(|row| row.name == lock);
-            let blocked_ms = row.map_or(0, |row| row.blocked_ms);
+            let blocked_ms = map.row(lock).map_or(0, |row| row.blocked_ms);
             let is_equal = waits.len() == WAITS && blocked_ms.abs_diff(recorded) * 50 <= recorded;
             if is_equal {
                 Ok(blocked_ms)

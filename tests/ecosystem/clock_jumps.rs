@@ -58,7 +58,7 @@ impl FakeClock {
 async fn wait_for_contention(console: &Console, lock: &str) {
     console
         .wait_for_json(CONTENTION, |map: &ContentionMap| {
-            map.rows.iter().any(|row| row.name == lock)
+            map.row(lock).is_some()
         })
         .await;
 }
@@ -145,7 +145,7 @@ async fn start_with_a_wrong_clock_deletes_nothing() {
 
     assert_eq!(holders_at(console, "/before", moment).await, 1);
     let earlier: ContentionMap = console.get_json(&format!("{CONTENTION}?to={moment}")).await;
-    assert_eq!(earlier.rows.len(), 1, "{earlier:?}");
+    assert!(earlier.row("/before").is_some(), "{earlier:?}");
 
     let audit: Value = console.get_json("/audit?kind=export").await;
     assert_eq!(

@@ -57,7 +57,7 @@ async fn bad_pages_leave_gaps_and_new_files() {
 
     console.kill();
     damage_table(&folder.join("000001.db"), "journal");
-    damage_table(&folder.join("summary.db"), "wait");
+    damage_table(&folder.join("summary.db"), "turns");
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;
     wait_for_recording(console).await;
