@@ -57,9 +57,7 @@ impl FakeClock {
 
 async fn wait_for_contention(console: &Console, lock: &str) {
     console
-        .wait_for_json(CONTENTION, |map: &ContentionMap| {
-            map.row(lock).is_some()
-        })
+        .wait_for_json(CONTENTION, |map: &ContentionMap| map.row(lock).is_some())
         .await;
 }
 

@@ -1,7 +1,7 @@
 //! Adds sums to the columns of each width in the summary database.
 
 use std::collections::hash_map::Entry;
-use std::collections::{BTreeMap, HashMap};
+use std::collections::{BTreeMap, HashMap, HashSet};
 use std::sync::Arc;
 
 use rusqlite::types::Type;
@@ -71,6 +71,7 @@ pub(crate) fn save(
 /// The cells of each part. Where an application takes a new lock for each request, those without waiting count only for their family.
 fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
     const MAX_SINGLE_USES: usize = 100;
+    const MAX_SINGLE_CLIENTS: usize = 20;
 
     let mut uses: HashMap<&ZnodePath, u64> = HashMap::new();
     for (lock, sums) in parts.iter().flat_map(|part| &part.locks) {
@@ -80,9 +81,14 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
 
     let single = uses.into_iter().filter(|(_, weight)| *weight <= 1);
     let single: HashMap<_, _> = single.map(|(it, _)| (it, family_pattern(it))).collect();
-    let mut family_sizes: HashMap<&ZnodePath, usize> = HashMap::new();
+    let mut families: HashMap<&ZnodePath, (usize, HashSet<&Arc<ClientKey>>)> = HashMap::new();
     for pattern in single.values() {
-        *family_sizes.entry(pattern).or_default() += 1;
+        families.entry(pattern).or_default().0 += 1;
+    }
+    for (lock, sums) in parts.iter().flat_map(|part| &part.locks) {
+        if let Some((_, clients)) = single.get(lock).and_then(|it| families.get_mut(it)) {
+            clients.extend(sums.clients.keys());
+        }
     }
 
     let mut ids: HashMap<&Arc<ClientKey>, i64> = HashMap::new();
@@ -90,32 +96,27 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
     for part in parts {
         let mut cells = Cells::new();
         for (lock, sums) in &part.locks {
-            for client in sums.clients.keys() {
+            let family = single.get(lock);
+            let family = family.filter(|it| families[it].0 > MAX_SINGLE_USES);
+
+            // Thousands of clients may take such locks. None of them matters for the waiting, and their names would fill the file.
+            let has_names = family.is_none_or(|it| families[it].1.len() <= MAX_SINGLE_CLIENTS);
+            for client in sums.clients.keys().filter(|_| has_names) {
                 if let Entry::Vacant(unknown) = ids.entry(client) {
                     let newest = parts.last().map_or(part.start, |last| last.start);
                     unknown.insert(client_id(database, client, newest)?);
                 }
             }
 
-            let sums = sums.clone().map_clients(|client| ids.get(client).copied());
-            match single
-                .get(lock)
-                .filter(|it| family_sizes[it] > MAX_SINGLE_USES)
-            {
+            let id = |client: &Arc<ClientKey>| ids.get(client).copied().filter(|_| has_names);
+            let sums = sums.clone().map_clients(id);
+            match family {
                 Some(pattern) => {
                     let others = cells.entry(Place::Others(pattern.clone()));
                     add_to(others.or_default(), sums);
                 }
                 None => _ = cells.insert(Place::Lock(lock.clone()), sums),
             }
-        }
-
-        // Thousands of clients may take such locks, and none of them matters for the waiting.
-        for (_, sums) in cells
-            .iter_mut()
-            .filter(|(it, _)| matches!(it, Place::Others(_)))
-        {
-            sums.keep_largest(8);
         }
         all.push(cells);
     }

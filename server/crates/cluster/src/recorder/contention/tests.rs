@@ -311,6 +311,22 @@ fn sums_of_an_earlier_version_survive_and_lack_the_rest() {
 }
 
 #[test]
+fn crowd_at_uncontended_locks_leaves_no_names() {
+    let store = Store::new();
+    let order = |number| waits(&format!("/locks/order-{number}"), &[(number, 0)]);
+    let mut locks = Vec::from_iter((100..250).map(order));
+    locks.push(waits("/locks/order-7", &[(7, 40)]));
+    store.save(0, locks);
+
+    let map = store.map(SECOND_MS, ContentionBy::Client, &Unrestricted);
+    assert_eq!(
+        (rows(&map), map.acquisitions[0]),
+        (vec![("pod-7", 40)], 151)
+    );
+    assert_eq!(store.number("SELECT count(*) FROM client"), 1);
+}
+
+#[test]
 fn locks_for_single_requests_count_only_for_their_family() {
     let store = Store::new();
     let order = |number| waits(&format!("/locks/order-{number}"), &[(1, 0)]);
