@@ -46,7 +46,7 @@ async fn item_is_added_moved_deleted_and_restored() {
         .await;
     check_appearance(&browser, "put").await;
     browser.click("put-review").await;
-    wait_for_focus(&browser, "[data-testid=plan-reason]").await;
+    wait_for_focus(&browser, "[data-testid=plan-confirm]").await;
     check_appearance(&browser, "put-review").await;
     confirm_plan(&browser, "test the workers", "mail").await;
 

@@ -196,7 +196,7 @@ pub(crate) fn Tree() -> impl IntoView {
         untrack(|| directories.set_listing(listing));
     });
 
-    Effect::new(move || cursor.reveal(linked.get()));
+    follow_links(linked, cursor, directories);
     load_visible_rows(tree, handle);
     record_visits(tree);
 
@@ -336,6 +336,26 @@ fn filtered_directory(
     });
 
     directory
+}
+
+/// Reveals the znode of the URL. If a link has led to a lock or queue, it is also expanded. A click on its row only selects it.
+fn follow_links(linked: Memo<Option<String>>, cursor: Cursor, directories: OpenDirectories) {
+    let to_expand = RwSignal::new(None);
+    Effect::new(move || {
+        let path = linked.get();
+        to_expand.set(path.clone().filter(|_| cursor.path.get_untracked() != path));
+        cursor.reveal(path);
+    });
+
+    Effect::new(move || {
+        let Some(path) = to_expand.get() else { return };
+        if let Some(child) = directories.child(&path) {
+            to_expand.set(None);
+            if child.recipe.is_some() {
+                untrack(|| directories.open(&path));
+            }
+        }
+    });
 }
 
 fn load_visible_rows(tree: TreeState, handle: ListHandle) {

@@ -4,7 +4,10 @@ use crate::wait_graph::{Cell, Layout};
 
 pub const NODE_WIDTH: f64 = 184.0;
 pub const NODE_HEIGHT: f64 = 46.0;
-const CELL_WIDTH: f64 = 288.0;
+const CELL_WIDTH: f64 = 320.0;
+/// An edge begins straight for so long. Its label stands there, where no other edge passes.
+const LABEL_LENGTH: f64 = 100.0;
+const ARROW_LENGTH: f64 = 8.0;
 const CELL_HEIGHT: f64 = 66.0;
 const MARGIN: f64 = 20.0;
 /// Space below the nodes for edges that close a cycle.
@@ -66,12 +69,12 @@ pub fn edge_path(blocker: Cell, waiter: Cell, is_back_edge: bool) -> (String, (f
     let to_y = blocker_y + NODE_HEIGHT / 2.0;
     let to_x = blocker_x + NODE_WIDTH + 3.0;
 
-    let bend = (CELL_WIDTH - NODE_WIDTH) * 0.5;
-    let first_bend = waiter_x - bend;
-    let last_bend = to_x + bend;
-    let path =
-        format!("M{waiter_x} {from_y}C{first_bend} {from_y} {last_bend} {to_y} {to_x} {to_y}");
-    (path, (first_bend, from_y - 7.0))
+    let curve_x = waiter_x - LABEL_LENGTH;
+    let bend = curve_x.midpoint(to_x + ARROW_LENGTH);
+    let arrow_x = to_x + ARROW_LENGTH;
+    let curve = format!("C{bend} {from_y} {bend} {to_y} {arrow_x} {to_y}");
+    let path = format!("M{waiter_x} {from_y}H{curve_x}{curve}H{to_x}");
+    (path, (waiter_x - LABEL_LENGTH / 2.0, from_y - 7.0))
 }
 
 fn corner_radius(from: f64, to: f64) -> f64 {
@@ -239,8 +242,19 @@ mod tests {
     #[test]
     fn back_edge_runs_between_rows() {
         let (path, label) = edge_path(Cell { column: 2, row: 0 }, Cell { column: 0, row: 0 }, true);
-        assert_eq!(path, "M112 66V71Q112 76 117 76H683Q688 76 688 71V69");
+        assert_eq!(path, "M112 66V71Q112 76 117 76H747Q752 76 752 71V69");
         assert!(label.1 < node_position(Cell { column: 0, row: 1 }).1);
+    }
+
+    #[test]
+    fn crossing_edge_is_straight_below_its_label() {
+        let (path, label) = edge_path(
+            Cell { column: 0, row: 1 },
+            Cell { column: 1, row: 0 },
+            false,
+        );
+        assert!(path.starts_with("M340 43H240C"), "{path}");
+        assert_eq!(label, (290.0, 36.0));
     }
 
     #[test]

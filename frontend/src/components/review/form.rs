@@ -210,12 +210,32 @@ fn execution_form(dialog: Dialog) -> AnyView {
     .into_any()
 }
 
+#[derive(PartialEq)]
+enum Field {
+    Reason,
+    Confirmation,
+}
+
+/// The field that gets the focus: the first required one, or else the reason. A release begins with its options, and a form with its
+/// own fields.
+fn first_field(dialog: Dialog) -> Option<Field> {
+    if dialog.input.is_some() || dialog.review.read_value().kind() == ActionKind::Release {
+        return None;
+    }
+
+    let plan = dialog.shown_plan.read_untracked();
+    let plan = plan.as_ref().filter(|plan| !plan.requirements.reason);
+    match plan.is_some_and(|plan| plan.confirmation().is_some()) {
+        true => Some(Field::Confirmation),
+        false => Some(Field::Reason),
+    }
+}
+
 fn reason_and_ticket(dialog: Dialog) -> AnyView {
     let ConfirmFields { reason, ticket, .. } = dialog.fields;
 
     let reason_field = NodeRef::new();
-    // A release begins with its options, and a form with its fields.
-    if dialog.input.is_none() && dialog.review.read_value().kind() != ActionKind::Release {
+    if first_field(dialog) == Some(Field::Reason) {
         focus_field_on_mount(reason_field);
     }
 
@@ -285,11 +305,21 @@ fn confirmation_field(dialog: Dialog, confirmation: Confirmation) -> AnyView {
     let (what, expected) = (confirmation.what.to_string(), confirmation.expected.clone());
     let is_correct = move || confirmation.accepts(&typed.read());
 
+    // A field that appears with a later plan must not take the focus from an option or from the reason.
+    let field = NodeRef::new();
+    let is_typing = document()
+        .active_element()
+        .is_some_and(|it| it.tag_name() == "INPUT");
+    if !is_typing && untrack(|| first_field(dialog)) == Some(Field::Confirmation) {
+        focus_field_on_mount(field);
+    }
+
     view! {
         <label class="confirmation" title=what>
             <span>"Type " <code class="expected">{expected}</code></span>
             {when(is_correct, || view! { <span class="mark ok">{icon(Icon::CHECK)}</span> })}
             <input
+                node_ref=field
                 class="mono"
                 autocomplete="off"
                 autocapitalize="off"

@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace};
+use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace, WarningCode};
 use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::request::LeftItemsRequest;
 use zooscope_protocol::view::QueueDetail;
@@ -262,14 +262,23 @@ impl Requeue {
 
         let is_refused = memo(move |_| matches!(*dialog.stage.read(), Stage::Refused(_)));
 
+        let remedy = self.stop_remedy();
+        let is_kazoo = self.queue.select(|detail: &QueueDetail| {
+            let mut names = detail.queue.iter().flat_map(|queue| &queue.recipe.0);
+            names.any(|name| name.starts_with("kazoo."))
+        });
+        let advises_restart = memo(move |_| {
+            self.state.get() == ItemState::Taken { force: true } && remedy.read().is_some()
+        });
+
         let content = move || {
             view! {
                 <div class="sheet-read">
                     <p data-testid="plan-course">{self.situation()}</p>
                     {dynamic(move || data_change(Charset::default(), preview.read().as_ref(), None))}
                     {places::place_options(self)}
-                    {dynamic(move || last_plan.read().as_ref().filter(|_| !is_refused.get()).map(consequences))}
-                    {self.safer_way()}
+                    {dynamic(move || last_plan.read().as_ref().filter(|_| !is_refused.get()).map(|plan| consequences(plan, advises_restart.get() && is_kazoo.get())))}
+                    {when(move || advises_restart.get(), move || self.safer_way(remedy))}
                     {dynamic(move || dialog.approval.read().as_ref().map(approval_status))}
                     {details(dialog.stage, self.opened, plan, dialog.has_changed)}
                 </div>
@@ -318,28 +327,25 @@ impl Requeue {
         .into_any()
     }
 
-    fn safer_way(self) -> AnyView {
-        let remedy: Memo<Option<Remedy>> = self.queue.select(move |detail: &QueueDetail| {
+    fn stop_remedy(self) -> Memo<Option<Remedy>> {
+        self.queue.select(move |detail: &QueueDetail| {
             let claim = self.consumer.get()?.path;
             let all = detail.remedies.iter().find(|all| all.path == claim)?;
             all.remedies
                 .iter()
                 .find(|remedy| remedy.kind == RemedyKind::Stop && remedy.offered)
                 .cloned()
-        });
+        })
+    }
+
+    fn safer_way(self, remedy: Memo<Option<Remedy>>) -> AnyView {
         let advice = move || {
             let name = member_name(self.consumer.read().as_ref()?);
             let warning = text::pod_warning(remedy.read().as_ref()?).unwrap_or_default();
             Some(view! { <span>"Safer: restart " {name} ". " {prose(&warning)}</span> })
         };
 
-        let is_shown =
-            move || self.state.get() == ItemState::Taken { force: true } && remedy.read().is_some();
-        when(
-            is_shown,
-            move || view! { <p class="safer-way">{dynamic(advice)} {copy_stop_button(remedy)}</p> },
-        )
-        .into_any()
+        view! { <p class="safer-way">{dynamic(advice)} {copy_stop_button(remedy)}</p> }.into_any()
     }
 
     fn interruption(self) -> AnyView {
@@ -403,8 +409,12 @@ impl Requeue {
     }
 }
 
-/// The risks, and the effects that the chosen place does not state.
-fn consequences(plan: &Plan) -> AnyView {
+/// The risks, and the effects that the chosen place does not state. The reaction of a kazoo consumer is the advice to restart it. If
+/// that `repeats_restart` as the safer way, it is only in the details.
+fn consequences(plan: &Plan, repeats_restart: bool) -> AnyView {
+    let mut warnings = plan.warnings.clone();
+    warnings.retain(|it| !(repeats_restart && it.code() == WarningCode::OldConsumerReaction));
+
     let is_place = |code| {
         matches!(
             code,
@@ -416,5 +426,5 @@ fn consequences(plan: &Plan) -> AnyView {
         .iter()
         .filter(|effect| !is_folded(effect.code()) && !is_place(effect.code()));
 
-    view! { <ul class="plan-summary">{effects.map(sentence).collect_view()}</ul> {risk_summary(&plan.warnings, &plan.notes)} }.into_any()
+    view! { <ul class="plan-summary">{effects.map(sentence).collect_view()}</ul> {risk_summary(&warnings, &plan.notes)} }.into_any()
 }

@@ -184,7 +184,7 @@ fn fields(form: Form) -> AnyView {
         };
         may_declare.get().then(|| {
             select_field(
-                "It is a",
+                "Kind",
                 &text::DECLARED_KINDS[..count],
                 draft.kind,
                 "setting-kind",
@@ -318,7 +318,7 @@ fn consequence(form: Form) -> AnyView {
                     .into_iter()
                     .find(is_in_both)
                     .map(text::limit_label);
-                let label = label.or(setting.kind.and(other.kind).and(Some("It is a")))?;
+                let label = label.or(setting.kind.and(other.kind).and(Some("Kind")))?;
                 Some(format!(
                     "The configuration file sets “{label}” for `{}`, and wins.",
                     other.path

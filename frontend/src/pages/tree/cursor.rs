@@ -36,7 +36,7 @@ pub(super) struct Cursor {
     rows: Memo<TreeRows>,
     handle: ListHandle,
     /// The znode that has the focus, had it last, or is about to get it.
-    path: RwSignal<Option<String>>,
+    pub(super) path: RwSignal<Option<String>>,
     /// The row to focus as soon as it is rendered.
     destination: RwSignal<Option<Destination>>,
     /// Whether Enter was pressed on the way to the destination.
