@@ -8,7 +8,7 @@ use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, Problem
 use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Finding, Severity, Timestamp, ZnodePath};
 
-use super::terminal::{Stream, Tone, hang, pad};
+use super::terminal::{Stream, Tone, hang, pad, width};
 use super::{Failure, left_out, one_line};
 
 const LABEL_WIDTH: usize = 12;
@@ -146,7 +146,7 @@ pub(super) fn describe_start(checks: &[StartCheck]) -> String {
     checks.iter().map(describe).collect()
 }
 
-/// The first paragraph is the title.
+/// The first paragraph is the title. A long label has a line of its own.
 fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
     let columns = Stream::Output.text_width();
     let lines = |label: &str, text: &str| hang(&pad(label, LABEL_WIDTH), text, columns) + "\n";
@@ -154,7 +154,10 @@ fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String
     let mut paragraphs = paragraphs.into_iter().map(|text| one_line(&text));
     let title = Tone::Heading.paint(paragraphs.next().unwrap_or_default());
     let body: String = paragraphs.map(|text| lines("", &text)).collect();
-    lines(label, &title) + &body
+    match width(label) < LABEL_WIDTH {
+        true => lines(label, &title) + &body,
+        false => format!("{label}\n{}{body}", lines("", &title)),
+    }
 }
 
 fn severity_reason(problem: &ProblemRow) -> Option<String> {
