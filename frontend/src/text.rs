@@ -4,6 +4,7 @@
 
 mod actions;
 mod applications;
+mod contention;
 mod history;
 mod items;
 mod lock;
@@ -25,6 +26,7 @@ use crate::format::{format_duration, format_number};
 
 pub use self::actions::*;
 pub use self::applications::*;
+pub use self::contention::*;
 pub use self::history::*;
 pub use self::items::*;
 pub use self::lock::*;

@@ -13,6 +13,7 @@ mod range;
 mod series;
 mod shapes;
 mod throughput;
+mod waiting;
 
 pub use self::contention::*;
 pub use self::findings::*;
@@ -25,3 +26,4 @@ pub use self::range::*;
 pub use self::series::*;
 pub use self::shapes::*;
 pub use self::throughput::*;
+pub use self::waiting::*;

@@ -22,7 +22,7 @@ const READ_CHANGES: &str = r"
         const [kind, path, summary, detail] = ['.event-kind', '.c-path', '.event-summary', '.event-detail']
             .map(cell => row.querySelector(cell).textContent);
         return `${kind} ${path}${summary && `: ${summary}`}${detail && ` (${detail})`}`
-            .replace(/[0-9a-f]{32}/, '').replace(/[\d.]+\ss\b/g, 'N s').replace(', which was closed', '');
+            .replace(/[0-9a-f]{32}|[0-9a-f]{4}…/, '').replace(/[\d.]+\sm?s\b/g, 'N s').replace(', which was closed', '');
     })";
 
 /// The rows of the tree as `[path, mark]`, except those of deleted znodes.

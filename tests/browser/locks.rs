@@ -54,7 +54,7 @@ async fn lock_list_is_live_filtered_and_sorted() {
         .await;
 
     open_screen(&browser, &fixture.console, "locks?q=/locks/").await;
-    // Healthy locks are sorted by path.
+    // These locks may be elections, so they have no rank, and are sorted by path.
     wait_for_rows(&browser, "lock", &[BUSY, CALM, FREE]).await;
 
     for (lock, holder, waiters) in [(BUSY, "ann", "2"), (CALM, "bob", "1"), (FREE, "cid", "0")] {
@@ -64,10 +64,8 @@ async fn lock_list_is_live_filtered_and_sorted() {
         }
     }
 
-    let wait = browser
-        .text(&format!("{} .c-wait", row_selector("lock", FREE)))
-        .await;
-    assert_eq!(wait, "–", "without waiters there is no waiting time");
+    let row = browser.text(&row_selector("lock", FREE)).await;
+    assert!(!row.contains("longest wait"), "{row}");
 
     let held = format!("{} .c-held", row_selector("lock", BUSY));
     let before = browser.text(&held).await;
@@ -266,14 +264,14 @@ async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
 async fn sort_and_filter(browser: &Browser) {
     browser.click_selector(".head .c-path .sort").await;
     wait_for_rows(browser, "lock", &[BUSY, CALM, FREE]).await;
-    browser.click_selector(".head .c-held .sort").await;
+    browser.click_selector(".head .c-holder .sort").await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     assert!(browser.location().await.contains("sort=held"));
 
     browser.reload().await;
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
     browser
-        .wait_for_attribute(".head .c-held", "aria-sort", "descending")
+        .wait_for_attribute(".head .c-holder", "aria-sort", "descending")
         .await;
 
     browser.fill("filter", "locks/ca").await;
@@ -339,7 +337,7 @@ async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     wait_for_rows(browser, "family-member", &[CONTENDED]).await;
     browser.reload().await;
     browser
-        .wait_for_text("[data-testid=other-members]", "10 more with no waiters")
+        .wait_for_text("[data-testid=other-members]", "10 more locks")
         .await;
     check_appearance(browser, "locks-family").await;
 

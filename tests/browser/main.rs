@@ -44,6 +44,7 @@ mod selection;
 mod sessions;
 mod settings;
 mod sign_in;
+mod slow_locks;
 mod transfer;
 mod tree;
 mod undo;

@@ -273,19 +273,7 @@ impl Browser {
             InputSource as _, MOUSE_BUTTON_LEFT, MouseActions, PointerAction,
         };
 
-        self.find(selector).await;
-        let [left, width, middle]: [f64; 3] = self
-            .script_as(&format!(
-                "const box = document.querySelector({selector:?}).getBoundingClientRect();
-                return [box.left, box.width, box.top + box.height / 2]"
-            ))
-            .await;
-        let [from, to] = shares.map(|share| PointerAction::MoveTo {
-            duration: None,
-            x: (left + share * width).round(),
-            y: middle.round(),
-        });
-
+        let [from, to] = self.moves_across(selector, shares).await;
         let button = MOUSE_BUTTON_LEFT;
         let actions = MouseActions::new("mouse".to_owned()).then(from);
         let actions = match is_drag {
@@ -300,6 +288,41 @@ impl Browser {
             .perform_actions(actions)
             .await
             .expect("the browser accepts the mouse");
+    }
+
+    /// Drags a finger over an element, from one share of its width to another.
+    pub async fn swipe(&self, selector: &str, shares: [f64; 2]) {
+        use fantoccini::actions::{InputSource as _, PointerAction, TouchActions};
+
+        let [from, to] = self.moves_across(selector, shares).await;
+        let actions = TouchActions::new("finger".to_owned())
+            .then(from)
+            .then(PointerAction::Down { button: 0 })
+            .then(to)
+            .then(PointerAction::Up { button: 0 });
+
+        let performed = self.client.perform_actions(actions).await;
+        performed.expect("the browser accepts touches");
+    }
+
+    async fn moves_across(
+        &self,
+        selector: &str,
+        shares: [f64; 2],
+    ) -> [fantoccini::actions::PointerAction; 2] {
+        self.find(selector).await;
+        let [left, width, middle]: [f64; 3] = self
+            .script_as(&format!(
+                "const box = document.querySelector({selector:?}).getBoundingClientRect();
+                return [box.left, box.width, box.top + box.height / 2]"
+            ))
+            .await;
+
+        shares.map(|share| fantoccini::actions::PointerAction::MoveTo {
+            duration: None,
+            x: (left + share * width).round(),
+            y: middle.round(),
+        })
     }
 
     /// Comes before each click and key. The page moves the focus and scrolls in the frame after a change, and no user is faster than that.

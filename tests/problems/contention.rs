@@ -10,6 +10,8 @@ use zookeeper_client::Client;
 use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::history::{ContentionMap, LockTimeline};
 
+use crate::problems::wait_for_report;
+
 const LOCK: &str = "/locks/invoices";
 const PROFILE: &str = "/clusters/test/history/profile?path=/locks/invoices";
 const ROUNDS: u64 = 16;
@@ -54,6 +56,22 @@ fn assert_turns(profile: &ContentionProfile) {
 
     let headline = &profile.explanation.as_ref().unwrap().headline;
     assert!(headline.starts_with("report causes "), "{profile:?}");
+}
+
+#[tokio::test]
+async fn report_of_a_stuck_lock_has_its_explanation() {
+    let thresholds = "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\n";
+    let fixture = Fixture::start_with(harness::zookeeper::options(), thresholds).await;
+    wait_for_recording(&fixture.console).await;
+    take_turns(&fixture).await;
+
+    let clients = [fixture.client().await, fixture.client().await];
+    join(&clients[0], "report").await;
+    join(&clients[1], "web").await;
+
+    let key = format!("lock:{LOCK}");
+    let report = wait_for_report(&fixture.console, &key, "## Contention").await;
+    assert!(report.contains("report causes "), "{report}");
 }
 
 #[tokio::test]

@@ -20,9 +20,7 @@ use crate::state::{
     Clock, ClusterState, OpenProblems, Rewind, Stream, shows_files, utc_offset_minutes,
 };
 use crate::text;
-use crate::timeline::{
-    Shape, TimeRange, average_waiters, frame, gap_sides, scale_top, thinned_shape,
-};
+use crate::timeline::{Shape, TimeRange, all_waiters, frame, gap_sides, scale_top, thinned_shape};
 
 /// The debounce delay of the scrubber.
 const DRAG_PAUSE: Duration = Duration::from_millis(120);
@@ -237,7 +235,7 @@ fn scrubber(
     let position = move || rewind.axis().position(shown.get().unwrap_or_default());
     let shapes = move || {
         let axis = rewind.axis();
-        let waiters = rewind.with_map(|map| average_waiters(map, &map.total));
+        let waiters = rewind.with_map(all_waiters);
         let waiters = waiters.unwrap_or_default();
         let paths = waiters.paths(axis, scale_top(waiters.highest().unwrap_or_default()));
         let incidents = rewind.with_incidents(|incidents| incident_frames(axis, incidents));

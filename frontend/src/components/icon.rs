@@ -13,8 +13,6 @@ impl Icon {
     pub(crate) const OVERVIEW: Self = Self("M2.5 9.5h3l1.8-5.5 2.4 8 1.6-4h2.2");
     pub(crate) const LOCK: Self =
         Self("M3.5 7.25h9v6h-9zM5.25 7.25V5a2.75 2.75 0 0 1 5.5 0v2.25M8 9.6v1.5");
-    pub(crate) const FREE_LOCK: Self =
-        Self("M3.5 7.25h9v6h-9zM5.25 7.25V4.5a2.75 2.75 0 0 1 5.4-.75");
     pub(crate) const FAMILY: Self = Self("M8 2l6 3-6 3-6-3zM2 8l6 3 6-3M2 11l6 3 6-3");
     pub(crate) const QUEUE: Self =
         Self("M2.5 4h8M2.5 8h8M2.5 12h8M13 3v10M11.4 11.4 13 13l1.5-1.6");

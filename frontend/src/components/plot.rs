@@ -147,7 +147,17 @@ pub(crate) struct Plot {
 }
 
 impl Plot {
+    /// A drag zooms.
     pub(crate) fn view(self, content: AnyView) -> AnyView {
+        self.selecting_view(content, None)
+    }
+
+    /// With `select`, a drag or Shift and an arrow key select a time instead, and Escape calls it with `None`.
+    pub(crate) fn selecting_view(
+        self,
+        content: AnyView,
+        select: Option<Callback<Option<TimeRange>>>,
+    ) -> AnyView {
         let Self {
             testid,
             label,
@@ -169,7 +179,7 @@ impl Plot {
             )
         };
 
-        // A drag selects the time between its start and the cursor. The click that ends it zooms.
+        // A drag covers the time between its start and the cursor. A finger sends no click at its end, but a mouse does.
         let anchor = RwSignal::new(None::<Timestamp>);
         let dragged = StoredValue::new(false);
         let start_drag = move |event: web_sys::PointerEvent| {
@@ -182,16 +192,30 @@ impl Plot {
             }
             track_drag(&event, dragged, move |_| _ = anchor.try_set(start));
         };
+        let end_drag = move |event: web_sys::PointerEvent| {
+            let start = anchor.try_update(Option::take).flatten();
+            let Some((start, end)) = start.zip(time(&event)) else {
+                return;
+            };
+
+            let range = Some(TimeRange::between(start, end));
+            match select {
+                Some(select) => select.run(range),
+                None => rewind.zoom_to(range),
+            }
+        };
         let click = move |event: web_sys::MouseEvent| {
-            let Some(at) = time(&event) else { return };
-            match anchor.try_update(Option::take).flatten() {
-                Some(start) => rewind.zoom_to(Some(TimeRange::between(start, at))),
-                None => open.run(at),
+            if dragged.try_get_value() == Some(false)
+                && let Some(at) = time(&event)
+            {
+                open.run(at);
             }
         };
 
+        let key_anchor = StoredValue::new(None::<Timestamp>);
         let leave = move || {
             anchor.set(None);
+            key_anchor.set_value(None);
             pointed.set(None);
         };
 
@@ -203,7 +227,18 @@ impl Plot {
 
             let current = untrack(|| pointed.get().or_else(|| rewind.moment()));
             let current = current.unwrap_or(last).clamp(range.from, range.to);
-            let point = |at: Timestamp| pointed.set(Some(at.clamp(first, last)));
+            let point = |at: Timestamp| {
+                let at = at.clamp(first, last);
+                pointed.set(Some(at));
+
+                let select = select.filter(|_| event.shift_key());
+                let start = select.map(|_| key_anchor.get_value().unwrap_or(current));
+                key_anchor.set_value(start);
+                if let Some((select, start)) = select.zip(start) {
+                    let (from, to) = (start.min(at), start.max(at));
+                    select.run(Some(TimeRange { from, to }));
+                }
+            };
             let pan = |share| {
                 rewind.zoom_to(Some(range.panned(share)));
                 pointed.set(None);
@@ -221,6 +256,7 @@ impl Plot {
                 "-" => rewind.zoom_to(Some(range.zoomed(1.0 / ZOOM_FACTOR, current))),
                 "0" => rewind.zoom_to(None),
                 "Enter" => open.run(current),
+                "Escape" => return select.map_or((), |select| select.run(None)),
                 _ => return,
             }
 
@@ -250,13 +286,14 @@ impl Plot {
                 role="slider"
                 tabindex="0"
                 aria-label=label
-                aria-description=text::CHART_KEYS
+                aria-description=select.map_or(text::CHART_KEYS, |_| text::SELECTION_KEYS)
                 aria-valuemin="0"
                 aria-valuemax="1000"
                 aria-valuenow=value_now
                 aria-valuetext=value_text
                 data-testid=testid
                 on:pointerdown=start_drag
+                on:pointerup=end_drag
                 on:pointermove=move |event| pointed.set(time(&event))
                 on:pointerleave=move |event| {
                     // A finger leaves before its click.

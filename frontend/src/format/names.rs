@@ -46,6 +46,26 @@ pub fn split_name(name: &str) -> (&str, &str) {
     }
 }
 
+/// Shortens the random id with which Curator and kazoo begin a name to its first four digits.
+pub fn without_random_id(name: &str) -> String {
+    const UUID_LENGTH: usize = 36;
+    const HEX_LENGTH: usize = 32;
+
+    let start = if name.starts_with("_c_") { 3 } else { 0 };
+    let is_id = |length: &usize| {
+        let id = name.get(start..start + length).unwrap_or_default();
+        id.bytes().filter(u8::is_ascii_hexdigit).count() == HEX_LENGTH
+            && id
+                .bytes()
+                .all(|byte| byte.is_ascii_hexdigit() || byte == b'-')
+    };
+
+    match [HEX_LENGTH, UUID_LENGTH].into_iter().find(is_id) {
+        Some(length) => format!("{}…{}", &name[..start + 4], &name[start + length..]),
+        None => name.to_owned(),
+    }
+}
+
 /// A name or path for display. White space at the ends of each name becomes `␣`, because it would be invisible. Only the
 /// ends of a text with more than 1,000 bytes are kept.
 pub fn visible_name(text: &str) -> String {
@@ -205,7 +225,10 @@ pub fn recipe_summary(recipe: &RecipeNames) -> String {
     match recipe.0.as_slice() {
         [] => String::new(),
         [one] => one.clone(),
-        [first, rest @ ..] => format!("{first} +{}", rest.len()),
+        [first, rest @ ..] => match rest {
+            [second] => format!("{first} or {second}"),
+            _ => format!("{first} or one of {} recipes like it", rest.len()),
+        },
     }
 }
 
@@ -252,6 +275,23 @@ pub fn browser_name(agent: &str) -> String {
 #[cfg(test)]
 mod tests {
     use super::*;
+
+    #[test]
+    fn only_random_ids_are_shortened() {
+        let names = [
+            "_c_3f2a91bc-0000-4000-8000-000000000000-lock-0000000012",
+            "3f2a91bc00004000800000000000000a__lock__0000000012",
+            "entry-100-0000000012",
+        ];
+        assert_eq!(
+            names.map(without_random_id),
+            [
+                "_c_3f2a…-lock-0000000012",
+                "3f2a…__lock__0000000012",
+                names[2]
+            ]
+        );
+    }
 
     #[test]
     fn servers_get_the_shortest_distinct_label() {

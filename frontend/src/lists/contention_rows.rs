@@ -1,143 +1,69 @@
 //! Chooses the rows of the overview's contention map.
 
-use std::cmp::Reverse;
-
-use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
+use zooscope_protocol::Timestamp;
 use zooscope_protocol::view::Overview;
 
-/// Families come before healthy locks, but only this many.
-const MAX_LEADING_FAMILIES: usize = 2;
+use crate::lists::{LockLine, is_in_use};
 
-#[derive(Clone, Debug, PartialEq, Eq, Hash)]
-pub enum ContentionEntry {
-    Lock(String),
-    /// By its pattern.
-    Family(String),
-    /// By its host.
-    Client(String),
-    Session(String),
-}
-
-impl ContentionEntry {
-    /// The name of its row in the map.
-    pub fn name(&self) -> &str {
-        let (Self::Lock(name) | Self::Family(name) | Self::Client(name) | Self::Session(name)) =
-            self;
-        name
-    }
-}
-
-/// At most `limit` rows. Locks with a problem are first. The other rows are the busiest ones, sorted by path so that they stay in place.
-pub fn contention_entries(
-    by: ContentionBy,
+/// At most `limit` rows, in the order of the list of locks: those with a problem, the `ranked` ones, and others that are in use.
+pub fn contention_lines(
     overview: &Overview,
-    map: Option<&ContentionMap>,
+    ranked: &[LockLine],
+    now: Timestamp,
     limit: usize,
-) -> Vec<ContentionEntry> {
-    let rows = map.into_iter().flat_map(|map| &map.rows);
-    let entry = |row: &ContentionRow| match (by, &row.family) {
-        (ContentionBy::Lock, Some(pattern)) => ContentionEntry::Family(pattern.to_string()),
-        (ContentionBy::Lock, None) => ContentionEntry::Lock(row.name.clone()),
-        (ContentionBy::Client | ContentionBy::Holder, _) => {
-            ContentionEntry::Client(row.name.clone())
-        }
-        (ContentionBy::Session, _) => ContentionEntry::Session(row.name.clone()),
-    };
-    let recorded = rows.filter(|row| row.blocked_ms > 0).map(entry);
-    if by != ContentionBy::Lock {
-        return recorded.take(limit).collect();
-    }
+) -> Vec<LockLine> {
+    let (troubled, mut others): (Vec<_>, Vec<_>) =
+        overview.top_locks.iter().partition(|it| it.has_problem());
+    others.retain(|lock| is_in_use(lock, now));
+    others.sort_by_key(|lock| &lock.path);
 
-    let locks = |has_problem: bool| {
-        let locks = overview.top_locks.iter();
-        locks
-            .filter(move |lock| (lock.harm_level >= HarmLevel::Warn) == has_problem)
-            .map(|lock| ContentionEntry::Lock(lock.path.to_string()))
-    };
+    // The first place of the ranking is shown however many locks have a problem.
+    let room = limit.saturating_sub(usize::from(!ranked.is_empty()));
+    let troubled = troubled.into_iter().take(room);
     let families = overview.top_families.iter();
-    let mut families = families.map(|family| ContentionEntry::Family(family.pattern.to_string()));
+    let candidates = (troubled.map(|lock| LockLine::Lock(lock.path.clone())))
+        .chain(ranked.iter().cloned())
+        .chain(families.map(|family| LockLine::Family(family.pattern.clone())))
+        .chain(others.iter().map(|lock| LockLine::Lock(lock.path.clone())));
 
-    let mut candidates: Vec<_> = families.by_ref().take(MAX_LEADING_FAMILIES).collect();
-    let room = limit.saturating_sub(candidates.len().min(1));
-    let mut entries: Vec<_> = locks(true).take(room).collect();
-    let troubled = entries.len();
-
-    let mut others: Vec<_> = locks(false).chain(families).chain(recorded).collect();
-    others.sort_by_cached_key(|entry| {
-        Reverse(
-            map.and_then(|map| Some(map.row(entry.name())?.blocked_ms))
-                .unwrap_or_default(),
-        )
-    });
-    candidates.extend(others);
-
-    for candidate in candidates {
-        if entries.len() < limit && !entries.contains(&candidate) {
-            entries.push(candidate);
+    let mut lines = Vec::new();
+    for line in candidates {
+        if lines.len() < limit && !lines.contains(&line) {
+            lines.push(line);
         }
     }
-
-    entries[troubled..].sort_by(|one, other| one.name().cmp(other.name()));
-    entries
+    lines
 }
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::{Lock, LockFamily, ZnodePath};
+    use zooscope_protocol::finding::HarmLevel;
+    use zooscope_protocol::{Lock, ZnodePath};
 
     use super::*;
 
-    fn path(text: &str) -> ZnodePath {
-        ZnodePath::parse(text).unwrap()
-    }
-
-    fn row(name: &str, family: Option<&str>, blocked_ms: u64) -> ContentionRow {
-        ContentionRow {
-            name: name.to_owned(),
-            family: family.map(path),
-            blocked_ms,
-            columns: Vec::new(),
-            acquisitions: Vec::new(),
-        }
-    }
-
     #[test]
-    fn family_is_one_row_beside_its_member_with_a_problem() {
+    fn ranking_follows_the_problems_and_precedes_held_locks() {
+        let path = |text| ZnodePath::parse(text).unwrap();
         let lock = |name, harm_level| Lock {
             path: path(name),
             harm_level,
+            held_by: 1,
             ..Lock::default()
         };
         let overview = Overview {
             top_locks: vec![
-                lock("/order-7", HarmLevel::Warn),
-                lock("/idle", HarmLevel::None),
+                lock("/stuck", HarmLevel::Warn),
+                lock("/held", HarmLevel::None),
             ],
-            top_families: vec![LockFamily {
-                pattern: path("/order-*"),
-                ..LockFamily::default()
-            }],
             ..Overview::default()
         };
-        let map = ContentionMap {
-            rows: vec![
-                row("/order-7", Some("/order-*"), 90),
-                row("/order-8", Some("/order-*"), 50),
-                row("/mail", None, 10),
-                row("/uncontended", None, 0),
-            ],
-            ..ContentionMap::default()
-        };
+        let [stuck, worst, next, held] =
+            ["/stuck", "/worst", "/next", "/held"].map(|name| LockLine::Lock(path(name)));
+        let ranked = [worst.clone(), stuck.clone(), next.clone()];
 
-        let names = |limit| -> Vec<String> {
-            let entries = contention_entries(ContentionBy::Lock, &overview, Some(&map), limit);
-            entries
-                .iter()
-                .map(|entry| entry.name().to_owned())
-                .collect()
-        };
-        assert_eq!(names(10), ["/order-7", "/idle", "/mail", "/order-*"]);
-        assert_eq!(names(3), ["/order-7", "/mail", "/order-*"]);
+        let lines = |limit| contention_lines(&overview, &ranked, Timestamp(0), limit);
+        assert_eq!(lines(2), [stuck.clone(), worst.clone()]);
+        assert_eq!(lines(10), [stuck, worst, next, held]);
     }
 }

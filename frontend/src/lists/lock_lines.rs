@@ -1,16 +1,20 @@
-//! The lines of the list of locks: its groups, their rows, and the members of the open family.
+//! The lines of the list of locks: its groups, their rows, and the keys of the open family.
 
-use std::collections::HashMap;
+use std::collections::{HashMap, HashSet};
 
 use zooscope_protocol::lock::LockSection;
-use zooscope_protocol::view::{LockList, SectionCounts};
-use zooscope_protocol::{Lock, LockFamily, ZnodePath};
+use zooscope_protocol::view::LockList;
+use zooscope_protocol::{Lock, LockFamily, Timestamp, ZnodePath};
+
+/// A lock with shorter holds would come and go with each of them.
+const MIN_USE_MS: u64 = 2_000;
 
 /// In the order of the list.
 #[derive(Clone, Copy, Debug, PartialEq, Eq, Hash)]
 pub enum LockGroup {
     Attention,
-    Families,
+    /// The locks and families with waiting, and then the others that are in use.
+    Ranked,
     Other,
     Elections,
 }
@@ -21,7 +25,7 @@ pub enum LockLine {
     /// Without its group, so that a change of group is a reordering like any other.
     Lock(ZnodePath),
     Family(ZnodePath),
-    /// A contended member of the open family.
+    /// A hot or contended key of the open family.
     Member(ZnodePath),
     /// Stands for the other members of the open family.
     OtherMembers(ZnodePath),
@@ -30,23 +34,38 @@ pub enum LockLine {
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
 pub struct LockLayout {
     pub lines: Vec<LockLine>,
-    groups: HashMap<ZnodePath, LockGroup>,
+    /// The number of locks in each group, including those that are not loaded.
+    sizes: [u32; 4],
+    groups: HashMap<LockLine, LockGroup>,
 }
 
-/// The parts of the list that are open.
+/// What the list shows beside the live rows.
 #[derive(Clone, Debug, Default, PartialEq, Eq)]
-pub struct OpenParts {
-    pub groups: Vec<LockGroup>,
-    pub family: Option<ZnodePath>,
+pub struct ListParts {
+    pub open_groups: Vec<LockGroup>,
+    pub open_family: Option<ZnodePath>,
+    /// The hottest keys of the open family.
+    pub keys: Vec<ZnodePath>,
+    /// The first rows of [`LockGroup::Ranked`]. They need not be among the live rows.
+    pub ranked: Vec<LockLine>,
+    /// Locks that are in use, and may be missing from the live rows.
+    pub in_use: Vec<ZnodePath>,
+    /// The present, if the locks that are in use belong to [`LockGroup::Ranked`].
+    pub in_use_at: Option<Timestamp>,
+}
+
+impl LockLine {
+    /// The lock or the family of a row.
+    pub fn path(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::Lock(path) | Self::Family(path) | Self::Member(path) => Some(path),
+            Self::Heading(_) | Self::OtherMembers(_) => None,
+        }
+    }
 }
 
 impl LockGroup {
-    pub const ALL: [Self; 4] = [
-        Self::Attention,
-        Self::Families,
-        Self::Other,
-        Self::Elections,
-    ];
+    pub const ALL: [Self; 4] = [Self::Attention, Self::Ranked, Self::Other, Self::Elections];
 
     fn of(lock: &Lock) -> Self {
         match lock.section() {
@@ -55,102 +74,183 @@ impl LockGroup {
             LockSection::Elections => Self::Elections,
         }
     }
+}
 
-    /// The number of its rows, including those that are not loaded.
-    pub fn size(self, counts: SectionCounts) -> u32 {
-        match self {
-            Self::Attention => counts.attention,
-            Self::Families => counts.families,
-            Self::Other => counts.other,
-            Self::Elections => counts.elections,
-        }
-    }
+/// Whether a lock has been held or waited for since a while ago.
+pub fn is_in_use(lock: &Lock, now: Timestamp) -> bool {
+    let is_old = |since: Timestamp| since.millis_until(now) >= MIN_USE_MS;
+    !lock.is_free() && lock.held_since.is_none_or(is_old) || lock.waiting_since.is_some_and(is_old)
+}
+
+fn is_family_in_use(family: &LockFamily) -> bool {
+    family.held > 0 || family.rate.is_some_and(|rate| rate > 0.0)
 }
 
 impl LockLayout {
-    /// A lock of the `pinned` layout stays in its group, so that it does not move away under the pointer.
-    pub fn of(list: &LockList, open: &OpenParts, pinned: Option<&Self>) -> Self {
-        let group_of = |lock: &Lock| {
-            let pinned = pinned.and_then(|layout| layout.groups.get(&lock.path));
-            pinned.copied().unwrap_or(LockGroup::of(lock))
-        };
+    /// A row of the `pinned` layout stays in its group, so that it does not move away under the pointer.
+    pub fn of(list: &LockList, parts: &ListParts, pinned: Option<&Self>) -> Self {
+        let ranked: HashSet<&LockLine> = parts.ranked.iter().collect();
+        let families = list.families.iter().map(|family| {
+            let is_used = parts.in_use_at.is_some() && is_family_in_use(family);
+            let line = LockLine::Family(family.pattern.clone());
+            (line, LockGroup::Other, is_used, family.locks)
+        });
+        let locks = list.rows.iter().map(|lock| {
+            let is_used = parts.in_use_at.is_some_and(|now| is_in_use(lock, now))
+                || parts.in_use.contains(&lock.path);
+            let line = LockLine::Lock(lock.path.clone());
+            (line, LockGroup::of(lock), is_used, 1)
+        });
 
-        let mut lines = Vec::new();
-        for group in LockGroup::ALL {
-            let rows: Vec<LockLine> = if group == LockGroup::Families {
-                let families = list.families.iter();
-                families
-                    .flat_map(|family| family_lines(family, open))
-                    .collect()
+        let mut layout = Self::default();
+        let mut live = Vec::new();
+        for (line, section, is_used, size) in families.chain(locks) {
+            let is_ranked = section == LockGroup::Other && (is_used || ranked.contains(&line));
+            let group = pinned.and_then(|layout| layout.groups.get(&line).copied());
+            let group = group.unwrap_or(if is_ranked {
+                LockGroup::Ranked
             } else {
-                let locks = list.rows.iter().filter(|lock| group_of(lock) == group);
-                locks
-                    .map(|lock| LockLine::Lock(lock.path.clone()))
-                    .collect()
+                section
+            });
+
+            layout.sizes[group as usize] += size;
+            layout.groups.insert(line.clone(), group);
+            live.push(line);
+        }
+
+        let in_use = parts.in_use.iter().cloned().map(LockLine::Lock);
+        let in_use = Vec::from_iter(in_use.filter(|line| !layout.is_live(line)));
+        let unranked = live.iter().chain(&in_use);
+        let unranked = unranked.filter(|line| !ranked.contains(line));
+        let by_rank = Vec::from_iter(parts.ranked.iter().chain(unranked));
+        layout.add_unloaded(list, &by_rank);
+
+        for group in LockGroup::ALL {
+            let mut rows = match group {
+                LockGroup::Ranked => by_rank.clone(),
+                _ => live.iter().collect(),
             };
+            rows.retain(|line| layout.groups.get(line).unwrap_or(&LockGroup::Ranked) == &group);
 
-            if !rows.is_empty() || has_unloaded(list, group) {
-                lines.push(LockLine::Heading(group));
+            // The ranking needs no heading at the top of the list.
+            let is_plain = group == LockGroup::Ranked && layout.lines.is_empty();
+            if !is_plain && (!rows.is_empty() || unloaded(list, group) > 0) {
+                layout.lines.push(LockLine::Heading(group));
             }
-            if open.groups.contains(&group) {
-                lines.extend(rows);
+            if is_plain || parts.open_groups.contains(&group) {
+                for line in rows {
+                    layout.add_row(line, list, parts);
+                }
+            }
+        }
+        layout
+    }
+
+    /// The keys of one family, without groups: those with a problem, the `ranked` ones, and the others.
+    pub fn of_keys(list: &LockList, ranked: &[LockLine]) -> Self {
+        let (mut troubled, mut others, mut groups) = (Vec::new(), Vec::new(), HashMap::new());
+        for lock in &list.rows {
+            let line = LockLine::Lock(lock.path.clone());
+            groups.insert(line.clone(), LockGroup::of(lock));
+            match lock.has_problem() {
+                true => troubled.push(line),
+                false => others.push(line),
             }
         }
 
-        let groups = list
-            .rows
-            .iter()
-            .map(|lock| (lock.path.clone(), group_of(lock)));
+        let mut seen = HashSet::new();
+        let lines = troubled.iter().chain(ranked).chain(&others);
         Self {
-            lines,
-            groups: groups.collect(),
+            lines: lines.filter(|line| seen.insert(*line)).cloned().collect(),
+            groups,
+            ..Self::default()
         }
     }
-}
 
-fn family_lines(family: &LockFamily, open: &OpenParts) -> Vec<LockLine> {
-    let pattern = &family.pattern;
-    let mut lines = vec![LockLine::Family(pattern.clone())];
-
-    if open.family.as_ref() == Some(pattern) {
-        let members = family.contended_members.iter();
-        lines.extend(members.map(|lock| LockLine::Member(lock.path.clone())));
-        lines.push(LockLine::OtherMembers(pattern.clone()));
+    /// Whether the list from which it was made has the row.
+    pub fn is_live(&self, line: &LockLine) -> bool {
+        self.groups.contains_key(line)
     }
-    lines
+
+    /// The ranked locks that the list lacks are taken to be among its unloaded ones.
+    fn add_unloaded(&mut self, list: &LockList, ranked: &[&LockLine]) {
+        for group in LockGroup::ALL {
+            self.sizes[group as usize] += unloaded(list, group);
+        }
+
+        let missing = ranked.iter().filter(|line| !self.is_live(line)).count() as u32;
+        self.sizes[LockGroup::Other as usize] -= missing.min(unloaded(list, LockGroup::Other));
+    }
+
+    fn add_row(&mut self, line: &LockLine, list: &LockList, parts: &ListParts) {
+        self.lines.push(line.clone());
+        let LockLine::Family(pattern) = line else {
+            return;
+        };
+        if parts.open_family.as_ref() != Some(pattern) {
+            return;
+        }
+
+        // Keys that are contended for a moment would push the rows below them around.
+        let mut keys = parts.keys.clone();
+        if keys.is_empty() {
+            let family = list.families.iter().filter(|it| it.pattern == *pattern);
+            let members = family.flat_map(|family| &family.contended_members);
+            keys.extend(members.map(|lock| lock.path.clone()));
+        }
+        self.lines.extend(keys.into_iter().map(LockLine::Member));
+        self.lines.push(LockLine::OtherMembers(pattern.clone()));
+    }
+
+    pub fn size(&self, group: LockGroup) -> u32 {
+        self.sizes[group as usize]
+    }
 }
 
 /// Whether an open group has more rows than the list contains.
-pub fn has_unloaded_rows(list: &LockList, open: &OpenParts) -> bool {
-    open.groups.iter().any(|group| has_unloaded(list, *group))
+pub fn has_unloaded_rows(list: &LockList, open_groups: &[LockGroup]) -> bool {
+    open_groups.iter().any(|group| unloaded(list, *group) > 0)
 }
 
-fn has_unloaded(list: &LockList, group: LockGroup) -> bool {
-    let locks = list.rows.iter();
-    let loaded = match group {
-        LockGroup::Families => list.families.len(),
-        _ => locks.filter(|lock| LockGroup::of(lock) == group).count(),
+fn unloaded(list: &LockList, group: LockGroup) -> u32 {
+    let counts = list.counts;
+    let (all, families) = match group {
+        LockGroup::Attention => (counts.attention, 0),
+        LockGroup::Ranked => return 0,
+        LockGroup::Other => (counts.other + counts.families, list.families.len()),
+        LockGroup::Elections => (counts.elections, 0),
     };
 
-    loaded < group.size(list.counts) as usize
+    let locks = list.rows.iter().filter(|lock| LockGroup::of(lock) == group);
+    all.saturating_sub((locks.count() + families) as u32)
 }
 
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::LockKind;
     use zooscope_protocol::finding::HarmLevel;
+    use zooscope_protocol::view::SectionCounts;
 
-    use super::LockGroup::{Attention, Elections, Families, Other};
+    use super::LockGroup::{Attention, Elections, Other, Ranked};
     use super::*;
 
     fn path(text: &str) -> ZnodePath {
         ZnodePath::parse(text).unwrap()
     }
 
+    fn line(text: &str) -> LockLine {
+        LockLine::Lock(path(text))
+    }
+
     fn list() -> LockList {
         let lock = |text: &str| Lock {
             path: path(text),
             ..Lock::default()
+        };
+        let held = |text: &str, since| Lock {
+            held_by: 1,
+            held_since: Some(Timestamp(since)),
+            ..lock(text)
         };
         let stuck = Lock {
             harm_level: HarmLevel::Critical,
@@ -162,16 +262,23 @@ mod tests {
         };
 
         LockList {
-            rows: vec![stuck.clone(), lock("/calm"), election],
+            rows: vec![
+                stuck.clone(),
+                held("/brief", 9_900),
+                lock("/free"),
+                held("/held", 0),
+                election,
+            ],
             families: vec![LockFamily {
                 pattern: path("/o-*"),
+                locks: 12,
                 contended_members: vec![stuck],
                 ..LockFamily::default()
             }],
             counts: SectionCounts {
                 attention: 1,
                 families: 1,
-                other: 1,
+                other: 390,
                 elections: 500,
                 without_leader: 0,
             },
@@ -179,49 +286,65 @@ mod tests {
         }
     }
 
-    fn open(family: Option<&str>) -> OpenParts {
-        OpenParts {
-            groups: vec![Attention, Families, Other],
-            family: family.map(path),
+    fn parts() -> ListParts {
+        ListParts {
+            open_groups: vec![Attention, Ranked],
+            open_family: Some(path("/o-*")),
+            keys: vec![path("/o-7")],
+            ranked: vec![line("/worst"), line("/o-1"), LockLine::Family(path("/o-*"))],
+            in_use: vec![path("/held"), path("/unloaded")],
+            in_use_at: Some(Timestamp(10_000)),
         }
     }
 
     #[test]
-    fn stuck_member_is_listed_by_itself_and_in_its_family() {
+    fn problems_come_before_the_ranking_and_idle_locks_fold() {
+        let layout = LockLayout::of(&list(), &parts(), None);
+
         assert_eq!(
-            LockLayout::of(&list(), &open(Some("/o-*")), None).lines,
+            layout.lines,
             [
                 LockLine::Heading(Attention),
-                LockLine::Lock(path("/o-1")),
-                LockLine::Heading(Families),
+                line("/o-1"),
+                LockLine::Heading(Ranked),
+                line("/worst"),
                 LockLine::Family(path("/o-*")),
-                LockLine::Member(path("/o-1")),
+                LockLine::Member(path("/o-7")),
                 LockLine::OtherMembers(path("/o-*")),
+                line("/held"),
+                line("/unloaded"),
                 LockLine::Heading(Other),
-                LockLine::Lock(path("/calm")),
                 LockLine::Heading(Elections),
             ]
         );
+        assert_eq!([Other, Elections].map(|it| layout.size(it)), [387, 500]);
+    }
+
+    #[test]
+    fn family_without_hot_keys_shows_its_contended_ones() {
+        let parts = ListParts {
+            keys: Vec::new(),
+            ..parts()
+        };
+        let lines = LockLayout::of(&list(), &parts, None).lines;
+        assert!(lines.contains(&LockLine::Member(path("/o-1"))));
     }
 
     #[test]
     fn pinned_lock_keeps_its_group() {
-        let before = LockLayout::of(&list(), &open(None), None);
+        let before = LockLayout::of(&list(), &parts(), None);
         let mut list = list();
-        list.rows[1].harm_level = HarmLevel::Critical;
+        list.rows[2].harm_level = HarmLevel::Critical;
         list.counts.attention = 2;
-        list.counts.other = 0;
+        list.counts.other = 389;
 
-        assert_eq!(LockLayout::of(&list, &open(None), Some(&before)), before);
-        assert_ne!(LockLayout::of(&list, &open(None), None).lines, before.lines);
+        assert_eq!(LockLayout::of(&list, &parts(), Some(&before)), before);
+        assert_ne!(LockLayout::of(&list, &parts(), None).lines, before.lines);
     }
 
     #[test]
     fn closed_group_loads_no_more_rows() {
-        let mut open = open(None);
-        assert!(!has_unloaded_rows(&list(), &open));
-
-        open.groups.push(Elections);
-        assert!(has_unloaded_rows(&list(), &open));
+        assert!(!has_unloaded_rows(&list(), &[Attention, Ranked]));
+        assert!(has_unloaded_rows(&list(), &[Elections]));
     }
 }

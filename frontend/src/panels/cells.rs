@@ -57,15 +57,17 @@ pub(crate) fn blocked_waiters(lock: &Lock) -> u64 {
 
 /// [`blocked_waiters`] for a cell, or `–` if they are unknown.
 pub(crate) fn waiter_text(lock: &Lock) -> String {
+    // A policy that hides the holder probably hides the waiters too.
+    let is_visible = lock.is_free() || lock.first_holder().is_some() || lock.waiter_count > 0;
     or_unknown(
-        lock.waiters_are_known()
-            .then(|| format_number(blocked_waiters(lock))),
+        (lock.waiters_are_known() && is_visible).then(|| format_number(blocked_waiters(lock))),
     )
 }
 
 pub(crate) fn holder_names(lock: &Lock) -> String {
     match lock.first_holder() {
-        None => "free".to_owned(),
+        None if lock.is_free() => "free".to_owned(),
+        None => "hidden".to_owned(),
         Some(only) if lock.held_by == 1 => member_name(only),
         Some(first) => format!(
             "{} {}",

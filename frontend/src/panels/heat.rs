@@ -1,5 +1,5 @@
-//! Strips and trends from the contention map that [`Rewind`] has loaded. A name is the path of a lock, the pattern of a family, a
-//! client or a session.
+//! Strips and trends from the contention map that [`Rewind`] has loaded. A name is the path of a lock, the pattern of a family, or a
+//! client.
 
 use std::sync::Arc;
 
@@ -16,8 +16,8 @@ use crate::memo::memo;
 use crate::router::Router;
 use crate::state::{OpenProblems, Rewind, Toasts};
 use crate::timeline::{
-    CHART_WIDTH, HEAT_LEVELS, Shape, Steps, TimeRange, acquisition_rates, average_waiters,
-    busiest_moment, frame, heat_shapes, mark_shapes,
+    CHART_WIDTH, HEAT_LEVELS, Shape, Steps, TimeRange, acquisition_rates, all_waiters,
+    average_waiters, busiest_moment, frame, heat_shapes, mark_shapes,
 };
 use crate::{api, text};
 
@@ -56,18 +56,7 @@ pub(crate) fn waiter_trend(name: Option<String>) -> Signal<Trend> {
 
     map_trend(Quantity::Waiters, move |map| match &name {
         Some(name) => waiters_of(map, by.get(), name),
-        None => Some(average_waiters(map, &map.total)),
-    })
-}
-
-/// Without a name, of all locks.
-pub(crate) fn rate_trend(name: Option<String>) -> Signal<Trend> {
-    map_trend(Quantity::Acquisitions, move |map| {
-        let acquisitions = match &name {
-            Some(name) => &map.row(name)?.acquisitions,
-            None => &map.acquisitions,
-        };
-        (!acquisitions.is_empty()).then(|| acquisition_rates(map, acquisitions))
+        None => Some(all_waiters(map)),
     })
 }
 
@@ -153,13 +142,16 @@ pub(crate) fn heat_strip(name: String) -> AnyView {
         {time_shapes(move || rewind.unrecorded_sides(), shapes, marks)}
         <span class="plot-value num" data-testid="plot-value">{dynamic(shown_value)}</span>
     };
-    view! { <div class="heat-strip">{plot.view(content.into_any())}</div> }.into_any()
+    let is_loading = move || rewind.with_map(|_| ()).is_none() && rewind.error().is_none();
+    view! { <div class="heat-strip" class:loading=is_loading>{plot.view(content.into_any())}</div> }
+        .into_any()
 }
 
 /// Opens the moment of a cell in which the most clients waited for the lock. For any other row it opens `at`.
 fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: Timestamp) {
     let is_lock = |map: &ContentionMap| {
-        rewind.by.get() == ContentionBy::Lock && map.rows.iter().any(|row| row.name == name)
+        let mut rows = map.rows.iter().chain(&map.possible_elections);
+        rewind.by.get() == ContentionBy::Lock && rows.any(|row| row.name == name)
     };
     let cell = untrack(|| {
         let lock = rewind
@@ -188,15 +180,17 @@ fn open_busiest(rewind: Rewind, router: Router, toasts: Toasts, name: &str, at: 
     });
 }
 
-/// `live` is per second. `family` is the pattern whose trend is drawn, or `None` for all locks.
-pub(crate) fn rate_tile(live: Signal<Option<f64>>, family: Option<String>) -> Tile {
+/// `live` is the acquisitions per second of all locks.
+pub(crate) fn rate_tile(live: Signal<Option<f64>>) -> Tile {
     let rewind = expect_context::<Rewind>();
-    let recorded = rate_trend(family.clone());
+    let recorded = map_trend(Quantity::Acquisitions, |map| {
+        (!map.acquisitions.is_empty()).then(|| acquisition_rates(map, &map.acquisitions))
+    });
 
     let rate = memo(move |_| {
         let of_trend = || recorded.read().steps.value_at(rewind.moment()?);
         live.get()
-            .or_else(|| rewind.recorded_rate(family.as_deref()))
+            .or_else(|| rewind.recorded_rate())
             .or_else(of_trend)
     });
 

@@ -9,12 +9,13 @@ use crate::memo::memo;
 use crate::text;
 use crate::timeline::{CHART_WIDTH, HistogramScale};
 
-/// `text` formats the percentile that its argument selects.
+/// `text` formats the percentile that its argument selects, and `note` may add a line below it.
 pub(crate) fn percentile_figures(
     text: impl Fn(fn(&Percentiles) -> u64) -> String + Copy + Send + 'static,
+    note: impl Fn(fn(&Percentiles) -> u64) -> Option<String> + Copy + Send + 'static,
 ) -> AnyView {
     let figure = move |name: &'static str, value: fn(&Percentiles) -> u64| {
-        view! { <div><dt>{name}</dt><dd class="num">{move || text(value)}</dd></div> }
+        view! { <div><dt>{name}</dt><dd class="num">{move || text(value)}</dd>{dynamic(move || note(value).map(|note| view! { <dd class="was num">{note}</dd> }))}</div> }
     };
 
     view! {

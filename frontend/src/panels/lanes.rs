@@ -32,7 +32,7 @@ use crate::timeline::{
 };
 
 pub(crate) use self::axis::Axis;
-pub(crate) use self::recording::{Recording, load_range, range_control, sample};
+pub(crate) use self::recording::{LOCK_SPANS, Recording, load_range, range_control, sample};
 pub(crate) use self::row::session_fact;
 pub(crate) use self::state::LockState;
 pub(crate) use self::story::{Story, blocker_bars, marks_row};

@@ -39,17 +39,17 @@ pub(crate) static CONTENTION_ROWS: [UrlOption<ContentionBy>; 3] = [
     UrlOption {
         value: ContentionBy::Lock,
         in_url: "",
-        label: "Lock",
+        label: "By lock",
+    },
+    UrlOption {
+        value: ContentionBy::Holder,
+        in_url: "holder",
+        label: "By holder",
     },
     UrlOption {
         value: ContentionBy::Client,
-        in_url: "client",
-        label: "Client",
-    },
-    UrlOption {
-        value: ContentionBy::Session,
-        in_url: "session",
-        label: "Session",
+        in_url: "waiter",
+        label: "By waiter",
     },
 ];
 
@@ -133,7 +133,12 @@ impl Chart {
 
     /// The highest average of any row and column.
     fn most_waiters(&self) -> f64 {
-        let rows = self.map.rows.iter().chain(&self.map.families);
+        let rows = self
+            .map
+            .rows
+            .iter()
+            .chain(&self.map.families)
+            .chain(&self.map.possible_elections);
         rows.filter_map(|row| average_waiters(&self.map, &row.columns).highest())
             .fold(0.0, f64::max)
     }
@@ -209,9 +214,7 @@ impl Rewind {
             let has_charts = matches!(
                 route.page,
                 Page::Overview
-                    | Page::Locks
                     | Page::Lock(_)
-                    | Page::Family(_)
                     | Page::Problem(_)
                     | Page::Incident(_)
                     | Page::Queues
@@ -295,23 +298,19 @@ impl Rewind {
         self.clock.moment.get()
     }
 
-    /// The acquisitions per second of a lock, of a family, or without a name of all locks, at the moment in the past that the page
-    /// shows. A rewound view has no rates. Reactive.
-    pub(crate) fn recorded_rate(self, name: Option<&str>) -> Option<f64> {
+    /// The acquisitions per second of all locks, at the moment in the past that the page shows. A rewound view has no rates. Reactive.
+    pub(crate) fn recorded_rate(self) -> Option<f64> {
         let at = self.moment()?;
+        self.with_map(|map| acquisition_rate_at(map, &map.acquisitions, at))?
+    }
 
-        self.with_map(|map| {
-            let acquisitions = match name {
-                // The members of a large family are not counted one by one.
-                Some(name) => {
-                    &map.row(name)
-                        .filter(|row| row.family.is_none())?
-                        .acquisitions
-                }
-                None => &map.acquisitions,
-            };
-            acquisition_rate_at(map, acquisitions, at)
-        })?
+    /// The chosen span or zoom, up to this second. Reactive.
+    pub(crate) fn chosen_range(self) -> TimeRange {
+        let (range, now) = (self.range.get(), self.clock.present());
+        match self.zoom.read().is_none() && range.to >= self.recent.get() {
+            true => TimeRange::ending_at(now, range.span_ms()),
+            false => range,
+        }
     }
 
     /// The range of the chart. Reactive.

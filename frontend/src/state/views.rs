@@ -76,6 +76,7 @@ typed_view!(Status => ClusterInfo);
 typed_view!(Overview => view::Overview);
 typed_view!(Locks { query: String, sort: LockSort, limit: u32 } => LockList);
 typed_view!(shared Family { pattern: ZnodePath, query: String, sort: LockSort, limit: u32 } => LockList);
+typed_view!(shared ChosenLocks { paths: Vec<ZnodePath> } => LockList);
 typed_view!(Lock { path: ZnodePath } => LockDetail);
 typed_view!(Queues { query: String, sort: QueueSort, limit: u32 } => QueueList);
 typed_view!(Queue { path: ZnodePath, start: u32, limit: u32 } => QueueDetail);

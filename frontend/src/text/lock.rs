@@ -71,6 +71,7 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         (LockKind::Group | LockKind::Barrier, _) => {
             vec![words(&holders(lock.kind, lock.held_by, lock.capacity))]
         }
+        (_, None) if !lock.is_free() => vec![words("Its holder is hidden")],
         (LockKind::Election, None) => vec![words("No leader")],
         (LockKind::Election, Some(name)) => vec![name, words(" is the leader")],
         (_, None) if lock.waiter_count == 0 => vec![words("This lock is free")],

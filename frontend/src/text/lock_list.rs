@@ -1,19 +1,33 @@
 //! The texts of the list of locks and of families.
 
 use zooscope_protocol::view::Overview;
-use zooscope_protocol::{Lock, LockFamily, LockKind, LockMode};
+use zooscope_protocol::{Finding, FindingCode, Lock, LockFamily, LockKind, LockMode, Severity};
 
 use super::{lock_kind, many, waiters};
 use crate::format::format_number;
 
 pub const WAITERS_UNKNOWN_HINT: &str =
     "Clients that wait for this lock create no znodes, so the console cannot count them";
-pub const ACQUISITION_RATE_HINT: &str = "Acquisitions per second, over the last 30 seconds";
 pub const NO_FAMILY_BODY: &str =
     "No lock with this pattern exists. ZooKeeper may have removed their empty directories.";
 
 /// The headline of the list. The first part has the colour of the problem, and is empty without one.
 pub fn locks_headline(overview: &Overview) -> (String, String) {
+    // The waiters at an overloaded lock come and go every second.
+    let overloaded = overview.top_locks.iter().filter(|lock| {
+        let problems = lock
+            .findings
+            .iter()
+            .filter(|it| it.severity > Severity::Info);
+        !lock.deadlocked && problems.map(Finding::code).eq([FindingCode::Overloaded])
+    });
+    match overloaded.count() {
+        count if count != overview.with_problem as usize => {}
+        0 => {}
+        1 => return ("1 lock".to_owned(), " is overloaded".to_owned()),
+        count => return (format!("{count} locks"), " are overloaded".to_owned()),
+    }
+
     if overview.blocked > 0 {
         let verb = if overview.blocked == 1 { "is" } else { "are" };
         let locks = many(overview.blocking.into(), "lock", "locks");
@@ -72,19 +86,13 @@ pub fn unlisted_locks(count: u32) -> String {
 }
 
 /// Describes the members that an open family does not list.
-pub fn other_members(family: &LockFamily) -> String {
-    let listed = family.contended_members.len() as u64;
-    let contended = u64::from(family.contended).saturating_sub(listed);
-    let calm = format_number(family.locks.saturating_sub(family.contended).into());
+pub fn other_members(family: &LockFamily, listed: usize) -> String {
+    let others = u64::from(family.locks).saturating_sub(listed as u64);
 
-    match (listed, contended) {
+    match listed {
         _ if !family.waiters_are_known => "Their waiters are unknown".to_owned(),
-        (0, _) => "None has waiters".to_owned(),
-        (_, 0) => format!("{calm} more with no waiters"),
-        _ => format!(
-            "{} more with waiters, {calm} without",
-            format_number(contended)
-        ),
+        0 => "No key stands out".to_owned(),
+        _ => many(others, "more lock", "more locks"),
     }
 }
 
@@ -119,10 +127,10 @@ mod tests {
             ..LockFamily::default()
         };
         assert_eq!(family_use(&family), "12 held");
-        assert_eq!(other_members(&family), "Their waiters are unknown");
+        assert_eq!(other_members(&family, 0), "Their waiters are unknown");
 
         family.waiters_are_known = true;
         assert_eq!(family_use(&family), "12 held, none contended");
-        assert_eq!(other_members(&family), "None has waiters");
+        assert_eq!(other_members(&family, 1), "11 more locks");
     }
 }

@@ -47,6 +47,17 @@ pub fn average_waiters(map: &ContentionMap, blocked_ms: &[u64]) -> Steps {
     per_recorded_time(map, blocked_ms, 1, 1.0)
 }
 
+/// The same for all locks. Like the present number of waiters, it includes those at possible elections.
+pub fn all_waiters(map: &ContentionMap) -> Steps {
+    let mut blocked_ms = map.total.clone();
+    for row in &map.possible_elections {
+        for (sum, millis) in blocked_ms.iter_mut().zip(&row.columns) {
+            *sum += millis;
+        }
+    }
+    average_waiters(map, &blocked_ms)
+}
+
 /// Acquisitions per second. Each value covers some seconds, because the count in a short column is mostly chance.
 pub fn acquisition_rates(map: &ContentionMap, acquisitions: &[u64]) -> Steps {
     const MIN_WINDOW_MS: u64 = 5_000;

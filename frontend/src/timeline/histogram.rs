@@ -66,6 +66,22 @@ impl HistogramScale {
         fitting.into_iter().step_by(step).collect()
     }
 
+    /// The top edge of a histogram, to be drawn over the bars of another one.
+    pub fn outline(self, counts: &[u32]) -> String {
+        let highest = f64::from(counts.iter().copied().max().unwrap_or(0));
+        let Some(first) = counts.iter().position(|count| *count > 0) else {
+            return String::new();
+        };
+
+        let mut path = format!("M{:.1} {HEIGHT}", self.place(first as f64));
+        for (bucket, count) in counts.iter().enumerate().skip(first) {
+            let top = HEIGHT * (1.0 - f64::from(*count) / highest);
+            // Writing to a string never fails.
+            let _ = write!(path, "V{top:.1}H{:.1}", self.place(bucket as f64 + 1.0));
+        }
+        format!("{path}V{HEIGHT}")
+    }
+
     /// One path with all bars. A single duration among many stays visible.
     pub fn bars(self, counts: &[u32]) -> String {
         const MIN_HEIGHT: f64 = 0.8;

@@ -5,7 +5,7 @@ use std::fmt::Write as _;
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::history::{RecordingGap, ThinnedPeriod};
 
-use crate::timeline::TimeRange;
+use crate::timeline::range::{CHART_WIDTH, TimeRange};
 
 pub(super) const HEIGHT: f64 = 20.0;
 const BAR_TOP: f64 = 4.0;
@@ -20,7 +20,11 @@ pub type Shape = (&'static str, String);
 /// A start and an end.
 pub type Span = (Timestamp, Timestamp);
 
-fn add_rectangle(path: &mut String, (left, right): (f64, f64), (top, bottom): (f64, f64)) {
+pub(super) fn add_rectangle(
+    path: &mut String,
+    (left, right): (f64, f64),
+    (top, bottom): (f64, f64),
+) {
     // Writing to a string never fails.
     let _ = write!(
         path,
@@ -106,6 +110,20 @@ pub fn thinned_shape(range: TimeRange, periods: &[ThinnedPeriod]) -> Shape {
         .map(sides)
         .filter(|(left, right)| left < right);
     ("thinned", visible.map(frame).collect())
+}
+
+/// Covers the ends of a range for which no answer has arrived yet. A sliver at the right end is normal, and is left out.
+pub fn unloaded_shape(range: TimeRange, loaded: TimeRange) -> Shape {
+    const MIN_WIDTH: f64 = 25.0;
+
+    let ends = [
+        (0.0, range.position(loaded.from)),
+        (range.position(loaded.to), CHART_WIDTH),
+    ];
+    let wide = ends
+        .into_iter()
+        .filter(|(left, right)| right - left >= MIN_WIDTH);
+    ("unloaded", wide.map(frame).collect())
 }
 
 /// The parts of a span during which the console recorded.

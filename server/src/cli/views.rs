@@ -162,8 +162,8 @@ pub(super) async fn render(
             let request = ContentionProfileRequest {
                 path,
                 from: Some(history_start(client, *since)),
-                to: None,
                 limit: Some(*limit),
+                ..ContentionProfileRequest::default()
             };
             format(client.read_json(&request).await?, as_json, |profile| {
                 contention::report(&profile)

@@ -2,13 +2,13 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::Timestamp;
 use zooscope_protocol::escape::escape_invisible;
 use zooscope_protocol::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemRow, ProblemState, ProblemStep,
 };
-use zooscope_protocol::request::ProblemRequest;
+use zooscope_protocol::request::{ContentionProfileRequest, ProblemRequest};
 use zooscope_protocol::summary::Phrase;
+use zooscope_protocol::{FindingScope, Timestamp};
 
 use super::HttpError;
 use crate::alerts::{incident_link, problem_link};
@@ -36,6 +36,7 @@ pub(super) async fn respond(
         Some(format!("# {}", escape(&problem.title))),
         Some(escape(&describe_problem(problem, now))),
         list(&facts(problem, cluster, now)),
+        contention(context, problem, now).await,
         list(&steps(&detail)).map(|list| format!("## Timeline\n\n{list}")),
         problem.item.as_ref().map(describe_item),
         Some(format!("<{link}>\n")),
@@ -44,6 +45,38 @@ pub(super) async fn respond(
 
     let content_type = [(header::CONTENT_TYPE, "text/markdown; charset=utf-8")];
     Ok((content_type, paragraphs.join("\n\n")).into_response())
+}
+
+/// Why the clients of the problem's lock have waited, from an hour before the problem. `None` if that is unknown.
+async fn contention(
+    context: &ClusterContext,
+    problem: &ProblemRow,
+    now: Timestamp,
+) -> Option<String> {
+    const CONTEXT_MS: i64 = 3_600_000;
+
+    let FindingScope::Lock(lock) = &problem.finding.about else {
+        return None;
+    };
+    let began = problem.began.or(problem.since).unwrap_or(now);
+    let request = ContentionProfileRequest {
+        path: Some(lock.clone()),
+        from: Some(Timestamp(began.0.saturating_sub(CONTEXT_MS))),
+        to: Some(problem.until.unwrap_or(now)),
+        limit: Some(1),
+        ..ContentionProfileRequest::default()
+    };
+    let profile = context.read(request).await.ok()?;
+
+    let explanation = profile.explanation?;
+    let since = explanation.change.as_ref().map(|change| change.since);
+    let period = match explanation.change.and_then(|change| change.until) {
+        Some(until) => format!("From {:#} to {until:#}", since?),
+        None => format!("Since {:#}", since.unwrap_or(profile.from)),
+    };
+    let causes = explanation.causes.iter().map(|it| escape(&it.to_string()));
+    let causes = Vec::from_iter(causes).join(" ");
+    Some(format!("## Contention\n\n{period}: {causes}"))
 }
 
 fn list(lines: &[String]) -> Option<String> {

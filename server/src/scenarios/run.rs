@@ -7,6 +7,7 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use tempfile::TempDir;
 use zooscope_cluster::{IncidentRecord, Problems, SimulatedCluster};
 use zooscope_host::clock::Clock;
+use zooscope_model::contention::ProfileQuery;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
 use zooscope_protocol::contention::ContentionProfile;
@@ -428,7 +429,12 @@ impl Run {
                 let path = ZnodePath::parse(path).unwrap();
                 let range = (timestamp(self.now - length), timestamp(self.now));
                 let summary = self.cluster().summary();
-                let profile = summary.profile(Some(&path), range, 10, &Unrestricted);
+                let query = ProfileQuery {
+                    path: Some(&path),
+                    limit: 10,
+                    ..ProfileQuery::default()
+                };
+                let profile = summary.profile(&query, range, &Unrestricted);
                 let text = describe_profile(&profile.unwrap());
                 self.lines.push((self.now, format!("{path}: {text}")));
             }
@@ -456,7 +462,7 @@ fn describe(row: &ProblemRow) -> String {
                 let cause = fact
                     .cause
                     .as_ref()
-                    .map(|it| format!(" ({})", it.headline()));
+                    .map(|it| format!(" ({})", it.headline(false)));
                 Some(format!("{}%{}", fact.percent, cause.unwrap_or_default()))
             }
             _ => None,

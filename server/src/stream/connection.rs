@@ -548,6 +548,7 @@ fn request_session_details(app: &App, subscriptions: &Subscriptions) {
             | View::FilteredOverview { .. }
             | View::Locks { .. }
             | View::Family { .. }
+            | View::ChosenLocks { .. }
             | View::Sessions { .. }
             | View::Session { .. }
             | View::Applications { .. }

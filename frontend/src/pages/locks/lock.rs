@@ -1,5 +1,6 @@
-//! The page of one lock: its blocker, its lanes, the distributions of its holds and waits, and the options.
+//! The page of one lock: its blocker or why it is slow, its timeline, the distributions of its holds and waits, and the options.
 
+mod clients;
 mod distribution;
 mod head;
 mod holds;
@@ -18,13 +19,89 @@ use crate::components::{
     protection_note, setting_button, team_note, unless_lock_left_out, when,
 };
 use crate::memo::memo;
-use crate::pages::locks::family_statistics::family_statistics;
-use crate::panels::lanes::{LanesOptions, LockState, lanes_panel};
+use crate::pages::locks::explanation::SlowStory;
+use crate::pages::locks::summed_durations::{family_durations, profile_durations};
+use crate::panels::lanes::{LOCK_SPANS, LanesOptions, LockState, lanes_panel};
+use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
 use crate::panels::problem::tools::problem_tools;
+use crate::panels::profile::{Period, Profile, ProfileChoice};
 use crate::panels::{events, remedies};
+use crate::router::{LOCK_SPAN, Router, SPAN};
+use crate::state::{CHART_SPANS, Rewind};
 use crate::text;
-use crate::timeline::{TimeRange, is_long_hold, is_long_wait};
+use crate::timeline::{HOUR_MS, TimeRange, is_long_hold, is_long_wait};
+
+/// Up to this span, the timeline shows single turns.
+const MAX_NARROW_SPAN_MS: i64 = HOUR_MS / 6;
+/// Fewer turns can be told apart in any range.
+const MIN_SUMMED_TURNS: u64 = 100;
+const MAX_CLIENTS: u32 = 13;
+
+/// Why the lock is slow, and how the page shows that.
+#[derive(Clone, Copy)]
+struct Slowness {
+    profile: Profile,
+    /// `None` unless the lock is slow and not stuck.
+    story: Memo<Option<SlowStory>>,
+    /// Whether the timeline shows sums instead of single turns.
+    is_wide: Memo<bool>,
+    /// Whether the page waits for the profile, so that it does not change its form a moment later.
+    is_awaited: Memo<bool>,
+}
+
+impl Slowness {
+    fn follow(state: LockState, path: ZnodePath) -> Self {
+        let router = expect_context::<Router>();
+        let rewind = expect_context::<Rewind>();
+        let span = memo(move |_| router.option(LOCK_SPAN, &LOCK_SPANS));
+
+        // The explanation stays while the user zooms in on its turns.
+        let profile = Profile::follow(move || {
+            let zoom = rewind
+                .zoom
+                .get()
+                .filter(|it| it.span_ms() > MAX_NARROW_SPAN_MS);
+            let span = span
+                .get()
+                .unwrap_or_else(|| router.option(SPAN, &CHART_SPANS));
+            state.has_holds().then(|| ProfileChoice {
+                path: Some(path.clone()),
+                period: zoom.map_or(Period::Last(span.max(HOUR_MS)), Period::Fixed),
+                limit: MAX_CLIENTS,
+                ..ProfileChoice::default()
+            })
+        });
+
+        let is_stuck = memo(move |_| head::is_stuck(state));
+        let any_story = SlowStory::follow(profile);
+        let story = memo(move |_| any_story.get().filter(|_| !is_stuck.get()));
+        let is_wide = memo(move |_| {
+            let has_many_turns = profile.with(|profile| {
+                let is_seen = profile.figures.waiting.is_some() && !profile.may_be_election;
+                Some(is_seen && profile.figures.requests >= Some(MIN_SUMMED_TURNS))
+            });
+            let is_slow = story.read().is_some();
+
+            match rewind.zoom.get().map(TimeRange::span_ms).or(span.get()) {
+                _ if is_stuck.get() => false,
+                Some(span) => {
+                    span > MAX_NARROW_SPAN_MS && (is_slow || has_many_turns == Some(true))
+                }
+                None => is_slow,
+            }
+        });
+
+        Self {
+            profile,
+            story,
+            is_wide,
+            is_awaited: memo(move |_| {
+                profile.is_awaited.get() && !is_stuck.get() && state.has_holds()
+            }),
+        }
+    }
+}
 
 pub(crate) fn lock_page(path: String) -> AnyView {
     let Ok(path) = ZnodePath::parse(&path) else {
@@ -33,21 +110,24 @@ pub(crate) fn lock_page(path: String) -> AnyView {
 
     let state = LockState::follow(&path, None);
     let own_problem = use_own_problem(FindingScope::Lock(path.clone()));
+    let slowness = Slowness::follow(state, path.clone());
     let detail = memo(move |_| match (&*state.line.read(), &*state.lock.read()) {
         (None, _) => DetailState::Loading,
-        (Some(_), None) => DetailState::Missing,
-        (Some(_), Some(_)) => DetailState::Found,
+        _ if slowness.is_awaited.get() => DetailState::Loading,
+        (Some(_), None) if slowness.story.read().is_none() => DetailState::Missing,
+        (Some(_), _) => DetailState::Found,
     });
 
     let missing_path = path.clone();
     let top = move || match detail.get() {
         DetailState::Loading => loading_state(*state.view, 6),
         DetailState::Missing => untrack(|| missing_lock(state, missing_path.clone())),
-        DetailState::Found => untrack(|| head::headline(state)),
+        DetailState::Found => untrack(|| head::headline(state, slowness)),
     };
 
     // The directory of many locks is deleted whenever they are free. Their past stays on the page.
-    let has_panels = move || state.has_past.get() && detail.get() != DetailState::Loading;
+    let has_past = move || state.has_past.get() || slowness.story.read().is_some();
+    let has_panels = move || has_past() && detail.get() != DetailState::Loading;
     let own_path = path.clone();
 
     view! {
@@ -55,9 +135,9 @@ pub(crate) fn lock_page(path: String) -> AnyView {
             {head::breadcrumb(state, &path, own_problem)}
             <div class="body">
                 {dynamic(top)}
-                {problem_tools(own_problem)}
                 {warnings(state, &path)}
-                {when(has_panels, move || panels(state, &own_path))}
+                {when(has_panels, move || panels(state, slowness, &own_path, own_problem))}
+                {when(move || !has_panels(), move || problem_tools(own_problem))}
                 {background(state, &path)}
             </div>
         </section>
@@ -168,18 +248,29 @@ fn warnings(state: LockState, path: &ZnodePath) -> AnyView {
     .into_any()
 }
 
-fn panels(state: LockState, path: &ZnodePath) -> AnyView {
-    let options = LanesOptions {
-        has_span_control: true,
-        story: None,
+fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: ProblemMemo) -> AnyView {
+    let Slowness {
+        profile, is_wide, ..
+    } = slowness;
+    let lanes_path = path.clone();
+    let timeline = move || match is_wide.get() {
+        true => untrack(|| clients::clients_panel(state, profile, slowness.story)),
+        false => {
+            let options = LanesOptions {
+                has_span_control: true,
+                story: None,
+            };
+            state.has_past.set(true);
+            untrack(|| lanes_panel(state, &lanes_path, options))
+        }
     };
-    let has_holds = move || state.has_holds();
+    let has_turns = move || state.has_holds() && !is_wide.get();
     let lock = path.to_string();
 
     // The holds that remain in a thinned period are only the longest.
     let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
     let own_path = path.clone();
-    let of_family = move || family_statistics(own_path.clone(), loaded_range(state));
+    let of_family = move || family_durations(own_path.clone(), loaded_range(state));
 
     let unknown_watches =
         memo(move |_| UnknownWatches::note(&state.line.read().as_ref()?.unknown_watches));
@@ -187,14 +278,16 @@ fn panels(state: LockState, path: &ZnodePath) -> AnyView {
         |note: String| view! { <p class="quiet footnote" data-testid="unknown-watches">{note}</p> };
 
     view! {
-        {lanes_panel(state, path, options)}
+        {dynamic(timeline)}
+        {problem_tools(problem)}
         <div class="lock-panels">
-            {when(move || has_holds() && !is_thinned.get(), move || distribution::distributions(state))}
-            {when(move || has_holds() && is_thinned.get(), of_family)}
+            {when(move || is_wide.get(), move || profile_durations(profile))}
+            {when(move || has_turns() && !is_thinned.get(), move || distribution::distributions(state))}
+            {when(move || has_turns() && is_thinned.get(), of_family)}
             {remedies::remedy_section(state.line, path)}
         </div>
         {dynamic(move || unknown_watches.get().map(watches_note))}
-        {when(move || has_holds() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
+        {when(move || has_turns() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
     }
     .into_any()
 }

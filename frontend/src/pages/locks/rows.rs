@@ -1,345 +1,322 @@
-//! The table of locks, and its kinds of rows.
-
-use std::hash::Hash;
+//! The rows of the table of locks.
 
 use leptos::prelude::*;
 use zooscope_protocol::lock::LockSort;
 use zooscope_protocol::view::LockList;
-use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
+use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
-use super::{OPEN_FAMILY, group_key, known_number};
+use super::table::{LockTable, OPEN_FAMILY, SORTS, TableScope, group_key};
+use super::waiting::change_mark;
 use crate::components::{
-    Icon, Lines, ListHandle, RELEASE, dynamic, highlighted, icon, latest, level_class, level_mark,
-    lock_level, lock_mute_pill, path_text, release_lock, rows_box, text_of, time_axis, when,
+    Icon, Lines, ListState, RELEASE, absence_note, dynamic, highlighted, icon, latest, level_class,
+    level_mark, loading_state, lock_level, lock_mute_pill, no_matches, nothing_detected, path_text,
+    release_lock, rows_box, text_of, time_shapes, when,
 };
-use crate::format::{Level, format_rate, recipe_title, visible_name};
-use crate::lists::{LockGroup, OpenParts};
+use crate::format::{Level, UNKNOWN, format_number, or_unknown, recipe_title, visible_name};
+use crate::lists::{LockGroup, LockLine, OTHERS_CLASS};
 use crate::memo::memo;
 use crate::panels::cells::{holder_names, longest_wait, time_held, waiter_text};
-use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::{
-    Column, Row, Table, cells, grid, row_attributes, sortable_title, wide_row,
+    ListData, Row, RowCount, Table, grid, row_attributes, sortable_title, truncated_note, wide_row,
 };
-use crate::router::{Page, Router, UrlOption};
-use crate::state::{ClusterState, Rewind, ViewHandle};
+use crate::panels::ranking::{Cause, cause_text, share_bar, share_of};
+use crate::router::{Page, Router};
+use crate::state::ClusterState;
 use crate::text;
+use crate::timeline::{bar_axis, before_and_selected, coarse_averages};
 
-const LOCK_COLUMNS: &[Column<Row<Lock>>] = &[
-    Column::new("c-path", "Lock", lock_name),
-    Column::new("c-strip", "Contention", |lock| {
-        let path = lock.read_untracked().as_ref().map(|lock| lock.path.to_string());
-        row_strip(path.unwrap_or_default())
-    }),
-    Column::new("c-holder", "Holder", |lock| {
-        view! { <span data-testid="blocker">{highlighted(lock, holder_names)}</span> }.into_any()
-    }),
-    Column::new("c-action", "Action", |lock| {
-        let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
-        release_lock(RELEASE, lock, holder)
-    }),
-    Column::new("c-held right", "Held for", |lock| {
-        view! { <span data-testid="held-for">{time_held(lock)}</span> }.into_any()
-    })
-    .narrow_prefix("held for "),
-    Column::new("c-waiters right num", "Waiting", |lock: Row<Lock>| {
-        let hint = move || {
-            let is_unknown = lock.read().as_ref().is_some_and(|lock| !lock.waiters_are_known());
-            is_unknown.then_some(text::WAITERS_UNKNOWN_HINT)
-        };
-        view! { <span data-testid="waiter-count" title=hint>{highlighted(lock, waiter_text)}</span> }.into_any()
-    })
-    .narrow_suffix(" waiting"),
-    Column::new("c-rate right num", "Rate", lock_rate),
-    Column::new("c-wait right", "Longest wait", |lock| {
-        view! { <span data-testid="longest-wait">{longest_wait(lock)}</span> }.into_any()
-    })
-    .narrow_prefix("longest "),
-];
+/// The table, or the reason why it has no rows.
+pub(super) fn table_view(table: LockTable) -> AnyView {
+    let ListData { view, query, .. } = table.data;
+    let lines = table.follow_lines();
 
-/// Those after the name, which opens the family.
-const FAMILY_COLUMNS: &[Column<Row<LockFamily>>] = &[
-    Column::new("c-strip", "Contention", |family| {
-        let pattern = family
-            .read_untracked()
-            .as_ref()
-            .map(|family| family.pattern.to_string());
-        row_strip(pattern.unwrap_or_default())
-    }),
-    Column::new("c-holder", "Holder", |family| {
-        text_of(family, text::family_use).into_any()
-    }),
-    Column::new("c-action", "Action", |_| ().into_any()),
-    Column::new("c-held right quiet", "Held for", |_| "–".into_any()),
-    Column::new(
-        "c-waiters right num",
-        "Waiting",
-        |family: Row<LockFamily>| {
-            let count = text_of(family, |family| known_number(family_waiters(family)));
-            view! { <span data-testid="waiter-count">{count}</span> }.into_any()
-        },
-    )
-    .narrow_suffix(" waiting"),
-    Column::new("c-rate right num", "Rate", family_rate),
-    Column::new("c-wait right", "Longest wait", |family: Row<LockFamily>| {
-        let worst = memo(move |_| family.read().as_ref()?.contended_members.first().cloned());
-        view! { <span data-testid="longest-wait">{longest_wait(worst)}</span> }.into_any()
-    })
-    .narrow_prefix("longest "),
-];
+    let state = memo(move |_| match table.profile.is_awaited.get() {
+        true => ListState::Loading,
+        false => ListState::of(*view, lines.with(Vec::len)).filtered_if(!query.read().is_empty()),
+    });
+    let rows = move || match (state.get(), table.scope) {
+        (ListState::Loading, _) => untrack(|| loading_state(*view, 12)),
+        (ListState::Empty, TableScope::All(_)) => {
+            nothing_detected(Icon::LOCK, "No locks in use", text::NO_LOCKS_BODY)
+        }
+        (ListState::Empty, TableScope::Family) => absence_note("No lock of this family is in use."),
+        (ListState::NoMatch, _) => no_matches("q"),
+        (ListState::Rows, _) => untrack(|| lock_grid(table, lines)),
+    };
 
-/// A panel that grows with its rows. The first of `sorts` is the default order.
-pub(super) fn lock_table<K: Clone + Eq + Hash + Send + Sync + 'static>(
-    handle: ListHandle,
-    sorts: &'static [UrlOption<LockSort>],
-    keys: Memo<Vec<K>>,
-    row: impl Fn(K, Signal<usize>) -> AnyView + Clone + Send + Sync + 'static,
-) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-    let sortable = |class, title, sort| sortable_title(class, title, sort, sorts);
+    let count = view.select(|list: &LockList| (list.rows.len(), list.total));
+    let truncation = move || {
+        let (loaded, total) = count.get();
+        truncated_note(RowCount { loaded, total })
+    };
+    view! { {dynamic(rows)} {dynamic(truncation)} }.into_any()
+}
+
+/// A panel that grows with its rows.
+fn lock_grid(table: LockTable, lines: Memo<Vec<LockLine>>) -> AnyView {
+    let sortable = |class, title, sort| sortable_title(class, title, sort, &SORTS);
+    let cause_title = move || match shows_durations(table) {
+        true => "Hold and wait",
+        false => "Main cause",
+    };
 
     let head = view! {
         <div class="row head" role="row" aria-rowindex="1">
             {sortable("c-path", "Lock", LockSort::Path)}
-            <div class="c-strip" role="columnheader">
-                <span class="hidden-label">"Contention"</span>
-                {time_axis(move || rewind.axis())}
-            </div>
-            <span class="c-holder" role="columnheader">"Holder"</span>
+            {sortable("c-share", "Share of waiting", LockSort::Worst)}
+            <span class="c-trend" role="columnheader">"Trend"</span>
+            <span class="c-busy right" role="columnheader" title="The share of the time in which it was held">"Busy"</span>
+            <span class="c-cause" role="columnheader">{cause_title}</span>
+            {sortable("c-holder", "Holder", LockSort::Held)}
             <span class="c-action" role="columnheader"><span class="hidden-label">"Action"</span></span>
-            {sortable("c-held right", "Held for", LockSort::Held)}
-            <span class="c-waiters right" role="columnheader">"Waiting"</span>
-            <span class="c-rate right" role="columnheader" title=text::ACQUISITION_RATE_HINT>"Rate"</span>
-            {sortable("c-wait right", "Longest wait", LockSort::Waiting)}
+            {sortable("c-waiters right", "Waiting", LockSort::Waiting)}
         </div>
     };
 
-    let table = Table {
-        class: "t-locks",
+    let layout = Table {
+        class: "t-locks t-ranking",
         label: "Locks",
         lines: Lines::WithChart,
         head: head.into_any(),
     };
-    let count = memo(move |_| keys.with(Vec::len));
-    rows_box("locks-box", count, grid(handle, table, keys, row))
+    let count = memo(move |_| lines.with(Vec::len));
+    let row = move |line, index| row(table, line, index);
+    rows_box("locks-box", count, grid(table.handle, layout, lines, row))
 }
 
-pub(super) fn lock_row(
-    view: ViewHandle<LockList>,
-    path: ZnodePath,
-    index: Signal<usize>,
-) -> AnyView {
-    let wanted = path.clone();
-    let lock = latest(move || {
-        view.read(|list: &LockList| list.rows.iter().find(|lock| lock.path == wanted).cloned())?
-    });
-
-    row_of_lock("lock-row", &path, lock, index)
+/// Whether the order is by the present holds or waits. Reactive.
+fn shows_durations(table: LockTable) -> bool {
+    matches!(table.sort.get(), LockSort::Held | LockSort::Waiting)
 }
 
-pub(super) fn member_row(
-    view: ViewHandle<LockList>,
-    path: ZnodePath,
-    index: Signal<usize>,
+fn row(table: LockTable, line: LockLine, index: Signal<usize>) -> AnyView {
+    match line {
+        LockLine::Heading(group) => heading_row(table, group, index),
+        LockLine::Lock(path) => lock_row(table, "lock-row", path, index),
+        LockLine::Member(path) => lock_row(table, "family-member-row", path, index),
+        LockLine::Family(pattern) => family_row(table, pattern, index),
+        LockLine::OtherMembers(pattern) => other_members_row(table, pattern, index),
+    }
+}
+
+/// The class with the colour of a row in the chart. A hot key has that of its family.
+fn series_class(table: LockTable, path: StoredValue<ZnodePath>) -> Memo<&'static str> {
+    memo(move |_| {
+        let family = table
+            .profile
+            .row(&path.read_value())
+            .and_then(|row| row.family);
+        let name = family.unwrap_or_else(|| path.get_value());
+        table
+            .ranking
+            .read()
+            .colour_of(name.as_str())
+            .unwrap_or(OTHERS_CLASS)
+    })
+}
+
+/// The share, the trend and the busy time.
+fn recorded_cells(
+    table: LockTable,
+    path: StoredValue<ZnodePath>,
+    shows_waiters: Memo<bool>,
 ) -> AnyView {
-    let wanted = path.clone();
-    let lock = latest(move || {
-        view.read(|list: &LockList| {
-            let mut members = list
-                .families
+    let profile = table.profile;
+
+    let shapes = memo(move |_| {
+        let shapes = profile.with_chart(|chart| {
+            let bars = chart
+                .locks
                 .iter()
-                .flat_map(|family| &family.contended_members);
-            members.find(|lock| lock.path == wanted).cloned()
-        })?
+                .find(|it| it.name == path.read_value().as_str())?;
+            let steps = coarse_averages(chart, &bars.millis);
+            let paths = steps.paths(bar_axis(chart), steps.highest().filter(|it| *it > 0.0)?);
+            Some(vec![("area", paths.area), ("line", paths.line)])
+        });
+        shapes.unwrap_or_default()
     });
+    let averages = memo(move |_| {
+        let selected = profile.with_chart(|chart| {
+            chart.selected?;
+            let bars = chart
+                .locks
+                .iter()
+                .find(|it| it.name == path.read_value().as_str());
+            Some(bars.and_then(|bars| before_and_selected(chart, &bars.millis)))
+        });
+        selected.unwrap_or_else(|| {
+            let change = profile.row(&path.read_value())?.explanation?.change?;
+            change
+                .until
+                .is_none()
+                .then_some([change.before.waiting, change.after.waiting])
+        })
+    });
+    let change = move || {
+        let [before, after] = averages.get()?;
+        change_mark(before, after)
+    };
+    let busy = memo(move |_| profile.row(&path.read_value())?.figures.busy);
 
-    row_of_lock("family-member-row", &path, lock, index)
+    view! {
+        <span class="c-share" role="gridcell">{share_bar(move || share_of(profile, &path.read_value(), shows_waiters.get()))}</span>
+        <span class="c-trend" role="gridcell">
+            <span class="spark">{time_shapes(Vec::new, move || shapes.get(), Vec::new)}</span> {dynamic(change)}
+        </span>
+        <span class="c-busy right num" class:quiet=move || busy.get().is_none() role="gridcell">{move || or_unknown(busy.get().map(text::share))}</span>
+    }
+    .into_any()
 }
 
-fn row_of_lock(
+fn lock_row(
+    table: LockTable,
     testid: &'static str,
-    path: &ZnodePath,
-    lock: Row<Lock>,
+    path: ZnodePath,
     index: Signal<usize>,
 ) -> AnyView {
     let router = expect_context::<Router>();
-    let page = StoredValue::new(Page::Lock(path.to_string()));
-    let open = move || router.open_page(page.get_value());
+    let name = path.to_string();
+    let path = StoredValue::new(path);
+    let lock = latest(move || table.lock(&path.read_value()));
+    let open = move || router.open_page(Page::Lock(path.read_value().to_string()));
 
+    let series = series_class(table, path);
     let class = memo(move |_| {
         let lock = lock.read();
-        let Some(lock) = lock.as_ref() else {
-            return "row".to_owned();
+        let level = match lock.as_ref().filter(|lock| lock.has_problem()) {
+            Some(lock) => level_class(lock_level(lock)),
+            None => "calm",
         };
-
-        let level = if lock.has_problem() {
-            level_class(lock_level(lock))
-        } else {
-            "calm"
-        };
-        let free = if lock.is_free() { " free" } else { "" };
-        let uncontended = if lock.waiting_since.is_none() {
-            " uncontended"
+        let free = if lock.as_ref().is_none_or(Lock::is_free) {
+            " free"
         } else {
             ""
         };
-        format!("row is-{level}{free}{uncontended}")
+        let is_contended = lock.as_ref().is_some_and(|it| it.waiting_since.is_some());
+        let uncontended = if is_contended { "" } else { " uncontended" };
+        format!("row is-{level}{free}{uncontended} {}", series.get())
     });
 
+    let shows_waiters = memo(move |_| lock.read().as_ref().is_some_and(Lock::waiters_are_known));
+    let hint = move || (!shows_waiters.get()).then_some(text::WAITERS_UNKNOWN_HINT);
+    let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
+    let unknown = move || lock.read().is_none().then_some(UNKNOWN);
+
     view! {
-        <div {..row_attributes(testid, index, open)} class=class data-path=path.to_string()>
-            {cells(LOCK_COLUMNS, lock)}
+        <div {..row_attributes(testid, index, open)} class=class data-path=name>
+            <span class="c-path" role="gridcell">{lock_name(path.get_value(), lock, series)}</span>
+            {recorded_cells(table, path, shows_waiters)}
+            <span class="c-cause" role="gridcell">{lock_cause(table, path, lock)}</span>
+            <span class="c-holder" role="gridcell"><span data-testid="blocker">{highlighted(lock, holder_names)}</span> {unknown}</span>
+            <span class="c-action" role="gridcell">{release_lock(RELEASE, lock, holder)}</span>
+            <span class="c-waiters right num" role="gridcell" title=hint>
+                <span data-testid="waiter-count">{highlighted(lock, waiter_text)}</span> {unknown}
+                <span class="only-narrow quiet">" waiting"</span>
+            </span>
         </div>
     }
     .into_any()
 }
 
-fn lock_name(lock: Row<Lock>) -> AnyView {
-    let path = lock
-        .read_untracked()
-        .as_ref()
-        .map(|lock| lock.path.to_string());
-    let muted = lock
-        .read_untracked()
-        .as_ref()
-        .map(|lock| lock_mute_pill(lock.path.clone()));
-    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
-    let is_free = memo(move |_| lock.read().as_ref().is_some_and(Lock::is_free));
-
-    let recipe = text_of(lock, |lock| {
-        recipe_title(&lock.recipe, text::lock_kind(lock.kind))
-    });
-    let symbol = move || match level.get() {
-        // Notices come and go under load.
-        Level::Ok | Level::Info => {
-            let symbol = if is_free.get() {
-                Icon::FREE_LOCK
-            } else {
-                Icon::LOCK
-            };
-            view! { <span class="mark quiet" title=recipe data-testid="lock-kind">{icon(symbol)}</span> }.into_any()
-        }
-        level => level_mark(level).into_any(),
-    };
-
+/// The lock's problem and its main cause. A stuck lock, and one without a cause, has its present hold and wait instead.
+fn lock_cause(table: LockTable, path: StoredValue<ZnodePath>, lock: Row<Lock>) -> AnyView {
     let problem = memo(move |_| {
         let lock = lock.read();
         let lock = lock.as_ref()?;
-        Some((lock.problem_label()?, lock.deadlocked))
+        Some((lock.problem_label()?, lock_level(lock), lock.deadlocked))
     });
-    let note = move || match problem.get() {
-        Some((label, is_deadlock)) => {
-            let class = format!("pill {}", level_class(level.get()));
-            let testid = if is_deadlock {
-                "deadlock-badge"
-            } else {
-                "problem-badge"
-            };
-            view! { <span class=class data-testid=testid>{label}</span> }.into_any()
-        }
-        None => {
-            view! { <span class="kind-note">{text_of(lock, text::kind_note)}</span> }.into_any()
-        }
-    };
-
-    view! {
-        {dynamic(symbol)}
-        <span class="lock-name mono">{path_text(&path.unwrap_or_default())}</span>
-        {dynamic(note)}
-        {muted}
-    }
-    .into_any()
-}
-
-/// A click on the strip opens its row instead of a moment.
-fn row_strip(name: String) -> AnyView {
-    view! { <div inert=true>{heat_strip(name)}</div> }.into_any()
-}
-
-fn lock_rate(lock: Row<Lock>) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-
-    rate(move || {
-        let lock = lock.read();
-        let lock = lock
-            .as_ref()
-            .filter(|lock| lock.kind != LockKind::Election)?;
-        lock.rate
-            .or_else(|| rewind.recorded_rate(Some(lock.path.as_str())))
-    })
-}
-
-fn family_rate(family: Row<LockFamily>) -> AnyView {
-    let rewind = expect_context::<Rewind>();
-
-    rate(move || {
-        let family = family.read();
-        let family = family.as_ref()?;
-        family
-            .rate
-            .or_else(|| rewind.recorded_rate(Some(family.pattern.as_str())))
-    })
-}
-
-fn rate(per_second: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
-    let rate = memo(move |_| per_second());
-    let is_busy = move || rate.get().is_some_and(|rate| rate > 0.0);
-
-    view! {
-        <span data-testid="rate" class:quiet=move || !is_busy()>
-            {move || format_rate(rate.get())}
-            <span class="quiet">{move || if is_busy() { "/s" } else { "" }}</span>
-        </span>
-    }
-    .into_any()
-}
-
-pub(super) fn family_waiters(family: &LockFamily) -> Option<u32> {
-    family.waiters_are_known.then_some(family.waiter_count)
-}
-
-fn find_family(view: ViewHandle<LockList>, pattern: ZnodePath) -> Row<LockFamily> {
-    latest(move || {
-        view.read(|list: &LockList| {
-            let mut families = list.families.iter();
-            families.find(|family| family.pattern == pattern).cloned()
-        })?
-    })
-}
-
-/// A click shows the contended members. The name leads to the page of the family.
-pub(super) fn family_row(
-    view: ViewHandle<LockList>,
-    pattern: ZnodePath,
-    open: Memo<OpenParts>,
-    index: Signal<usize>,
-) -> AnyView {
-    let router = expect_context::<Router>();
-    let family = find_family(view, pattern.clone());
-    let name = pattern.to_string();
-    let is_open = memo(move |_| open.read().family.as_ref() == Some(&pattern));
-
-    let stored = StoredValue::new(name.clone());
-    let toggle = move || {
-        let next = if is_open.get_untracked() {
-            String::new()
+    let pill = move || {
+        let (label, level, is_deadlock) = problem.get()?;
+        let testid = if is_deadlock {
+            "deadlock-badge"
         } else {
-            stored.get_value()
+            "problem-badge"
         };
-        router.set_query(OPEN_FAMILY, &next);
+        Some(
+            view! { <span class=format!("pill {}", level_class(level)) data-testid=testid>{label}</span> },
+        )
     };
 
+    let is_stuck = memo(move |_| {
+        lock.read()
+            .as_ref()
+            .is_some_and(|it| it.deadlocked || it.blame.severity.is_some())
+    });
+    let cause = memo(move |_| {
+        let is_wanted = !is_stuck.get() && !shows_durations(table);
+        Cause::of(table.profile, &path.read_value()).filter(|_| is_wanted)
+    });
+    let durations = move || {
+        view! {
+            <span class="cause quiet">
+                <span class="c-held">"held for " <span data-testid="held-for">{time_held(lock)}</span></span>
+                <span class="c-wait">", longest wait " <span data-testid="longest-wait">{longest_wait(lock)}</span></span>
+            </span>
+        }
+    };
+
+    view! { {dynamic(pill)} {cause_text(cause)} {when(move || cause.read().is_none(), durations)} }
+        .into_any()
+}
+
+fn lock_name(path: ZnodePath, lock: Row<Lock>, series: Memo<&'static str>) -> AnyView {
+    let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+    let recipe = text_of(lock, |lock| {
+        recipe_title(&lock.recipe, text::lock_kind(lock.kind))
+    });
+
+    // Notices come and go under load, so they have no mark.
+    let mark = move || (level.get() >= Level::Warn).then(|| level_mark(level.get()));
+
+    view! {
+        <span class="row-mark">{dynamic(mark)}</span>
+        <span class=move || format!("swatch {}", series.get()) title=recipe></span>
+        <span class="lock-name mono">{path_text(path.as_str())}</span>
+        <span class="kind-note">{text_of(lock, text::kind_note)}</span>
+        {lock_mute_pill(path)}
+    }
+    .into_any()
+}
+
+/// A click shows the hottest keys. The name leads to the page of the family.
+fn family_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> AnyView {
+    let router = expect_context::<Router>();
+    let name = pattern.to_string();
+    let pattern = StoredValue::new(pattern);
+    let family: Row<LockFamily> = latest(move || table.family(&pattern.read_value()));
+
+    let is_open =
+        memo(move |_| table.parts.read().open_family.as_ref() == Some(&pattern.read_value()));
+    let toggle = move || match is_open.get_untracked() {
+        true => router.set_query(OPEN_FAMILY, "none"),
+        false => router.set_query(OPEN_FAMILY, pattern.read_value().as_str()),
+    };
+
+    let series = series_class(table, pattern);
     let class = move || {
-        let is_contended = family
+        let is_contended = family.read().as_ref().is_some_and(|it| it.contended > 0);
+        let uncontended = if is_contended { "" } else { " uncontended" };
+        format!("row family-row{uncontended} {}", series.get())
+    };
+    let size = move || {
+        let count = family
             .read()
             .as_ref()
-            .is_some_and(|family| family.contended > 0);
-        let uncontended = if is_contended { "" } else { " uncontended" };
-        let open = if is_open.get() { " is-open" } else { "" };
-        format!("row family-row{uncontended}{open}")
+            .map(|it| it.locks)
+            .filter(|it| *it > 0)?;
+        Some(text::many(count.into(), "lock", "locks"))
     };
-    let size = text_of(family, |family| {
-        text::many(family.locks.into(), "lock", "locks")
+    let shows_waiters = memo(move |_| {
+        family
+            .read()
+            .as_ref()
+            .is_some_and(|it| it.waiters_are_known)
     });
+    let waiters = move || {
+        let count = family.read().as_ref().map(|it| it.waiter_count.into());
+        or_unknown(count.filter(|_| shows_waiters.get()).map(format_number))
+    };
+    let cause = memo(move |_| Cause::of(table.profile, &pattern.read_value()));
 
     // The row handles the click and the Enter key, also those on the button.
     view! {
@@ -347,19 +324,25 @@ pub(super) fn family_row(
             <span class="c-path" role="gridcell">
                 <button
                     type="button"
-                    class="fold"
+                    class="fold row-mark"
                     tabindex="-1"
-                    aria-label="Contended locks"
+                    aria-label="Hottest keys"
                     aria-expanded=move || is_open.get().to_string()
                     on:keydown=|event| if event.key() == "Enter" { event.prevent_default(); }
                 >
                     {icon(Icon::CHEVRON)}
                 </button>
-                <span class="mark">{icon(Icon::FAMILY)}</span>
+                <span class=move || format!("swatch {}", series.get())></span>
                 <a class="lock-name mono" href=router.live_href(Page::Family(name.clone()))>{pattern_text(&name)}</a>
-                <span class="chip num" data-testid="family-size">{size}</span>
+                <span class="kind-note num" data-testid="family-size">{size}</span>
             </span>
-            {cells(FAMILY_COLUMNS, family)}
+            {recorded_cells(table, pattern, shows_waiters)}
+            <span class="c-cause" role="gridcell">{cause_text(cause)}</span>
+            <span class="c-holder soft" role="gridcell">{text_of(family, text::family_use)}</span>
+            <span class="c-action" role="gridcell"></span>
+            <span class="c-waiters right num" role="gridcell">
+                <span data-testid="waiter-count">{waiters}</span> <span class="only-narrow quiet">" waiting"</span>
+            </span>
         </div>
     }
     .into_any()
@@ -386,15 +369,22 @@ pub(super) fn pattern_text(pattern: &str) -> AnyView {
     .into_any()
 }
 
-pub(super) fn other_members_row(
-    view: ViewHandle<LockList>,
-    pattern: ZnodePath,
-    index: Signal<usize>,
-) -> AnyView {
+fn other_members_row(table: LockTable, pattern: ZnodePath, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
     let page = StoredValue::new(Page::Family(pattern.to_string()));
     let href = move |key, value| move || router.link(page.get_value()).with(key, value).href();
-    let others = text_of(find_family(view, pattern), text::other_members);
+
+    let others = memo(move |_| {
+        let layout = table.layout.read();
+        let listed = layout
+            .lines
+            .iter()
+            .filter(|it| matches!(it, LockLine::Member(_)));
+        Some(text::other_members(
+            &table.family(&pattern)?,
+            listed.count(),
+        ))
+    });
 
     let content = view! {
         <span class="quiet num">{others}</span>
@@ -409,15 +399,9 @@ pub(super) fn other_members_row(
     )
 }
 
-pub(super) fn heading_row(
-    view: ViewHandle<LockList>,
-    group: LockGroup,
-    open: Memo<OpenParts>,
-    index: Signal<usize>,
-) -> AnyView {
+fn heading_row(table: LockTable, group: LockGroup, index: Signal<usize>) -> AnyView {
     let router = expect_context::<Router>();
-    let counts = view.select(|list: &LockList| list.counts);
-    let is_open = memo(move |_| open.read().groups.contains(&group));
+    let is_open = memo(move |_| table.parts.read().open_groups.contains(&group));
     let toggle = move |_| {
         let next = if is_open.get_untracked() {
             "closed"
@@ -427,23 +411,37 @@ pub(super) fn heading_row(
         router.set_query(group_key(group), next);
     };
 
+    // Beyond the end of the ranking, or without a recording, other locks may have had waiters too.
+    let are_others_idle = memo(move |_| {
+        let is_complete = table
+            .profile
+            .with(|it| Some(it.other_locks_ms == 0 && it.figures.recorded_ms > 0));
+        table.parts.read().in_use_at.is_some() && is_complete == Some(true)
+    });
     let title = move || match group {
         LockGroup::Attention => "Needs attention",
-        LockGroup::Families => "Families",
+        LockGroup::Ranked => "By waiting",
+        LockGroup::Other if are_others_idle.get() => "Locks without waiting",
         LockGroup::Other if index.get() == 0 => "Locks",
         LockGroup::Other => "Other locks",
         LockGroup::Elections => "Elections",
     };
+    let size = memo(move |_| {
+        (group != LockGroup::Ranked).then(|| format_number(table.layout.read().size(group).into()))
+    });
 
     let has_evidence = expect_context::<ClusterState>().has_evidence;
-    let leaders = move || match counts.read().without_leader {
+    let without_leader = table
+        .data
+        .view
+        .select(|list: &LockList| list.counts.without_leader);
+    let leaders = move || match without_leader.get() {
         _ if group != LockGroup::Elections || !has_evidence.get() => ().into_any(),
         0 => view! { <span class="leaders ok">{icon(Icon::CHECK)} "All have a leader"</span> }
             .into_any(),
         count => view! { <span class="leaders soft">{format!("{count} without a leader")}</span> }
             .into_any(),
     };
-    let has_legend = move || index.get() == 0 && is_open.get() && group != LockGroup::Elections;
 
     let content = view! {
         <span class="group-title">
@@ -456,11 +454,10 @@ pub(super) fn heading_row(
             >
                 {icon(Icon::CHEVRON)}
                 <span class="strong">{title}</span>
-                <span class="quiet num">{move || known_number(Some(group.size(counts.get())))}</span>
+                <span class="quiet num">{size}</span>
             </button>
             {dynamic(leaders)}
         </span>
-        {when(has_legend, heat_legend)}
     };
     wide_row("row group-row", "lock-group", index, content.into_any())
 }

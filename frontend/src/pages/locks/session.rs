@@ -1,4 +1,6 @@
-//! One session: its locks, and the znodes that are deleted when it ends.
+//! One session: its locks, its waiting, and the znodes that are deleted when it ends.
+
+mod waiting;
 
 use leptos::prelude::*;
 use zooscope_protocol::duration::{Bound, Elapsed};
@@ -55,6 +57,7 @@ pub(crate) fn session_page(id: String) -> AnyView {
             {session_figures(session)}
             {membership_section(Relation::Holds, session_id, holds)}
             {membership_section(Relation::WaitsFor, session_id, waits)}
+            {untrack(|| waiting::waiting_section(session))}
             {ephemeral_section(own_znodes, session)}
         }
         .into_any(),

@@ -1,20 +1,24 @@
-//! The contention map of the overview: when clients were blocked, and the state of each lock now.
+//! The top of the ranking of locks, on the overview: when clients waited, why, and the state of each lock now.
 
 use leptos::prelude::*;
-use zooscope_protocol::history::{ContentionBy, ContentionMap};
-use zooscope_protocol::{Lock, LockFamily};
+use zooscope_protocol::history::ContentionBy;
+use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
 use crate::components::{
-    absence_note, dynamic, harm_level, keyed_rows, level_mark, lock_level, mark_legend,
+    absence_note, dynamic, harm_level, keyed_rows, latest, level_mark, lock_level, mark_legend,
     option_control, path_text, prose, time_axis, when,
 };
-use crate::format::{Level, format_average, format_duration_seconds, format_number, or_unknown};
-use crate::lists::{ContentionEntry, contention_entries};
+use crate::format::{Level, escape_invisible, format_duration_seconds, format_number, or_unknown};
+use crate::lists::{LockLine, contention_lines};
 use crate::memo::memo;
 use crate::panels::cells::{blocked_waiters, holder_names, time_held};
 use crate::panels::heat::{heat_legend, heat_strip};
 use crate::panels::list::Row;
-use crate::router::{Page, Route, Router};
+use crate::panels::profile::{Profile, ProfileChoice};
+use crate::panels::ranking::{
+    Cause, ChosenLocks, cause_text, in_use_at, lock_weights, ranked_lines, share_of,
+};
+use crate::router::{Page, Router};
 use crate::state::{CONTENTION_ROWS, OpenProblems, Rewind, Stream};
 use crate::text;
 
@@ -23,11 +27,48 @@ use zooscope_protocol::view::Overview as Summary;
 /// With these limits, the queues and the servers fit on a screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;
 const MAX_ROWS_BELOW_PROBLEMS: usize = 6;
+/// The ranking must also have the shares of the locks that are listed for their problems.
+const MAX_RANKED: u32 = 20;
+
+#[derive(Clone, PartialEq, Eq, Hash)]
+enum Entry {
+    Lock(LockLine),
+    Client(String),
+}
+
+/// Where the cells of a lock's row come from.
+#[derive(Clone, Copy)]
+struct Sources {
+    summary: Memo<Summary>,
+    profile: Profile,
+    chosen: ChosenLocks,
+}
 
 pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     let router = expect_context::<Router>();
     let rewind = expect_context::<Rewind>();
     let problems = expect_context::<OpenProblems>();
+    let clock = expect_context::<Stream>().clock;
+
+    let profile = Profile::follow(move || {
+        (rewind.by.get() == ContentionBy::Lock).then(|| ProfileChoice {
+            limit: MAX_RANKED,
+            ..ProfileChoice::default()
+        })
+    });
+    let is_pointed = RwSignal::new(false);
+    let ranking = profile.ranking(lock_weights, is_pointed.into());
+    let ranked = memo(move |_| ranked_lines(&ranking.read(), profile));
+    let chosen = ChosenLocks::follow(move || {
+        let ranked = ranked.read();
+        let first = ranked.iter().take(MAX_ROWS);
+        first.filter_map(LockLine::path).cloned().collect()
+    });
+    let sources = Sources {
+        summary,
+        profile,
+        chosen,
+    };
 
     let rows = memo(move |_| {
         let limit = match problems.current(|list| list.open > 0) {
@@ -38,22 +79,23 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
         let has_marks = rewind.with_map(|map| !map.marks.is_empty()) == Some(true);
         let limit = limit - usize::from(has_marks);
 
-        let summary = summary.read();
-        let entries =
-            |map: Option<&ContentionMap>| contention_entries(rewind.by.get(), &summary, map, limit);
-
-        rewind
-            .with_map(|map| entries(Some(map)))
-            .unwrap_or_else(|| entries(None))
+        if rewind.by.get() == ContentionBy::Lock {
+            let now = in_use_at(clock);
+            let lines = contention_lines(&summary.read(), &ranked.read(), now, limit);
+            return Vec::from_iter(lines.into_iter().map(Entry::Lock));
+        }
+        let clients = rewind.with_map(|map| {
+            let first = map.rows.iter().take(limit);
+            first.map(|row| Entry::Client(row.name.clone())).collect()
+        });
+        clients.unwrap_or_default()
     });
     let is_empty = memo(move |_| rows.with(Vec::is_empty));
 
     let empty_text = move || {
         let text = match rewind.by.get() {
-            ContentionBy::Lock => "No lock is held.",
-            ContentionBy::Client | ContentionBy::Holder | ContentionBy::Session => {
-                "No client was blocked."
-            }
+            ContentionBy::Lock if summary.read().held == 0 => "No lock is held.",
+            _ => "No waiting was counted.",
         };
         is_empty.get().then(|| absence_note(text))
     };
@@ -65,7 +107,6 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
     };
 
     // Says why the time axis is shorter than the chosen span.
-    let clock = expect_context::<Stream>().clock;
     let start_note = memo(move |_| Some(text::history_start(rewind.start()?, clock.present())));
     let all_locks = memo(move |_| {
         let summary = summary.read();
@@ -82,9 +123,17 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
                 {option_control("Rows", "by", &CONTENTION_ROWS)}
                 <a class="link" href=router.live_href(Page::Locks) data-testid="all-locks">{all_locks}</a>
             </header>
-            <table class="summary o-locks" class:none=is_empty aria-label="Contention">
+            <table
+                class="summary o-locks"
+                class:none=is_empty
+                aria-label="Contention"
+                on:pointerenter=move |event| is_pointed.set(event.pointer_type() == "mouse")
+                on:pointerleave=move |_| is_pointed.set(false)
+                on:focusin=move |_| is_pointed.set(true)
+                on:focusout=move |_| _ = is_pointed.try_set(false)
+            >
                 <thead>{dynamic(move || table_head(rewind))}</thead>
-                <tbody>{keyed_rows(move || rows.get(), move |entry, _| map_row(summary, entry))}</tbody>
+                <tbody>{keyed_rows(move || rows.get(), move |entry, _| map_row(sources, entry))}</tbody>
             </table>
             {dynamic(empty_text)}
             {dynamic(move || rewind.with_map(|map| mark_legend(&map.marks))?)}
@@ -95,23 +144,21 @@ pub(super) fn contention_section(summary: Memo<Summary>) -> AnyView {
 }
 
 fn table_head(rewind: Rewind) -> AnyView {
-    let by = rewind.by.get();
-    let name = match by {
-        ContentionBy::Lock => "Lock",
-        ContentionBy::Client | ContentionBy::Holder => "Client",
-        ContentionBy::Session => "Session",
+    let (name, total) = match rewind.by.get() {
+        ContentionBy::Lock => ("Lock", None),
+        ContentionBy::Holder => ("Client", Some("Waiting caused")),
+        ContentionBy::Client | ContentionBy::Session => ("Client", Some("Time waited")),
     };
 
-    let figures = match by {
-        ContentionBy::Lock => view! {
+    let figures = match total {
+        Some(title) => view! { <th scope="col" class="o-blocked right">{title}</th> }.into_any(),
+        None => view! {
+            <th scope="col" class="o-share right" title="Share of all waiting">"Share"</th>
+            <th scope="col" class="o-cause">"Main cause"</th>
             <th scope="col" class="o-who">"Held by"</th>
-            <th scope="col" class="o-time right">"Held for"</th>
             <th scope="col" class="o-count right">"Waiting"</th>
         }
         .into_any(),
-        ContentionBy::Client | ContentionBy::Holder | ContentionBy::Session => {
-            view! { <th scope="col" class="o-blocked right">"Blocked time"</th> }.into_any()
-        }
     };
 
     view! {
@@ -127,23 +174,41 @@ fn table_head(rewind: Rewind) -> AnyView {
     .into_any()
 }
 
-fn map_row(summary: Memo<Summary>, entry: ContentionEntry) -> AnyView {
+fn map_row(sources: Sources, entry: Entry) -> AnyView {
     let router = expect_context::<Router>();
-    let name = entry.name().to_owned();
 
-    let (level, cells) = match &entry {
-        ContentionEntry::Lock(path) => lock_cells(summary, path.clone()),
-        ContentionEntry::Family(pattern) => family_cells(summary, pattern.clone()),
-        ContentionEntry::Client(_) | ContentionEntry::Session(_) => {
-            (memo(|_| Level::Ok), blocked_cell(name.clone()))
+    let (name, page, (level, cells)) = match entry {
+        Entry::Lock(LockLine::Family(pattern)) => {
+            let name = pattern.to_string();
+            (
+                name.clone(),
+                Page::Family(name),
+                family_cells(sources, pattern),
+            )
         }
+        Entry::Lock(line) => {
+            let path = line.path().cloned().unwrap_or_default();
+            let name = path.to_string();
+            (name.clone(), Page::Lock(name), lock_cells(sources, path))
+        }
+        Entry::Client(name) => (
+            name.clone(),
+            Page::Sessions,
+            (memo(|_| Level::Ok), total_cell(name)),
+        ),
     };
+    let filter = if page == Page::Sessions {
+        name.clone()
+    } else {
+        String::new()
+    };
+    let href = move || router.link(page.clone()).with("q", &filter).href();
 
     view! {
         <tr data-testid="contention-row" data-path=name.clone()>
             <td class="o-path mono">
                 <span class="o-mark">{dynamic(move || level_mark(level.get()))}</span>
-                <a class="row-link" href=move || row_route(router, &entry).href()>{path_text(&name)}</a>
+                <a class="row-link" href=href>{path_text(&escape_invisible(&name))}</a>
             </td>
             <td class="o-map">{heat_strip(name.clone())}</td>
             {cells}
@@ -152,33 +217,43 @@ fn map_row(summary: Memo<Summary>, entry: ContentionEntry) -> AnyView {
     .into_any()
 }
 
-fn row_route(router: Router, entry: &ContentionEntry) -> Route {
-    match entry.clone() {
-        ContentionEntry::Lock(path) => router.link(Page::Lock(path)),
-        ContentionEntry::Family(pattern) => router.link(Page::Family(pattern)),
-        ContentionEntry::Client(name) => router.link(Page::Sessions).with("q", &name),
-        ContentionEntry::Session(id) => router.link(Page::Session(id)),
-    }
-}
-
-fn blocked_cell(name: String) -> AnyView {
+fn total_cell(name: String) -> AnyView {
     let rewind = expect_context::<Rewind>();
-    let blocked = move || {
-        let blocked_ms = rewind.with_map(|map| Some(map.row(&name)?.blocked_ms));
-        or_unknown(blocked_ms.flatten().map(format_duration_seconds))
+    let total = move || {
+        let total_ms = rewind.with_map(|map| Some(map.row(&name)?.blocked_ms));
+        or_unknown(total_ms.flatten().map(format_duration_seconds))
     };
 
-    view! { <td class="o-blocked right num" data-label="Blocked time">{blocked}</td> }.into_any()
+    view! { <td class="o-blocked right num" data-label="Total">{total}</td> }.into_any()
 }
 
-/// The level of the lock's worst problem, and its present state. That is unknown for a lock that is only in the map.
-fn lock_cells(summary: Memo<Summary>, path: String) -> (Memo<Level>, AnyView) {
-    let lock: Row<Lock> = memo(move |_| {
-        let summary = summary.read();
-        let mut locks = summary.top_locks.iter();
-        locks.find(|lock| lock.path.as_str() == path).cloned()
+/// `waiters` is `None` if they are unknown.
+fn share_cell(profile: Profile, path: ZnodePath, waiters: Memo<Option<u64>>) -> AnyView {
+    let shows_waiters = memo(move |_| waiters.get().is_some());
+    let share = move || or_unknown(share_of(profile, &path, shows_waiters.get()).map(text::share));
+    view! { <td class="right num" data-label="Share" data-testid="share">{share}</td> }.into_any()
+}
+
+/// The level of the lock's worst problem, and its cells. A stuck lock, and one without a cause, has its present hold instead.
+fn lock_cells(sources: Sources, path: ZnodePath) -> (Memo<Level>, AnyView) {
+    let path = StoredValue::new(path);
+    let lock: Row<Lock> = latest(move || {
+        let (summary, path) = (sources.summary.read(), path.read_value());
+        let listed = summary.top_locks.iter().find(|lock| lock.path == *path);
+        listed.cloned().or_else(|| sources.chosen.lock(&path))
     });
     let level = memo(move |_| lock.read().as_ref().map_or(Level::Ok, lock_level));
+
+    let is_stuck = memo(move |_| {
+        lock.read()
+            .as_ref()
+            .is_some_and(|it| it.deadlocked || it.blame.severity.is_some())
+    });
+    let cause =
+        memo(move |_| Cause::of(sources.profile, &path.read_value()).filter(|_| !is_stuck.get()));
+    let has_hold =
+        move || cause.read().is_none() && lock.read().as_ref().is_some_and(|it| !it.is_free());
+    let hold = move || view! { <span class="cause quiet">"held for " {time_held(lock)}</span> };
 
     let holders = move || or_unknown(lock.read().as_ref().map(holder_names));
     let waiters = memo(move |_| {
@@ -188,23 +263,33 @@ fn lock_cells(summary: Memo<Summary>, path: String) -> (Memo<Level>, AnyView) {
     });
 
     let cells = view! {
+        {share_cell(sources.profile, path.get_value(), waiters)}
+        <td class="o-cause">{cause_text(cause)} {when(has_hold, hold)}</td>
         <td class="o-who cut" data-label="Held by">{holders}</td>
-        <td class="right" data-label="Held for">{time_held(lock)}</td>
         {waiter_cell(waiters)}
     };
     (level, cells.into_any())
 }
 
-fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyView) {
-    let family: Row<LockFamily> = memo(move |_| {
-        let summary = summary.read();
-        let mut families = summary.top_families.iter();
-        families
-            .find(|family| family.pattern.as_str() == pattern)
-            .cloned()
+fn family_cells(sources: Sources, pattern: ZnodePath) -> (Memo<Level>, AnyView) {
+    let pattern = StoredValue::new(pattern);
+    let family: Row<LockFamily> = latest(move || {
+        let (summary, pattern) = (sources.summary.read(), pattern.read_value());
+        let listed = summary
+            .top_families
+            .iter()
+            .find(|it| it.pattern == *pattern);
+        listed.cloned().or_else(|| sources.chosen.family(&pattern))
     });
 
-    let activity = move || or_unknown(family.read().as_ref().map(family_activity));
+    let held = move || {
+        or_unknown(
+            family
+                .read()
+                .as_ref()
+                .map(|it| format!("{} held", format_number(it.held.into()))),
+        )
+    };
     let waiters = memo(move |_| {
         let family = family.read();
         let known = family.as_ref().filter(|family| family.waiters_are_known);
@@ -218,18 +303,12 @@ fn family_cells(summary: Memo<Summary>, pattern: String) -> (Memo<Level>, AnyVie
     });
 
     let cells = view! {
-        <td class="o-family num" colspan="2" data-label="Locks">{activity}</td>
+        {share_cell(sources.profile, pattern.get_value(), waiters)}
+        <td class="o-cause">{cause_text(memo(move |_| Cause::of(sources.profile, &pattern.read_value())))}</td>
+        <td class="o-who soft num" data-label="Locks">{held}</td>
         {waiter_cell(waiters)}
     };
     (level, cells.into_any())
-}
-
-fn family_activity(family: &LockFamily) -> String {
-    let held = format!("{} held", format_number(family.held.into()));
-    match family.rate {
-        Some(rate) => format!("{held}, {} per second", format_average(rate)),
-        None => held,
-    }
 }
 
 fn waiter_cell(waiters: Memo<Option<u64>>) -> AnyView {

@@ -52,7 +52,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
         trend: Some(waiter_trend(None)),
     };
 
-    let acquisitions = rate_tile(Signal::derive(move || summary.read().rate), None);
+    let acquisitions = rate_tile(Signal::derive(move || summary.read().rate));
     let rate = acquisitions.figure;
     let acquisitions = Tile {
         figure: Signal::derive(move || or_unknown(has_evidence.get().then(|| rate.get()))),

@@ -28,6 +28,7 @@ use crate::pages::queues::queue::add_item::{put_button, put_dialog};
 use crate::pages::queues::queue::context::QueueContext;
 use crate::pages::queues::queue::menu::item_menu;
 use crate::pages::queues::queue::selection_bar::FILTER_KEY;
+use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
 use crate::panels::problem::tools::problem_tools;
 use crate::panels::queue_timeline::{QueuePicture, SampledQueue, timeline_panel};
@@ -90,9 +91,9 @@ pub(crate) fn queue_page(path: String) -> AnyView {
             {head::breadcrumb(picture, own_problem)}
             <div class="body">
                 {dynamic(top)}
-                {problem_tools(own_problem)}
                 {warnings(sampled)}
-                {when(has_panels, move || Panels::new(picture, context).view())}
+                {when(has_panels, move || Panels::new(picture, context).view(own_problem))}
+                {when(move || !has_panels(), move || problem_tools(own_problem))}
                 {background(sampled)}
             </div>
         </section>
@@ -141,7 +142,7 @@ impl Panels {
             .filter(|_| self.tab.get() == Tab::DeadLetters)
     }
 
-    fn view(self) -> AnyView {
+    fn view(self, problem: ProblemMemo) -> AnyView {
         let Self {
             picture,
             context,
@@ -170,6 +171,7 @@ impl Panels {
         view! {
             <div class="queue-panels" class:with-item=move || open_item.read().is_some()>
                 {is_consumed.then(|| timeline_panel(picture, None, dead_letters.map(|context| context.sampled)))}
+                {problem_tools(problem)}
                 {self.tables()}
                 <div class="queue-side">
                     {dynamic(item)}

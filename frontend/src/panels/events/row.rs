@@ -9,7 +9,7 @@ use zooscope_protocol::{Event, EventKind, ZnodePath};
 use crate::components::{
     Icon, icon, json_text, name_text, path_text, prose, session_link, time_of_day,
 };
-use crate::format::visible_name;
+use crate::format::{visible_name, without_random_id};
 use crate::panels::list::{Column, cells, row_attributes};
 use crate::router::{MOMENT, Page, Route, Router};
 
@@ -45,7 +45,7 @@ fn znode(path: &str) -> AnyView {
         _ => ("", path),
     };
 
-    view! { <span class="event-directory">{visible_name(directory)}</span> {name_text(&visible_name(name))} }.into_any()
+    view! { <span class="event-directory">{visible_name(directory)}</span> {name_text(&visible_name(&without_random_id(name)))} }.into_any()
 }
 
 fn kind_pill(kind: EventKind) -> AnyView {

@@ -8,7 +8,7 @@ use crate::components::{dynamic, measured_width, percent, short_time, time_shape
 use crate::memo::memo;
 use crate::panels::lanes::recording::Recording;
 use crate::state::{Rewind, shows_files, utc_offset_minutes};
-use crate::timeline::CHART_WIDTH;
+use crate::timeline::{CHART_WIDTH, TimeRange, unloaded_shape};
 
 /// In pixels.
 const LABEL_WIDTH: f64 = 60.0;
@@ -49,10 +49,18 @@ impl Axis {
         let grid = move || {
             let ticks = self.ticks.read();
             let lines = ticks.iter().map(|(at, _)| format!("M{at:.1} 0V20"));
-            vec![
-                recording.thinned_shape(),
-                ("lane-grid", lines.collect::<String>()),
-            ]
+            let unloaded = recording.timeline.last_value(|timeline| {
+                unloaded_shape(
+                    recording.range.get(),
+                    TimeRange::between(timeline.from, timeline.to),
+                )
+            });
+            let grid = ("lane-grid", lines.collect::<String>());
+            Vec::from_iter(
+                [recording.thinned_shape(), grid]
+                    .into_iter()
+                    .chain(unloaded),
+            )
         };
         let zone = move || {
             let left = percent(recording.range.get().position(self.blocked_since.get()?));

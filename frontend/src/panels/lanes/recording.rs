@@ -31,7 +31,7 @@ const MAX_RANGE_DELAY_MS: i64 = 15_000;
 
 /// `None` fits the present holds and waits.
 #[rustfmt::skip]
-static SPANS: [UrlOption<Option<i64>>; 5] = [
+pub(crate) static LOCK_SPANS: [UrlOption<Option<i64>>; 5] = [
     UrlOption { value: None, in_url: "", label: "Auto" },
     UrlOption { value: Some(HOUR_MS / 12), in_url: "5m", label: "5m" },
     UrlOption { value: Some(HOUR_MS), in_url: "1h", label: "1h" },
@@ -152,7 +152,7 @@ pub(crate) fn range_control(has_spans: bool) -> AnyView {
     let control = move || match is_zoomed.get() {
         // While the page shows the past, the time bar has this button.
         true => rewind.moment().is_none().then(reset_zoom_button),
-        false => has_spans.then(|| option_control("Time axis", LOCK_SPAN, &SPANS)),
+        false => has_spans.then(|| option_control("Time axis", LOCK_SPAN, &LOCK_SPANS)),
     };
     dynamic(control).into_any()
 }
@@ -221,7 +221,7 @@ fn follow_range(
             return TimeRange::between(given.from.min(to), to);
         }
 
-        match router.option(LOCK_SPAN, &SPANS) {
+        match router.option(LOCK_SPAN, &LOCK_SPANS) {
             Some(span) => TimeRange::ending_at(now, span).fitted(recorded_since.get()),
             None => auto(recorded_since.get(), now),
         }

@@ -10,7 +10,7 @@ use crate::memo::memo;
 use crate::panels::queue_timeline::state::QueuePicture;
 use crate::state::Rewind;
 use crate::text::items_per_minute;
-use crate::timeline::{CHART_WIDTH, Steps, scale_top};
+use crate::timeline::{CHART_WIDTH, Steps, TimeRange, scale_top, unloaded_shape};
 
 /// The figures of one moment, as they are shown.
 #[derive(Clone, PartialEq)]
@@ -94,6 +94,14 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
         let paths = steps.read().paths(range.get(), top.get());
         vec![("area", paths.area), ("line", paths.line)]
     });
+    let unloaded = memo(move |_| {
+        let shape = picture.history.last_value(|history| {
+            let to =
+                Timestamp(history.from.0 + history.depth.len() as i64 * history.column_ms as i64);
+            unloaded_shape(range.get(), TimeRange::between(history.from, to))
+        });
+        Vec::from_iter(shape)
+    });
     let split = memo(move |_| {
         picture
             .blocked_since()
@@ -110,6 +118,7 @@ pub(super) fn depth_chart(picture: QueuePicture) -> AnyView {
     view! {
         <div class="lanes-flow" data-testid="depth-chart">
             <span class="lanes-caption">{caption}</span>
+            <div class="flow">{time_shapes(Vec::new, move || unloaded.get(), Vec::new)}</div>
             <div class="flow" style:clip-path=before>{line()}</div>
             {when(move || split.get() < CHART_WIDTH, blocked_line)}
         </div>

@@ -4,6 +4,7 @@
 //! [`SumsRange`].
 
 mod change;
+mod chart;
 mod explanation;
 mod histogram;
 mod names;
@@ -14,7 +15,7 @@ mod sums;
 
 pub use histogram::Histogram;
 pub use names::ClientKey;
-pub use profile::{main_causes, profile};
+pub use profile::{ProfileQuery, main_causes, profile};
 pub use profiler::Profiler;
 pub use range::{Cell, ClientName, Coverage, Place, SumsRange};
 pub use sums::{LockSums, TurnSums};

@@ -78,6 +78,11 @@ pub enum View {
         /// The maximum number of rows, up to [`View::MAX_ROWS`].
         limit: u32,
     },
+    /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
+    ChosenLocks {
+        /// At most [`View::MAX_CHOSEN_LOCKS`].
+        paths: Vec<ZnodePath>,
+    },
     /// One lock with its members.
     Lock {
         path: ZnodePath,
@@ -148,6 +153,7 @@ pub enum View {
 impl View {
     /// The maximum number of rows of a view.
     pub const MAX_ROWS: u32 = 10_000;
+    pub const MAX_CHOSEN_LOCKS: usize = 100;
 
     /// The znode that the view shows or is limited to.
     pub fn path(&self) -> Option<&ZnodePath> {
@@ -164,6 +170,7 @@ impl View {
             | Self::Overview
             | Self::FilteredOverview { .. }
             | Self::Locks { .. }
+            | Self::ChosenLocks { .. }
             | Self::Queues { .. }
             | Self::Sessions { .. }
             | Self::Session { .. }
@@ -192,6 +199,7 @@ impl View {
             Self::Status
             | Self::Overview
             | Self::FilteredOverview { .. }
+            | Self::ChosenLocks { .. }
             | Self::Lock { .. }
             | Self::Session { .. }
             | Self::Waits

@@ -76,6 +76,14 @@ pub struct SlowerLocks {
     pub counts: Option<(u32, u32)>,
 }
 
+/// `2.5×`, or `12×`.
+pub fn format_factor(factor: f64) -> String {
+    match factor {
+        ..3.95 => format!("{}×", (factor * 10.0).round() / 10.0),
+        _ => format!("{factor:.0}×"),
+    }
+}
+
 impl ClientLabel {
     pub fn new(name: &str, sources: Vec<ZnodePath>) -> Self {
         Self {

@@ -3,6 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, SummedRange};
+use zooscope_model::contention::ProfileQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::ensemble::{LoadHistory, MarkKind, Metric};
@@ -324,9 +325,21 @@ impl Read for ContentionProfileRequest {
         let range = time_range(&source, self.from, self.to)?;
 
         in_background(move || {
+            let selection = (
+                self.selected_from.unwrap_or(range.0),
+                self.selected_to.unwrap_or(range.1),
+            );
+            let query = ProfileQuery {
+                path: self.path.as_ref(),
+                selection: self.selected_from.or(self.selected_to).map(|_| selection),
+                text: &self.q,
+                client: self.client.as_deref(),
+                with_chart: self.chart,
+                limit,
+            };
             let summary = source.unredacted.summary();
             summary
-                .profile(self.path.as_ref(), range, limit, &source.visible.visibility)
+                .profile(&query, range, &source.visible.visibility)
                 .map_err(|error| internal_error("cannot read the sums of contention", &error))
         })
         .await

@@ -129,7 +129,7 @@ fn distribution(state: LockState, quantity: Quantity) -> AnyView {
     view! {
         <div class=class data-testid=testid>
             <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
-            {percentile_figures(figure)}
+            {percentile_figures(figure, |_| None)}
             {histogram(state, quantity, memo(move |_| recorded.read().1.clone()))}
         </div>
     }

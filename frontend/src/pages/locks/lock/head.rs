@@ -1,20 +1,25 @@
-//! The top of a lock's page: where it is, and who holds or blocks it.
+//! The top of a lock's page: where it is, and who holds or blocks it, or why it is slow.
 
 use leptos::prelude::*;
+use zooscope_protocol::limit::LimitBasis;
 use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::{Finding, Lock, LockKind, ZnodePath};
+use zooscope_protocol::wait_cause::WaitCauseCode;
+use zooscope_protocol::{Finding, FindingCode, Lock, LockKind, ZnodePath};
 
+use super::Slowness;
 use crate::components::{
     Icon, LinkSubject, RELEASE, application_chip, configured_links, duration, dynamic, icon,
     level_class, level_mark, level_of, mute_pill, path_links, recipe_facts, release_lock,
     settings_button, when,
 };
-use crate::format::Level;
+use crate::format::{Level, format_duration_seconds, format_latency};
 use crate::memo::memo;
+use crate::pages::locks::explanation::{SlowStory, slow_answer};
 use crate::panels::cells::places_beside_name;
 use crate::panels::lanes::{LockState, session_fact};
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::details_page;
+use crate::panels::profile::Profile;
 use crate::router::{Page, Router};
 use crate::state::{ClusterState, OpenProblems, shows_files};
 use crate::text::{self, HeadlinePart};
@@ -54,6 +59,13 @@ fn problem_pills(state: LockState) -> Vec<ProblemPill> {
     pills.sort_by_key(|pill| (std::cmp::Reverse(pill.level), pill.label));
     pills.dedup_by_key(|pill| pill.label);
     pills
+}
+
+/// Whether the lock has a problem other than an overload. Reactive.
+pub(super) fn is_stuck(state: LockState) -> bool {
+    let overload = FindingCode::Overloaded.names().label;
+    state.blame.read().severity.is_some()
+        || problem_pills(state).iter().any(|it| it.label != overload)
 }
 
 pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: ProblemMemo) -> AnyView {
@@ -129,16 +141,11 @@ pub(super) fn breadcrumb(state: LockState, path: &ZnodePath, own_problem: Proble
     .into_any()
 }
 
-pub(super) fn headline(state: LockState) -> AnyView {
+/// Who holds the lock, and how many wait.
+fn present_state(state: LockState) -> AnyView {
     let cluster = expect_context::<ClusterState>();
-    let LockState {
-        lock, blame, kind, ..
-    } = state;
+    let LockState { lock, blame, .. } = state;
 
-    let level = memo(move |_| {
-        let levels = problem_pills(state).into_iter().map(|pill| pill.level);
-        levels.max().unwrap_or(Level::Ok)
-    });
     let blocker_level = memo(move |_| blame.read().severity.map_or(Level::Ok, level_of));
     let parts = memo(move |_| {
         let parts = lock
@@ -160,15 +167,63 @@ pub(super) fn headline(state: LockState) -> AnyView {
         }
     };
 
+    view! {
+        {move || cluster.is_outdated().then_some("Last known state: ")}
+        {dynamic(move || parts.get().into_iter().map(part).collect_view())}
+    }
+    .into_any()
+}
+
+/// The same in small print, for a page whose headline says why the lock is slow.
+pub(super) fn present_line(state: LockState) -> AnyView {
+    let held = memo(move |_| state.lock.read().as_ref()?.time_held());
+    let hold = move || view! { " · held for " {duration(move || held.get(), || Level::Ok)} };
+
+    view! { <span class="num" data-testid="present-line">{present_state(state)} {when(move || held.get().is_some(), hold)}</span> }
+        .into_any()
+}
+
+pub(super) fn headline(state: LockState, slowness: Slowness) -> AnyView {
+    let LockState {
+        lock, blame, kind, ..
+    } = state;
+    let Slowness {
+        profile,
+        story,
+        is_wide,
+        ..
+    } = slowness;
+
+    let is_slow = memo(move |_| story.read().is_some());
+    let level = memo(move |_| {
+        let levels = problem_pills(state).into_iter().map(|pill| pill.level);
+        let has_slowed = story
+            .read()
+            .as_ref()
+            .is_some_and(SlowStory::is_ongoing_change);
+        levels
+            .chain(has_slowed.then_some(Level::Warn))
+            .max()
+            .unwrap_or(Level::Ok)
+    });
+    let answer = move || match is_slow.get() {
+        true => untrack(|| slow_answer(story)),
+        false => untrack(|| {
+            view! { <p class="lock-headline" data-testid="lock-headline">{present_state(state)}</p> }.into_any()
+        }),
+    };
+
     let symbol = move || match kind.get() {
+        _ if is_slow.get() => icon(Icon::HISTORY),
         LockKind::Election | LockKind::Group | LockKind::Barrier => icon(Icon::SESSIONS),
         _ => icon(Icon::LOCK),
     };
 
-    // The members of a group hold nothing, and each of several holders has a button of its own.
+    // The members of a group hold nothing, and each of several holders has a button of its own. A release does not help a slow lock.
     let holder = memo(move |_| lock.read().as_ref()?.holders.first().cloned());
     let has_button = move || {
-        kind.get() != LockKind::Group && lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1)
+        let is_single = lock.read().as_ref().is_some_and(|lock| lock.held_by <= 1);
+        kind.get() != LockKind::Group && is_single && !(is_slow.get() && is_wide.get())
     };
     let is_urgent = move || blame.read().severity.is_some() && blame.read().are_waiters_blocked;
 
@@ -176,11 +231,8 @@ pub(super) fn headline(state: LockState) -> AnyView {
         <div class="lock-head">
             <span class=move || format!("emblem level-{}", level_class(level.get()))>{dynamic(symbol)}</span>
             <div class="lock-answer">
-                <p class="lock-headline" data-testid="lock-headline">
-                    {move || cluster.is_outdated().then_some("Last known state: ")}
-                    {dynamic(move || parts.get().into_iter().map(part).collect_view())}
-                </p>
-                {hold_facts(state)}
+                {dynamic(answer)}
+                {when(move || !is_slow.get() || !is_wide.get(), move || hold_facts(state, profile))}
             </div>
             <div class="lock-action" class:urgent=is_urgent>
                 {when(has_button, move || release_lock(RELEASE, lock, holder))}
@@ -190,17 +242,42 @@ pub(super) fn headline(state: LockState) -> AnyView {
     .into_any()
 }
 
+/// The median hold before a change of the holds that still lasts. Reactive.
+fn earlier_hold_ms(profile: Profile) -> Option<u64> {
+    profile.with(|profile| {
+        let explanation = profile.explanation.as_ref()?;
+        let change = explanation
+            .change
+            .as_ref()
+            .filter(|it| it.until.is_none())?;
+        let (before, after) = (change.before.held?.p50_ms, change.after.held?.p50_ms);
+
+        let is_about_holds = explanation.main_code()? != WaitCauseCode::MoreRequests;
+        text::change(before as f64, after as f64).and(is_about_holds.then_some(before))
+    })
+}
+
 /// How long the first holder has held the lock, and where it is.
-fn hold_facts(state: LockState) -> AnyView {
+fn hold_facts(state: LockState, profile: Profile) -> AnyView {
     let lock = state.lock;
     let is_held = move || state.has_holds();
 
     let held = memo(move |_| lock.read().as_ref()?.time_held().filter(|_| is_held()));
     // The usual hold is not recorded, and today's would contradict the percentiles of the past.
     let usual = memo(move |_| {
-        text::usual_hold(lock.read().as_ref()?)
-            .filter(|_| state.clock.moment.get().is_none() || shows_files())
+        let usual = text::usual_hold(lock.read().as_ref()?)
+            .filter(|_| state.clock.moment.get().is_none() || shows_files())?;
+        let earlier = earlier_hold_ms(profile).map(|it| format!(", was {}", format_latency(it)));
+        Some(usual + &earlier.unwrap_or_default())
     });
+    let stated_limit = memo(move |_| {
+        let limit = lock.read().as_ref()?.hold_limit?;
+        (limit.basis == LimitBasis::Stated).then(|| format_duration_seconds(limit.warn_ms))
+    });
+    let limit = move || {
+        let text = format!("A setting allows {}", stated_limit.get()?);
+        Some(view! { <span data-testid="stated-limit">{text}</span> })
+    };
     let hold = move || {
         view! {
             <span>
@@ -254,6 +331,7 @@ fn hold_facts(state: LockState) -> AnyView {
         <p class="lock-facts">
             {when(move || held.get().is_some(), hold)}
             {dynamic(usual_alone)}
+            {dynamic(limit)}
             {dynamic(move || slots.get().map(|slots| view! { <span>{slots}</span> }))}
             {dynamic(place_facts)}
             {dynamic(move || session.get().map(session_fact))}

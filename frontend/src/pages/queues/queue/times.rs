@@ -92,7 +92,7 @@ fn distribution(picture: QueuePicture, phase: Phase) -> AnyView {
     view! {
         <div class=class data-testid=testid>
             <header><h2>{title}</h2></header>
-            {percentile_figures(figure)}
+            {percentile_figures(figure, |_| None)}
             {marked_histogram(counts, present, label, level)}
         </div>
     }

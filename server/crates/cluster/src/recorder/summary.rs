@@ -8,7 +8,7 @@ use rusqlite::{Connection, Transaction};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
-use zooscope_model::contention::{SumsRange, main_causes, profile};
+use zooscope_model::contention::{ProfileQuery, SumsRange, main_causes, profile};
 use zooscope_model::{Lessons, ReleasedHolder, Revision};
 use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
@@ -337,16 +337,18 @@ impl Summary {
     /// If SQLite cannot read the database.
     pub fn profile(
         &self,
-        path: Option<&ZnodePath>,
+        query: &ProfileQuery<'_>,
         range: (Timestamp, Timestamp),
-        limit: usize,
         reader: &dyn Reader,
     ) -> rusqlite::Result<ContentionProfile> {
         let sums = self.read_sums(range, Scope::Profile, reader)?;
-        let mut profile = profile(&sums, path, limit);
+        let mut profile = profile(&sums, query);
 
         profile.to = profile.to.min(self.mirror.clock().now());
         profile.gaps = self.gaps(range.0, profile.to)?;
+        if let Some(chart) = &mut profile.chart {
+            chart.marks = self.marks(profile.from, profile.to);
+        }
         Ok(profile)
     }
 

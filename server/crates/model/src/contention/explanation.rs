@@ -35,6 +35,8 @@ pub(super) struct Subject<'a> {
     pub(super) cells: Vec<&'a Cell>,
     /// The locks of a family, each with its waiting. `None` for a single lock.
     pub(super) keys: Option<Vec<(&'a ZnodePath, u64)>>,
+    /// The columns that `keys` and `sums` cover. A change must reach into them.
+    pub(super) columns: Range<usize>,
     pub(super) sums: LockSums<ClientName>,
 }
 
@@ -75,25 +77,48 @@ pub(super) fn explain(
         return None;
     }
 
-    let history = History::of(range, subject)?;
-    let changes = [history.longer_holds(), history.more_requests()];
-    let change = (changes.into_iter().flatten())
-        .filter(|change| history.has_more_waiting(&change.columns))
-        .max_by(|a, b| a.load_factor.total_cmp(&b.load_factor))
-        .map(|change| history.with_other_locks(change, all));
+    let history = History::of(range, subject, 0)?;
+    let change = latest_change(range, subject, all)
+        .filter(|(history, change)| history.offset + change.columns.end > subject.columns.start);
 
-    let mut causes = Vec::from_iter(change.as_ref().map(|change| change.cause.clone()));
+    let mut causes = Vec::from_iter(change.as_ref().map(|(_, change)| change.cause.clone()));
     causes.extend(hot_key(subject));
     causes.extend(nested_lock(&subject.sums));
     if causes.is_empty() {
         causes.extend(history.main_holder());
     }
 
-    Some(WaitExplanation {
-        headline: causes.first()?.headline(),
-        causes: causes.into_iter().map(Into::into).collect(),
-        change: change.map(|change| history.describe(&change.columns)),
-    })
+    let change = change.map(|(history, change)| history.describe(&change.columns));
+    WaitExplanation::new(causes, change)
+}
+
+/// A change that recurs does not stand out from a long past. So the search is repeated in shorter and shorter ends of the range until
+/// it finds one, and begins again after each change that has ended.
+fn latest_change<'a>(
+    range: &'a SumsRange,
+    subject: &'a Subject<'a>,
+    all: &[Subject<'_>],
+) -> Option<(History<'a>, Change)> {
+    let search = |first_column: usize| {
+        let history = History::of(range, subject, first_column)?;
+        let changes = [history.longer_holds(), history.more_requests()];
+        let change = (changes.into_iter().flatten())
+            .filter(|change| history.has_more_waiting(&change.columns))
+            .max_by(|a, b| a.load_factor.total_cmp(&b.load_factor))?;
+        let change = history.with_other_locks(change, all);
+        Some((history, change))
+    };
+
+    let (mut start, end) = (0, subject.columns.end);
+    let mut latest = None;
+    loop {
+        let starts = [1, 2, 4, 8].map(|parts| end - (end - start) / parts);
+        let Some((history, change)) = starts.into_iter().find_map(search) else {
+            return latest;
+        };
+        start = history.offset + change.columns.end;
+        latest = Some((history, change));
+    }
 }
 
 fn hot_key(subject: &Subject<'_>) -> Option<WaitCause> {
@@ -138,9 +163,11 @@ fn percent(part: u64, whole: u64) -> u32 {
 
 impl<'a> History<'a> {
     /// A lock that nobody had asked for yet has not got more requests.
-    fn of(range: &'a SumsRange, subject: &'a Subject<'a>) -> Option<Self> {
-        let is_complete =
-            |column: usize| range.columns.get(column).is_some_and(|it| it.has_all_sums);
+    fn of(range: &'a SumsRange, subject: &'a Subject<'a>, first_column: usize) -> Option<Self> {
+        let is_complete = |column: usize| {
+            (first_column..subject.columns.end).contains(&column)
+                && range.columns.get(column).is_some_and(|it| it.has_all_sums)
+        };
         let cells = subject.cells.iter().filter(|cell| is_complete(cell.column));
         let cells = Vec::from_iter(cells);
 
@@ -333,7 +360,7 @@ impl<'a> History<'a> {
 
         let (mut busy, mut slower) = (0, 0);
         let others = all.iter().filter(|it| it.sums.total.holds >= MIN_TURNS);
-        for other in others.filter_map(|subject| History::of(self.range, subject)) {
+        for other in others.filter_map(|subject| History::of(self.range, subject, self.offset)) {
             let [start, end] = [change.columns.start, change.columns.end].map(|column| {
                 (column + self.offset)
                     .saturating_sub(other.offset)
@@ -366,7 +393,7 @@ impl<'a> History<'a> {
         }
     }
 
-    /// `None` if most holders have no name.
+    /// `None` if most holders have no name, or if they are all known only by the same host.
     fn main_holder(&self) -> Option<WaitCause> {
         let sums = &self.subject.sums;
         let holders = sums.clients.iter().filter(|(_, own)| own.caused_ms > 0);
@@ -374,7 +401,9 @@ impl<'a> History<'a> {
         holders.sort_unstable_by(|a, b| b.cmp(a));
 
         let named_ms: u64 = holders.iter().map(|(caused_ms, _)| caused_ms).sum();
-        if percent(named_ms, sums.total.waited_ms) < 50 {
+        let is_host = |name| !self.range.name_sources.contains_key(name);
+        let is_one_host = sums.clients.len() == 1 && sums.clients.keys().all(is_host);
+        if is_one_host || percent(named_ms, sums.total.waited_ms) < 50 {
             return None;
         }
 
@@ -413,7 +442,7 @@ impl<'a> History<'a> {
         let (start, end) = (columns.start + self.offset, columns.end + self.offset);
 
         // A lock that has had no request for a moment is still in use.
-        let later = range.columns[end..].iter();
+        let later = range.columns[end..self.subject.columns.end].iter();
         let later_ms: u64 = later.map(|column| column.recorded_ms).sum();
         let has_ended = columns.end < self.total.len() || later_ms > 2 * MIN_PERIOD_MS;
 
@@ -426,6 +455,7 @@ impl<'a> History<'a> {
             until: has_ended.then(|| range.column_start(end)),
             before: figures(self.offset..start),
             after: figures(start..end),
+            clients: Vec::new(),
         }
     }
 }

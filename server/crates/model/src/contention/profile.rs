@@ -2,171 +2,303 @@
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
+use std::ops::Range;
 
-use zooscope_protocol::ZnodePath;
-use zooscope_protocol::contention::{ClientFigures, ContentionProfile, RankedLock, TurnFigures};
+use zooscope_protocol::contention::{
+    ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange,
+};
 use zooscope_protocol::wait_cause::WaitCause;
+use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
+use super::chart::Grid;
 use super::explanation::{Subject, explain};
 use super::range::{Cell, ClientName, Place, SumsRange};
 use super::sums::{LockSums, TurnSums};
 use crate::learn::MIN_FOLDED;
 use crate::saturating_u32;
 
+const MAX_HOT_KEYS: usize = 5;
+
 type Places<'a> = Vec<(&'a Place, &'a Vec<Cell>)>;
 
-/// The profile of the lock or family at `path`, or of all locks, with at most `limit` locks and clients. It has no gaps yet.
+/// What a profile is about. The fields are those of `ContentionProfileRequest`.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct ProfileQuery<'a> {
+    pub path: Option<&'a ZnodePath>,
+    pub selection: Option<(Timestamp, Timestamp)>,
+    pub text: &'a str,
+    pub client: Option<&'a str>,
+    pub with_chart: bool,
+    /// The maximum number of locks, and of clients.
+    pub limit: usize,
+}
+
+/// The columns for which figures are made. The columns before them only serve to find a change.
+struct Period<'a> {
+    range: &'a SumsRange,
+    columns: Range<usize>,
+}
+
+/// The profile of a lock, of a family or of all locks. It has no gaps and marks yet.
 ///
 /// `range` must have all locks, because the explanation of one looks at the others.
-pub fn profile(range: &SumsRange, path: Option<&ZnodePath>, limit: usize) -> ContentionProfile {
-    let (elections, locks): (Places<'_>, Places<'_>) =
-        (range.places.iter()).partition(|(place, _)| range.is_possible_election(place));
-    let all = subjects(range, &locks);
+pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile {
+    let ProfileQuery { path, limit, .. } = *query;
+    let grid = Grid::of(range);
+    let selected = query.selection.map(|times| grid.bars_in(times));
+    let period = Period {
+        range,
+        columns: (selected.as_ref()).map_or(range.all_columns(), |bars| grid.columns_of(bars)),
+    };
 
-    let is_wanted = |(place, _): &(&Place, _)| path.is_none_or(|path| place.belongs_to(path));
-    let elections = Vec::from_iter(elections.into_iter().filter(is_wanted));
-    let mut wanted = Vec::from_iter(locks.into_iter().filter(is_wanted));
+    let (mut elections, mut wanted): (Places<'_>, Places<'_>) =
+        (range.places.iter()).partition(|(place, _)| range.is_possible_election(place));
+    let all = period.subjects(&wanted);
+    let text = query.text.to_lowercase();
+    for places in [&mut elections, &mut wanted] {
+        places.retain(|(place, cells)| {
+            path.map_or_else(|| matches(place, cells, &text), |it| place.belongs_to(it))
+        });
+    }
 
     let may_be_election = path.is_some_and(|path| range.possible_elections.contains(path));
     if may_be_election {
         wanted.clone_from(&elections);
     }
-    let whole = subject(range, path.cloned().unwrap_or_default(), &wanted);
-
-    let rank = |subjects: &[Subject<'_>], is_explained: bool| {
-        let ranked = ranking(subjects, limit).into_iter();
-        Vec::from_iter(ranked.map(|subject| {
-            RankedLock {
-                path: subject.path.clone(),
-                key_count: subject.keys.as_ref().map(|keys| saturating_u32(keys.len())),
-                figures: range.figures(&subject.sums, range.all_columns(), subject.keys.is_none()),
-                explanation: is_explained
-                    .then(|| explain(range, subject, &all))
-                    .flatten(),
-            }
-        }))
-    };
-    let locks = match (path, &whole.keys) {
-        (None, _) => rank(&all, true),
-        (Some(_), Some(_)) => rank(&single_locks(range, &wanted), true),
-        (Some(_), None) => Vec::new(),
-    };
-
+    let whole = period.subject(path.cloned().unwrap_or_default(), &wanted);
     let is_one_lock = path.is_some() && whole.keys.is_none();
-    let mut figures = range.figures(&whole.sums, range.all_columns(), is_one_lock);
-    if path.is_none() {
-        figures.nested.clear();
-    } else if whole.cells.is_empty() {
-        // The path may be no lock, a hidden one, or one whose waiters cannot be seen.
-        figures = TurnFigures {
-            recorded_ms: figures.recorded_ms,
-            ..TurnFigures::default()
-        };
-    }
 
-    let listed_ms: u64 = locks.iter().filter_map(|it| it.figures.waiting_ms).sum();
+    // The figures and the explanation of a family are about all its keys.
+    wanted.retain(|(place, cells)| path.is_none() || matches(place, cells, &text));
+    let filtered;
+    let parts = if path.is_none() && text.is_empty() {
+        &all
+    } else {
+        filtered = match path {
+            _ if is_one_lock => Vec::new(),
+            None if text.contains('*') => period.subjects(&wanted),
+            _ => period.single_locks(&wanted),
+        };
+        &filtered
+    };
+    let ranked = ranking(parts, query);
+    let locks = Vec::from_iter(ranked.iter().map(|it| period.row(it, &all, query.client)));
+    let listed_ms: u64 = ranked.iter().map(|it| it.sums.total.waited_ms).sum();
+
+    let mut explanation =
+        (path.filter(|_| !may_be_election)).and_then(|_| explain(range, &whole, &all));
+    let change = explanation.as_mut().and_then(|it| it.change.as_mut());
+    let changed = change.map(|change| {
+        let sums = SumsRange::sum(&whole.cells, &changed_columns(range, change));
+        change.clients = clients(&sums, limit).0;
+        sums
+    });
+
+    let chart = query.with_chart.then(|| {
+        let mut chart = grid.chart(
+            &whole.cells,
+            &ranked,
+            changed.as_ref().unwrap_or(&whole.sums),
+        );
+        chart.selected = selected.map(|bars| (bars.start, bars.end));
+        chart.holds.retain(|_| path.is_some());
+        chart
+    });
+
+    let possible_elections = match is_one_lock {
+        true => Vec::new(),
+        false => period.single_locks(&elections),
+    };
     let (clients, other_clients) = clients(&whole.sums, limit);
     ContentionProfile {
         path: path.cloned(),
         from: range.from,
         to: range.column_start(range.columns.len()),
-        figures,
+        figures: period.whole_figures(&whole, path),
         may_be_election,
         is_partial: path.is_some_and(|path| {
             !range.crowded_columns(path, &whole.cells).is_empty()
                 || whole.sums.holds.count() < whole.sums.total.holds
         }),
-        explanation: (path.filter(|_| !may_be_election)).and_then(|_| explain(range, &whole, &all)),
+        explanation,
+        locks,
+        keys: Vec::from_iter(ranked.iter().flat_map(|it| period.hot_keys(it, &all))),
         other_locks_ms: match is_one_lock {
             true => 0,
             false => whole.sums.total.waited_ms.saturating_sub(listed_ms),
         },
-        locks,
-        possible_elections: match is_one_lock {
-            true => Vec::new(),
-            false => rank(&single_locks(range, &elections), false),
-        },
+        possible_elections: (ranking(&possible_elections, query).into_iter())
+            .map(|election| period.unexplained_row(election))
+            .collect(),
         clients,
         other_clients,
         gaps: Vec::new(),
+        chart,
     }
 }
 
 /// The main cause of the waiting at each of these locks, if there is one.
 pub fn main_causes(range: &SumsRange, locks: &[ZnodePath]) -> BTreeMap<ZnodePath, WaitCause> {
+    let period = Period {
+        range,
+        columns: range.all_columns(),
+    };
     let counted = range.places.iter();
     let counted = Vec::from_iter(counted.filter(|(place, _)| !range.is_possible_election(place)));
-    let all = subjects(range, &counted);
+    let all = period.subjects(&counted);
 
     let wanted = counted.iter().copied();
     let wanted = Vec::from_iter(wanted.filter(|(place, _)| locks.contains(place.path())));
-    let causes = single_locks(range, &wanted).into_iter().filter_map(|lock| {
+    let causes = period.single_locks(&wanted).into_iter().filter_map(|lock| {
         let cause = explain(range, &lock, &all)?.causes.first()?.fact()?.clone();
         (!matches!(cause, WaitCause::Even { .. })).then_some((lock.path, cause))
     });
     causes.collect()
 }
 
-/// Each large family, and each other lock.
-fn subjects<'a>(range: &SumsRange, places: &Places<'a>) -> Vec<Subject<'a>> {
-    let mut families: BTreeMap<Option<ZnodePath>, Places<'a>> = BTreeMap::new();
-    for &(place, cells) in places {
-        families
-            .entry(place.family())
-            .or_default()
-            .push((place, cells));
+/// `text` must be in lower case.
+fn matches(place: &Place, cells: &[Cell], text: &str) -> bool {
+    let has_text = |name: &str| name.to_lowercase().contains(text);
+    let session = SessionId::from_any_base(text);
+    let is_session =
+        |id: &_| Some(SessionId(*id)) == session || has_text(&SessionId(*id).to_string());
+
+    text.is_empty()
+        || has_text(place.path().as_str())
+        || place.family().is_some_and(|it| has_text(it.as_str()))
+        || cells.iter().any(|cell| {
+            let sums = &cell.sums;
+            sums.clients.keys().any(|name| has_text(name)) || sums.sessions.keys().any(is_session)
+        })
+}
+
+fn changed_columns(range: &SumsRange, change: &WaitChange) -> Range<usize> {
+    let column = |at| (range.from.millis_until(at) / range.column_ms.max(1)) as usize;
+    column(change.since)..change.until.map_or(range.columns.len(), column)
+}
+
+impl<'a> Period<'a> {
+    /// Each large family, and each other lock.
+    fn subjects(&self, places: &Places<'a>) -> Vec<Subject<'a>> {
+        let mut families: BTreeMap<Option<ZnodePath>, Places<'a>> = BTreeMap::new();
+        for &(place, cells) in places {
+            families
+                .entry(place.family())
+                .or_default()
+                .push((place, cells));
+        }
+
+        let mut subjects = Vec::new();
+        for (pattern, members) in families {
+            let has_others = members.iter().any(|(place, cells)| {
+                matches!(place, Place::Others(_)) && cells.iter().any(|cell| !cell.sums.is_empty())
+            });
+            match pattern.filter(|_| has_others || members.len() >= MIN_FOLDED) {
+                Some(pattern) => subjects.push(self.subject(pattern, &members)),
+                None => subjects.extend(self.single_locks(&members)),
+            }
+        }
+        subjects
     }
 
-    let mut subjects = Vec::new();
-    for (pattern, members) in families {
-        let has_others = members.iter().any(|(place, cells)| {
-            matches!(place, Place::Others(_)) && cells.iter().any(|cell| !cell.sums.is_empty())
+    fn single_locks(&self, places: &Places<'a>) -> Vec<Subject<'a>> {
+        let locks = places.iter().filter(|(it, _)| matches!(it, Place::Lock(_)));
+        locks
+            .map(|&(place, cells)| self.subject(place.path().clone(), &vec![(place, cells)]))
+            .collect()
+    }
+
+    fn subject(&self, path: ZnodePath, places: &Places<'a>) -> Subject<'a> {
+        let cells = Vec::from_iter(places.iter().flat_map(|(_, cells)| *cells));
+
+        let is_own = |place: &Place| matches!(place, Place::Lock(own) if *own == path);
+        let is_family = !places.iter().all(|(place, _)| is_own(place));
+        let keys = places.iter().filter_map(|&(place, cells)| {
+            let Place::Lock(key) = place else { return None };
+            let counted = cells.iter().filter(|it| self.columns.contains(&it.column));
+            Some((key, counted.map(|it| it.sums.total.waited_ms).sum()))
         });
-        match pattern.filter(|_| has_others || members.len() >= MIN_FOLDED) {
-            Some(pattern) => subjects.push(subject(range, pattern, &members)),
-            None => subjects.extend(single_locks(range, &members)),
+
+        Subject {
+            keys: is_family.then(|| keys.collect()),
+            sums: SumsRange::sum(&cells, &self.columns),
+            columns: self.columns.clone(),
+            path,
+            cells,
         }
     }
-    subjects
-}
 
-fn single_locks<'a>(range: &SumsRange, places: &Places<'a>) -> Vec<Subject<'a>> {
-    let locks = places.iter().filter(|(it, _)| matches!(it, Place::Lock(_)));
-    locks
-        .map(|&(place, cells)| subject(range, place.path().clone(), &vec![(place, cells)]))
-        .collect()
-}
+    fn whole_figures(&self, whole: &Subject<'_>, path: Option<&ZnodePath>) -> TurnFigures {
+        let is_one_lock = path.is_some() && whole.keys.is_none();
+        let figures = (self.range).figures(&whole.sums, self.columns.clone(), is_one_lock);
 
-fn subject<'a>(range: &SumsRange, path: ZnodePath, places: &Places<'a>) -> Subject<'a> {
-    let cells = Vec::from_iter(places.iter().flat_map(|(_, cells)| *cells));
+        match path {
+            None => TurnFigures {
+                nested: Vec::new(),
+                ..figures
+            },
+            // The path may be no lock, a hidden one, or one whose waiters cannot be seen.
+            Some(_) if whole.cells.is_empty() => TurnFigures {
+                recorded_ms: figures.recorded_ms,
+                ..TurnFigures::default()
+            },
+            Some(_) => figures,
+        }
+    }
 
-    let is_own = |place: &Place| matches!(place, Place::Lock(own) if *own == path);
-    let is_family = !places.iter().all(|(place, _)| is_own(place));
-    let keys = places.iter().filter_map(|&(place, cells)| match place {
-        Place::Lock(key) => Some((key, cells.iter().map(|it| it.sums.total.waited_ms).sum())),
-        Place::Others(_) => None,
-    });
+    fn unexplained_row(&self, subject: &Subject<'_>) -> RankedLock {
+        let is_one_lock = subject.keys.is_none();
+        RankedLock {
+            path: subject.path.clone(),
+            key_count: subject.keys.as_ref().map(|keys| saturating_u32(keys.len())),
+            family: None,
+            figures: (self.range).figures(&subject.sums, self.columns.clone(), is_one_lock),
+            client: None,
+            explanation: None,
+        }
+    }
 
-    Subject {
-        keys: is_family.then(|| keys.collect()),
-        sums: SumsRange::sum(&cells, &range.all_columns()),
-        path,
-        cells,
+    fn row(&self, subject: &Subject<'_>, all: &[Subject<'_>], client: Option<&str>) -> RankedLock {
+        RankedLock {
+            client: client
+                .and_then(|name| Some(client_figures(name, subject.sums.clients.get(name)?))),
+            explanation: explain(self.range, subject, all),
+            ..self.unexplained_row(subject)
+        }
+    }
+
+    /// The keys that have at least a twentieth of a family's waiting.
+    fn hot_keys(&self, family: &Subject<'_>, all: &[Subject<'_>]) -> Vec<RankedLock> {
+        let least_ms = (family.sums.total.waited_ms / 20).max(1);
+        let mut keys = Vec::from_iter(family.keys.iter().flatten().filter(|it| it.1 >= least_ms));
+        keys.sort_by_key(|(_, waited_ms)| Reverse(*waited_ms));
+
+        let rows = keys.into_iter().take(MAX_HOT_KEYS).filter_map(|(key, _)| {
+            let place = (self.range.places).get_key_value(&Place::Lock((*key).clone()))?;
+            Some(RankedLock {
+                family: Some(family.path.clone()),
+                ..self.row(&self.subject((*key).clone(), &vec![place]), all, None)
+            })
+        });
+        rows.collect()
     }
 }
 
 /// A lock whose waiters cannot be seen may have some, so it comes last instead of being left out.
-fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], limit: usize) -> Vec<&'a Subject<'b>> {
-    let mut ranked = Vec::from_iter(subjects.iter().filter(|subject| {
-        let sums = &subject.sums;
-        sums.total.waited_ms > 0 || sums.total.gave_up > 0 || sums.has_unseen_waiters
-    }));
+fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec<&'a Subject<'b>> {
+    let weight = |sums: &LockSums<ClientName>| {
+        let Some(name) = query.client else {
+            let total = &sums.total;
+            let is_ranked = total.waited_ms > 0 || total.gave_up > 0 || sums.has_unseen_waiters;
+            return is_ranked.then_some((total.waited_ms, total.gave_up, sums.busy_ms));
+        };
+        let own = sums.clients.get(name)?;
+        Some((own.caused_ms + own.waited_ms, own.gave_up, own.held_ms)).filter(|it| it.0 + it.1 > 0)
+    };
 
-    ranked.sort_by_key(|subject| {
-        let sums = &subject.sums;
-        Reverse((sums.total.waited_ms, sums.total.gave_up, sums.busy_ms))
-    });
-    ranked.truncate(limit);
+    let mut ranked = Vec::from_iter(subjects.iter().filter(|it| weight(&it.sums).is_some()));
+    ranked.sort_by_key(|subject| Reverse(weight(&subject.sums)));
+    ranked.truncate(query.limit);
     ranked
 }
 

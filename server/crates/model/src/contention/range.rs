@@ -155,6 +155,7 @@ impl SumsRange {
             acquisitions: has_acquisitions.then_some(total.acquired),
             gave_up: (has_all_sums && !sums.has_unseen_waiters).then_some(total.gave_up),
             held: sums.holds.percentiles(),
+            mean_hold_ms: total.held_ms.checked_div(total.holds),
             waited: sums.waits.percentiles(),
             held_histogram: sums.holds.bars(),
             waited_histogram: sums.waits.bars(),

@@ -85,25 +85,28 @@ fn listed_lock(revision: &Revision, path: &ZnodePath) -> Option<Lock> {
 
 /// A family that is asked for by its pattern need not be folded.
 fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> Vec<LockFamily> {
-    if let LockScope::Family(pattern) = scope {
-        let observations = &revision.observations;
-        let family = observations.families.by_pattern.get(pattern);
+    let patterns = match scope {
+        LockScope::Family(pattern) => std::slice::from_ref(pattern),
+        LockScope::Chosen(paths) => paths,
+        LockScope::All | LockScope::Folded => {
+            let text = text.to_lowercase();
+            let folded = revision.folded_families();
+            return rows(
+                revision,
+                folded.filter(|(pattern, _)| pattern.as_str().to_lowercase().contains(&text)),
+            );
+        }
+    };
+
+    let observations = &revision.observations;
+    let families = patterns.iter().filter_map(|pattern| {
+        let family = observations.families.by_pattern.get(pattern)?;
 
         // All its locks may be hidden.
         let has_members = observations.family_size(pattern, &revision.catalog) > 0;
-        let family = family.filter(|family| has_members || !family.removed.is_empty());
-        return rows(
-            revision,
-            family.map(|it| (pattern, it.as_ref())).into_iter(),
-        );
-    }
-
-    let text = text.to_lowercase();
-    let folded = revision.folded_families();
-    rows(
-        revision,
-        folded.filter(|(pattern, _)| pattern.as_str().to_lowercase().contains(&text)),
-    )
+        (has_members || !family.removed.is_empty()).then_some((pattern, family.as_ref()))
+    });
+    rows(revision, families)
 }
 
 /// By pattern. Their contended members still lack [the details](with_member_details).

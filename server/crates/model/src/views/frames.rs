@@ -61,6 +61,9 @@ impl<'a> ContentSource<'a> {
                 sort,
                 limit,
             } => Self::lock_list(query, *sort, *limit, LockScope::Family(pattern)),
+            View::ChosenLocks { paths } => {
+                Self::lock_list("", LockSort::Path, View::MAX_ROWS, LockScope::Chosen(paths))
+            }
             View::Lock { path } => {
                 let query = LockQuery {
                     path,

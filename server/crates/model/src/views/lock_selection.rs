@@ -17,6 +17,10 @@ pub(super) fn in_scope(revision: &Revision, scope: LockScope<'_>) -> LockIndex {
     match scope {
         LockScope::All => locks.all.clone(),
         LockScope::Family(pattern) => locks.family(pattern).cloned().unwrap_or_default(),
+        LockScope::Chosen(paths) => {
+            let paths = BTreeSet::from_iter(paths).into_iter();
+            LockIndex::of(paths.filter_map(|path| Some((path, locks.get(path)?))))
+        }
         LockScope::Folded => {
             let mut index = locks.ungrouped.clone();
 

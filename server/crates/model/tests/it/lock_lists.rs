@@ -97,15 +97,19 @@ fn in_pages(revision: &Revision, scope: LockScope<'_>, sort: LockSort) -> (Vec<Z
 fn assert_lists(revision: &Revision) {
     let all = all_locks(revision);
     let pattern = at("/locks/order-*");
+    let some = all.iter().step_by(3).map(|lock| lock.path.clone());
+    let chosen = Vec::from_iter(some.chain([at("/missing")]));
 
     for scope in [
         LockScope::All,
         LockScope::Folded,
         LockScope::Family(&pattern),
+        LockScope::Chosen(&chosen),
     ] {
         let mut expected = all.clone();
         expected.retain(|lock| match scope {
             LockScope::All => true,
+            LockScope::Chosen(paths) => paths.contains(&lock.path),
             LockScope::Folded => lock.family.is_none() || lock.has_problem(),
             LockScope::Family(_) => lock.path.name().starts_with("order-"),
         });

@@ -235,7 +235,7 @@ fn client_of_a_semaphore_waits_and_gets_a_lease() {
 
     assert_eq!(zk.create(&inner(0), 1, "w0").rows(), ["w0 joins the line"]);
     assert_eq!(zk.create(&lease(0), 1, "w0").rows(), ["w0 holds a lease"]);
-    assert_eq!(zk.delete(&inner(0)).rows(), ["w0 leaves the line"]);
+    assert_eq!(zk.delete(&inner(0)).rows(), ["w0 has got its lease"]);
     assert_eq!(zk.create(&inner(1), 2, "w1").rows(), ["w1 waits"]);
     assert_eq!(
         zk.delete(&lease(0)).rows(),
@@ -243,7 +243,7 @@ fn client_of_a_semaphore_waits_and_gets_a_lease() {
     );
     assert_eq!(
         zk.create(&lease(1), 2, "w1").delete(&inner(1)).rows(),
-        ["w1 holds a lease", "w1 leaves the line"]
+        ["w1 holds a lease", "w1 has got its lease"]
     );
 }
 
@@ -258,7 +258,7 @@ fn pending_lease_is_not_held_yet() {
     assert_eq!(zk.create(&lease, 1, "w0").rows(), ["w0 joins the line"]);
     assert_eq!(
         zk.delete(&inner).rows(),
-        ["w0 leaves the line; w0 holds a lease (w0 waited 1.0 s)"]
+        ["w0 has got its lease (w0 waited 1.0 s)"]
     );
 }
 

@@ -4,7 +4,7 @@ use std::fmt;
 
 use super::meaning::{Count, Meaning, Step, Successor, Value};
 use super::{ContenderEnd, Event, EventKind};
-use crate::duration::format_duration;
+use crate::duration::{format_duration, format_short_duration};
 use crate::fact::{Client, counted};
 use crate::{LockKind, MemberState};
 
@@ -87,8 +87,8 @@ impl Description {
     }
 
     fn add_duration(&mut self, label: &str, millis: Option<u64>) {
-        if let Some(millis) = millis {
-            self.add_detail(&format!("{label} {}", format_duration(millis)));
+        if let Some(duration) = millis.map(duration_text) {
+            self.add_detail(&format!("{label} {duration}"));
         }
     }
 
@@ -189,6 +189,7 @@ impl Description {
                 duration_ms,
                 successors,
                 is_handover,
+                has_lease,
                 remaining,
                 ..
             } => {
@@ -197,6 +198,8 @@ impl Description {
                 if *is_handover && !successors.is_empty() {
                     self.text(words.subject).text(" passes from ");
                     self.client(client).text(" to ").add_clients(successors);
+                } else if *has_lease {
+                    self.client(client).text(" has got its lease");
                 } else {
                     self.add_departure(client, *state, successors, &words);
                 }
@@ -204,7 +207,7 @@ impl Description {
                 let has_held = *state == Some(MemberState::Holding);
                 self.add_duration(if has_held { "held for" } else { "waited" }, *duration_ms);
                 if let [Successor { client, waited_ms }] = successors
-                    && let Some(waited) = waited_ms.map(format_duration)
+                    && let Some(waited) = waited_ms.map(duration_text)
                 {
                     let name = client.subject();
                     self.details.push(format!("{name} waited {waited}"));
@@ -307,6 +310,14 @@ impl fmt::Display for Description {
             (true, false) => f.write_str(&self.detail()),
             (false, false) => write!(f, " ({})", self.detail()),
         }
+    }
+}
+
+/// Tenths of a second would make a short duration `0.0 s`.
+fn duration_text(millis: u64) -> String {
+    match millis {
+        ..100 => format_short_duration(millis),
+        _ => format_duration(millis),
     }
 }
 

@@ -57,6 +57,9 @@ fact!(
             successors: Successors,
             /// Whether they follow this client directly.
             is_handover: bool,
+            /// Whether it only leaves the inner lock of a semaphore, because it has got its lease.
+            #[serde(default)]
+            has_lease: bool,
             remaining: Count,
         },
         ItemAdded {

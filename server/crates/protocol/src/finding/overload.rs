@@ -64,7 +64,7 @@ impl FindingType for Overloaded {
             ],
         };
         if let Some(cause) = &self.cause {
-            summary.add_sentence([format!("{}.", cause.headline()).into()]);
+            summary.add_sentence([format!("{}.", cause.headline(false)).into()]);
         }
         summary
     }

@@ -225,7 +225,7 @@ impl Request for ContentionRequest {
 }
 
 /// Which locks cost the most waiting in a time range, who waits, who causes it, and why.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
 #[serde(deny_unknown_fields)]
 pub struct ContentionProfileRequest {
@@ -235,6 +235,20 @@ pub struct ContentionProfileRequest {
     pub from: Option<Timestamp>,
     /// By default now.
     pub to: Option<Timestamp>,
+    /// The start of a part of the range to which the figures and the ranking are limited. It is widened to whole bars of the chart.
+    /// If it is outside the range, the figures are unknown.
+    pub selected_from: Option<Timestamp>,
+    /// The end of that part. By default `to`.
+    pub selected_to: Option<Timestamp>,
+    /// Counts only the locks whose path, or one of whose clients or sessions, contains this text, ignoring case. The locks of a family
+    /// are then ranked one by one, unless the text has a `*`. With a `path`, it only limits the ranked keys.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub q: String,
+    /// Ranks the locks by the waiting that the client with this name has caused and suffered.
+    pub client: Option<String>,
+    /// Whether to add the waiting over time.
+    #[serde(default)]
+    pub chart: bool,
     /// The maximum number of locks, and of clients, 1 to 10,000. By default 50.
     pub limit: Option<u32>,
 }

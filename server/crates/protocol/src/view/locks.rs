@@ -31,6 +31,8 @@ pub enum LockScope<'a> {
     Folded,
     /// Nothing but the members of the family with this pattern.
     Family(&'a ZnodePath),
+    /// Nothing but the locks and families at these paths and patterns.
+    Chosen(&'a [ZnodePath]),
 }
 
 /// The families that lists show as one row, by pattern.

@@ -149,14 +149,22 @@ impl Blocker {
     }
 
     fn end_phrase(&self) -> Option<Phrase> {
+        // The znode of a holder begins with the path of its lock, but a claim is apart from its item.
+        let is_holder = self.client.znode.as_str().starts_with(self.lock.as_str());
+        let action = if is_holder {
+            "released it"
+        } else {
+            "took the item back"
+        };
+
         match self.end.as_ref()? {
             HoldEnd::Released { user } => {
                 let user = user.as_deref().unwrap_or("The local user");
-                Some(Phrase::Fix(format!("{user} released it.")))
+                Some(Phrase::Fix(format!("{user} {action}.")))
             }
-            HoldEnd::ReleasedElsewhere => Some(Phrase::Fix(
-                "A user of another console released it.".to_owned(),
-            )),
+            HoldEnd::ReleasedElsewhere => {
+                Some(Phrase::Fix(format!("A user of another console {action}.")))
+            }
             HoldEnd::Expired => Some("Its session expired, but it may still be working.".into()),
             HoldEnd::NotSeen | HoldEnd::Left => None,
         }

@@ -2,11 +2,16 @@
 
 use crate::duration::format_short_duration;
 use crate::fact::{Wording, counted};
-use crate::wait_cause::{ClientLabel, InnerLock, WaitCause};
+use crate::wait_cause::{ClientLabel, InnerLock, WaitCause, format_factor};
 
 impl WaitCause {
-    /// A few words without a full stop.
-    pub fn headline(&self) -> String {
+    /// A few words without a full stop. `has_ended` puts a change into the past tense.
+    pub fn headline(&self, has_ended: bool) -> String {
+        let (holds, are) = match has_ended {
+            true => ("held", "were"),
+            false => ("holds", "are"),
+        };
+
         match self {
             Self::SlowClient {
                 client,
@@ -14,14 +19,14 @@ impl WaitCause {
                 after_ms,
                 ..
             } => format!(
-                "{} holds it {} longer",
+                "{} {holds} it {} longer",
                 client.subject(),
                 factor(*before_ms, *after_ms)
             ),
             Self::LongerHolds {
                 before_ms,
                 after_ms,
-            } => format!("All holds are {} longer", factor(*before_ms, *after_ms)),
+            } => format!("All holds {are} {} longer", factor(*before_ms, *after_ms)),
             Self::MoreRequests {
                 before_per_hour,
                 after_per_hour,
@@ -125,11 +130,6 @@ impl InnerLock {
     }
 }
 
-/// `2.5×`, or `12×`.
 fn factor(before: u64, after: u64) -> String {
-    let factor = after as f64 / before.max(1) as f64;
-    match factor {
-        ..3.95 => format!("{}×", (factor * 10.0).round() / 10.0),
-        _ => format!("{factor:.0}×"),
-    }
+    format_factor(after as f64 / before.max(1) as f64)
 }

@@ -180,6 +180,7 @@ fn empty_range(
 
     let from = column_start(from, width);
     let count = usize::try_from((to - from + width - 1) / width).unwrap_or_default();
+    let count = if query.from.0 > now { 0 } else { count };
     Ok(SumsRange {
         from: Timestamp(from),
         column_ms: width.cast_unsigned(),

@@ -1,8 +1,11 @@
 use std::sync::Arc;
 
 use rusqlite::Connection;
-use zooscope_model::contention::{ClientKey, Histogram, LockSums, SumsRange, TurnSums, profile};
+use zooscope_model::contention::{
+    ClientKey, Histogram, LockSums, ProfileQuery, SumsRange, TurnSums,
+};
 use zooscope_model::{ClusterState, Record, Revision, Tree};
+use zooscope_protocol::contention::ContentionProfile;
 use zooscope_protocol::history::{ContentionBy, ContentionMap};
 use zooscope_protocol::redact::{Reader, Unrestricted};
 use zooscope_protocol::{
@@ -46,6 +49,15 @@ impl Reader for Rules {
 
 fn path(text: &str) -> ZnodePath {
     ZnodePath::parse(text).unwrap()
+}
+
+fn profile(range: &SumsRange, path: Option<&ZnodePath>, limit: usize) -> ContentionProfile {
+    let query = ProfileQuery {
+        path,
+        limit,
+        ..ProfileQuery::default()
+    };
+    zooscope_model::contention::profile(range, &query)
 }
 
 /// The session has the number of the client. The name of client 9 comes from its registration.
@@ -245,6 +257,54 @@ fn possible_election_has_sums_but_counts_for_no_total() {
         (own.figures.waiting, own.may_be_election),
         (Some(0.9), true)
     );
+}
+
+#[test]
+fn selection_filter_and_client_narrow_the_ranking() {
+    let store = Store::new();
+    store.save(0, vec![waits("/early", &[(1, 900)])]);
+    store.save(
+        2_000,
+        vec![waits("/early", &[(1, 10)]), waits("/late", &[(2, 500)])],
+    );
+    let range = store.range(3_000, Scope::Profile, &Unrestricted);
+
+    let all = ProfileQuery {
+        with_chart: true,
+        limit: 10,
+        ..ProfileQuery::default()
+    };
+    let ranking = |query| {
+        let profile = zooscope_model::contention::profile(&range, &query);
+        let locks = profile.locks.iter().map(|it| it.path.as_str());
+        let names = Vec::from_iter(locks).join(" ");
+        (
+            names,
+            profile.seen_waiting_ms(),
+            profile.chart.unwrap().total,
+        )
+    };
+    let selection = Some((Timestamp(START + 2_100), Timestamp(i64::MAX)));
+
+    assert_eq!(
+        ranking(all),
+        ("/early /late".into(), 1_410, vec![900, 0, 510])
+    );
+    assert_eq!(
+        ranking(ProfileQuery { selection, ..all }),
+        ("/late /early".into(), 510, vec![900, 0, 510])
+    );
+    for text in ["LATE", "pod-2"] {
+        assert_eq!(
+            ranking(ProfileQuery { text, ..all }),
+            ("/late".into(), 500, vec![0, 0, 500])
+        );
+    }
+    let selection = Some((Timestamp(0), Timestamp(1_000)));
+    assert_eq!(ranking(ProfileQuery { selection, ..all }).0, "");
+
+    let client = Some("pod-2");
+    assert_eq!(ranking(ProfileQuery { client, ..all }).0, "/late");
 }
 
 #[test]

@@ -238,6 +238,7 @@ impl<'a> Line<'a> {
             duration_ms: since.zip(at).map(|(since, at)| since.millis_until(at)),
             successors: Successors(successors.unwrap_or_default()),
             is_handover: first == last && member.state == MemberState::Holding,
+            has_lease: may_have_lease && contender.has_lease_in(self.after),
             remaining: Count::new(self.directory, length),
         })
     }
@@ -357,6 +358,19 @@ impl Contender<'_> {
         let capacity = directory.and_then(|directory| self.lock.rule.capacity(&directory));
         let held_by = revision.lock(&self.path).map(|lock| lock.counts.held_by);
         capacity.is_some() && held_by >= capacity
+    }
+
+    /// Whether its session holds a lease that it has created while it had this znode.
+    fn has_lease_in(&self, revision: &Revision) -> bool {
+        const MAX_SCANNED: usize = 100;
+
+        let directory = revision.directory(&self.path);
+        let holders = directory.map(|directory| self.lock.rule.holders(&directory, MAX_SCANNED));
+        holders.into_iter().flatten().any(|holder| {
+            holder.session.is_some()
+                && holder.session == self.member.session
+                && holder.czxid > self.member.czxid
+        })
     }
 }
 

@@ -1,0 +1,112 @@
+//! The headline of a slow lock or family.
+
+use leptos::prelude::*;
+use zooscope_protocol::contention::WaitExplanation;
+
+use crate::components::dynamic;
+use crate::format::escape_invisible;
+use crate::memo::memo;
+use crate::panels::profile::Profile;
+use crate::router::{Page, Router};
+use crate::state::browser_time_ms;
+use crate::text;
+
+/// With less waiting and without a change, nobody wonders why the lock is slow.
+const MIN_WAITING: f64 = 0.05;
+/// While its cause is the same, a headline keeps its figures for so long.
+const MIN_LIFE_MS: i64 = 30_000;
+
+#[derive(Clone, PartialEq)]
+pub(super) struct SlowStory {
+    explanation: WaitExplanation,
+    sentences: String,
+    choice_number: u32,
+    made_at_ms: i64,
+}
+
+impl SlowStory {
+    /// `None` unless the profile's lock or family is slow.
+    pub(super) fn follow(profile: Profile) -> Memo<Option<Self>> {
+        memo(move |before: Option<&Option<Self>>| {
+            let before = before.and_then(Option::as_ref);
+            let (explanation, waiting) =
+                profile.with(|it| Some((it.explanation.clone()?, it.figures.waiting)))?;
+
+            // A lock near the threshold must not switch between its two pages.
+            let least = MIN_WAITING / if before.is_some() { 2.0 } else { 1.0 };
+            if explanation.change.is_none() && waiting.is_none_or(|it| it < least) {
+                return None;
+            }
+
+            let next = Self {
+                sentences: text::slow_sentences(&explanation, waiting, profile.times()?),
+                explanation,
+                choice_number: profile.choice_number.get(),
+                made_at_ms: browser_time_ms(),
+            };
+            Some(
+                before
+                    .filter(|it| it.outlasts(&next))
+                    .cloned()
+                    .unwrap_or(next),
+            )
+        })
+    }
+
+    fn outlasts(&self, next: &Self) -> bool {
+        let gist = |story: &Self| {
+            let code = story.explanation.main_code();
+            let client = story.client().map(str::to_owned);
+            (story.choice_number, code, client, story.is_ongoing_change())
+        };
+        gist(self) == gist(next) && next.made_at_ms - self.made_at_ms < MIN_LIFE_MS
+    }
+
+    /// The client that it blames.
+    pub(super) fn client(&self) -> Option<&str> {
+        self.explanation.client.as_deref()
+    }
+
+    pub(super) fn is_ongoing_change(&self) -> bool {
+        let change = self.explanation.change.as_ref();
+        change.is_some_and(|change| change.until.is_none())
+    }
+
+    fn headline(&self) -> AnyView {
+        let headline = text::slow_headline(&self.explanation);
+        let client = self.client().filter(|name| headline.starts_with(name));
+        let (client, rest) = headline.split_at(client.map_or(0, str::len));
+
+        view! { <span class="client warn">{escape_invisible(client)}</span> {escape_invisible(rest)} }.into_any()
+    }
+
+    /// The page of the other lock that it names.
+    fn other_page(&self) -> Option<(Page, &'static str)> {
+        let path = self.explanation.other_lock.as_ref()?.to_string();
+        Some(match path.contains('*') {
+            true => (Page::Family(path), "Open that family"),
+            false => (Page::Lock(path), "Open that lock"),
+        })
+    }
+}
+
+pub(super) fn slow_answer(story: Memo<Option<SlowStory>>) -> AnyView {
+    let router = expect_context::<Router>();
+    let other_page = memo(move |_| story.read().as_ref()?.other_page());
+    let link = move || {
+        let (page, label) = other_page.get()?;
+        Some(view! { <a class="link" href=router.live_href(page)>{label}</a> })
+    };
+    let sentences = move || {
+        story
+            .read()
+            .as_ref()
+            .map(|it| escape_invisible(&it.sentences))
+    };
+
+    view! {
+        <p class="lock-headline" data-testid="slow-headline">{dynamic(move || story.read().as_ref().map(SlowStory::headline))}</p>
+        <p class="slow-sentences" data-testid="slow-sentences">{sentences} " " {dynamic(link)}</p>
+    }
+    .into_any()
+}

@@ -1,0 +1,227 @@
+//! The timeline of a wide range: the waiting by holder, and each client's holds with the waiting that it caused and suffered.
+
+use leptos::prelude::*;
+use zooscope_protocol::contention::{ClientFigures, ContentionProfile};
+
+use super::head::present_line;
+use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};
+use crate::format::{escape_invisible, format_latency, or_unknown};
+use crate::lists::{OTHERS_CLASS, Ranking};
+use crate::memo::memo;
+use crate::pages::locks::explanation::SlowStory;
+use crate::pages::locks::waiting::{
+    bar_note, change_of, comparison, waiting_chart, waiting_notes, with_others,
+};
+use crate::panels::lanes::{LockState, range_control};
+use crate::panels::profile::Profile;
+use crate::panels::ranking::share_bar;
+use crate::router::{LOCK_SPAN, Page, Router, ZOOM};
+use crate::state::Rewind;
+use crate::text;
+use crate::timeline::{Layer, bar_axis, value_bars};
+
+const MAX_CLIENTS: usize = 12;
+const BLAMED_CLASS: &str = "series-blamed";
+
+/// The clients since the change, or else in the whole range, with the sum of their waiting.
+fn clients(profile: &ContentionProfile) -> (&[ClientFigures], Option<u64>) {
+    match profile
+        .explanation
+        .as_ref()
+        .and_then(|it| it.change.as_ref())
+    {
+        Some(change) => (&change.clients, change.after.waiting_ms),
+        None => (&profile.clients, profile.figures.waiting_ms),
+    }
+}
+
+#[derive(Clone, Copy)]
+struct Holders {
+    profile: Profile,
+    ranking: Memo<Ranking>,
+    blamed: Memo<Option<String>>,
+    /// The longest typical hold in any bar.
+    longest_ms: Memo<u64>,
+}
+
+impl Holders {
+    /// If one client is to blame, it stands out from all others. Reactive.
+    fn class_of(self, name: &str) -> &'static str {
+        match self.blamed.read().as_deref() {
+            Some(blamed) if blamed == name => BLAMED_CLASS,
+            Some(_) => "series-1",
+            None => self.ranking.read().colour_of(name).unwrap_or(OTHERS_CLASS),
+        }
+    }
+
+    /// Reactive.
+    fn layers(self) -> Option<Vec<Layer>> {
+        let rest = match self.blamed.read().is_some() {
+            true => "series-1",
+            false => OTHERS_CLASS,
+        };
+
+        self.profile.with_chart(|chart| {
+            let ranking = self.ranking.read();
+            let layers = ranking.names.iter().filter_map(|name| {
+                Some(Layer {
+                    class: Some(self.class_of(name)).filter(|class| *class != rest)?,
+                    millis: chart
+                        .holders
+                        .iter()
+                        .find(|it| it.name == *name)?
+                        .millis
+                        .clone(),
+                    name: name.clone(),
+                })
+            });
+            Some(with_others(chart, layers.collect(), rest))
+        })
+    }
+}
+
+pub(super) fn clients_panel(
+    state: LockState,
+    profile: Profile,
+    story: Memo<Option<SlowStory>>,
+) -> AnyView {
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+
+    let is_pointed = RwSignal::new(false);
+    let is_read = Signal::derive(move || is_pointed.get() || rewind.pointed.read().is_some());
+    let weights = |profile: &ContentionProfile| {
+        let first = clients(profile).0.iter().take(MAX_CLIENTS);
+        first.map(|it| (it.name.clone(), it.caused_ms)).collect()
+    };
+    let holders = Holders {
+        profile,
+        ranking: profile.ranking(weights, is_read),
+        blamed: memo(move |_| story.read().as_ref()?.client().map(str::to_owned)),
+        longest_ms: memo(move |_| {
+            let longest = profile
+                .with_chart(|chart| chart.holds.iter().flat_map(|it| &it.millis).max().copied());
+            longest.unwrap_or_default()
+        }),
+    };
+    let layers = memo(move |_| holders.layers().unwrap_or_default());
+
+    let scale = move || {
+        format!(
+            "Typical hold, 0 to {}",
+            format_latency(holders.longest_ms.get())
+        )
+    };
+    let client_title = move || match change_of(profile).zip(profile.times()) {
+        Some((change, times)) => format!("Client, {}", times.of_change(&change)),
+        None => "Client".to_owned(),
+    };
+    let table = move || {
+        view! {
+            <table
+                class="client-table"
+                aria-label="Clients"
+                on:pointerenter=move |event| is_pointed.set(event.pointer_type() == "mouse")
+                on:pointerleave=move |_| is_pointed.set(false)
+                on:focusin=move |_| is_pointed.set(true)
+                on:focusout=move |_| _ = is_pointed.try_set(false)
+            >
+                <thead>
+                    <tr>
+                        <th scope="col" class="c-holds" title=text::HOLDS_INCLUDE_HANDOVER>{scale}</th>
+                        <th scope="col" class="c-client">{client_title}</th>
+                        <th scope="col" class="right">"Hold"</th>
+                        <th scope="col" title="Its share of the time that others waited while it held the lock">"Caused"</th>
+                        <th scope="col" title="Its share of the time that clients waited">"Suffered"</th>
+                    </tr>
+                </thead>
+                <tbody>{keyed_rows(move || holders.ranking.read().names.clone(), move |name, _| client_row(holders, name))}</tbody>
+            </table>
+        }
+    };
+    let unlisted = move || {
+        let count = profile.with(|it| clients(it).0.len().checked_sub(MAX_CLIENTS))?;
+        (count > 0).then_some("Further clients are not listed.")
+    };
+    let line_href = move || Some(router.route()?.with(ZOOM, "").with(LOCK_SPAN, "5m").href());
+
+    view! {
+        <section class="panel waiting-panel" data-testid="wide-timeline">
+            <header class="panel-head">
+                <h2>"Waiting clients, by holder"</h2>
+                {bar_note(profile)}
+                <span class="spacer"></span>
+                <span class="quiet bar-note">"Zoom in to see each hold"</span>
+                {range_control(true)}
+            </header>
+            <div class="waiting-body with-side">{waiting_chart(profile, layers, None)} {comparison(profile)}</div>
+            {when(move || !holders.ranking.read().names.is_empty(), table)}
+            <p class="waiting-foot soft">
+                <span class="quiet">{unlisted}</span>
+                <span class="spacer"></span>
+                {present_line(state)}
+                <a class="link" href=line_href data-testid="show-line">"Show the line"</a>
+            </p>
+            {waiting_notes(profile)}
+        </section>
+    }
+    .into_any()
+}
+
+fn client_row(holders: Holders, name: String) -> AnyView {
+    let router = expect_context::<Router>();
+    let profile = holders.profile;
+    let label = escape_invisible(&name);
+    let name = StoredValue::new(name);
+
+    let own = latest(move || {
+        profile.with(|it| {
+            clients(it)
+                .0
+                .iter()
+                .find(|it| it.name == *name.read_value())
+                .cloned()
+        })
+    });
+    let share = move |part: fn(&ClientFigures) -> u64| {
+        share_bar(move || {
+            let all_ms = profile.with(|it| clients(it).1)?;
+            Some(part(own.read().as_ref()?) as f64 / all_ms.max(1) as f64)
+        })
+    };
+    let bars = move || {
+        let bars = profile.with_chart(|chart| {
+            let holds = chart
+                .holds
+                .iter()
+                .find(|it| it.name == *name.read_value())?;
+            Some((
+                "hold-bars",
+                value_bars(&holds.millis, holders.longest_ms.get()),
+            ))
+        });
+        Vec::from_iter(bars)
+    };
+    let change_line = move || {
+        let since = change_of(profile)?.since;
+        let left = profile.with_chart(|chart| Some(bar_axis(chart).position(since)))?;
+        Some(view! { <span class="plot-line event" style:left=percent(left)></span> })
+    };
+    let href = move || {
+        router
+            .link(Page::Sessions)
+            .with("q", &name.read_value())
+            .href()
+    };
+
+    view! {
+        <tr class=move || holders.class_of(&name.read_value()) data-testid="client-row" data-client=name.get_value()>
+            <td class="c-holds"><div>{time_shapes(Vec::new, bars, Vec::new)} {dynamic(change_line)}</div></td>
+            <th scope="row" class="c-client"><a href=href title=label.clone()>{label.clone()}</a></th>
+            <td class="c-hold right num">{text_of(own, |own| or_unknown(own.typical_hold_ms.map(format_latency)))}</td>
+            <td class="c-caused">{share(|own| own.caused_ms)}</td>
+            <td class="c-suffered">{share(|own| own.waited_ms)}</td>
+        </tr>
+    }
+    .into_any()
+}

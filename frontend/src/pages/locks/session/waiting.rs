@@ -1,0 +1,97 @@
+//! The waiting that a client has caused and suffered, across its sessions.
+
+use leptos::prelude::*;
+use zooscope_protocol::Session;
+use zooscope_protocol::address::host_of;
+use zooscope_protocol::contention::RankedLock;
+
+use crate::components::{dynamic, footnote, path_text, section, skeleton, when};
+use crate::format::{escape_invisible, format_latency, or_unknown};
+use crate::memo::memo;
+use crate::panels::profile::{Period, Profile, ProfileChoice};
+use crate::router::{Page, Router};
+use crate::text;
+use crate::timeline::HOUR_MS;
+
+const MAX_LOCKS: u32 = 10;
+
+/// Empty for a session without a name or an address.
+pub(super) fn waiting_section(session: Memo<Option<Session>>) -> AnyView {
+    let name = memo(move |_| {
+        let session = session.read();
+        let session = session.as_ref()?;
+        let host = session.client_info.client.as_deref().map(host_of);
+        Some(session.identity.as_deref().or(host)?.to_owned())
+    });
+    let profile = Profile::follow(move || {
+        Some(ProfileChoice {
+            client: Some(name.get()?),
+            period: Period::Last(HOUR_MS),
+            limit: MAX_LOCKS,
+            ..ProfileChoice::default()
+        })
+    });
+
+    let locks = memo(move |_| profile.with(|it| Some(it.locks.clone())));
+    let content = move || match (locks.get(), profile.error()) {
+        (_, Some(error)) => footnote(error),
+        (None, None) => skeleton(2),
+        (Some(locks), None) if locks.is_empty() => {
+            let name = escape_invisible(&name.get().unwrap_or_default());
+            footnote(format!("No waiting is recorded under the name {name}."))
+        }
+        (Some(locks), None) => view! {
+            <table class="client-waiting" data-testid="client-waiting">
+                <thead>
+                    <tr>
+                        <th scope="col">"Lock"</th>
+                        <th scope="col" class="right">"Caused"</th>
+                        <th scope="col" class="right">"Suffered"</th>
+                        <th scope="col" class="right">"Typical hold"</th>
+                    </tr>
+                </thead>
+                <tbody>{Vec::from_iter(locks.iter().map(lock_row))}</tbody>
+            </table>
+        }
+        .into_any(),
+    };
+
+    let period = move || {
+        profile
+            .times()
+            .map(|times| text::capitalized(&times.whole()))
+    };
+    let body = move || {
+        section(
+            "Waiting",
+            view! { <span class="more quiet">{period}</span> },
+            dynamic(content),
+        )
+    };
+    when(move || name.read().is_some(), body).into_any()
+}
+
+fn lock_row(lock: &RankedLock) -> AnyView {
+    let router = expect_context::<Router>();
+    let own = lock.client.clone().unwrap_or_default();
+    let page = match lock.key_count {
+        Some(_) => Page::Family(lock.path.to_string()),
+        None => Page::Lock(lock.path.to_string()),
+    };
+
+    let part = |millis: u64| {
+        let all_ms = lock.figures.waiting_ms.filter(|all| *all > 0);
+        let share = all_ms.map(|all| format!(" ({})", text::share(millis as f64 / all as f64)));
+        view! { <td class="right num">{format_latency(millis)} <span class="quiet">{share}</span></td> }
+    };
+
+    view! {
+        <tr>
+            <td><a class="link mono" href=router.live_href(page)>{path_text(lock.path.as_str())}</a></td>
+            {part(own.caused_ms)}
+            {part(own.waited_ms)}
+            <td class="right num">{or_unknown(own.typical_hold_ms.map(format_latency))}</td>
+        </tr>
+    }
+    .into_any()
+}

@@ -1,0 +1,167 @@
+//! The distributions of holds and waits from the sums of contention. They also cover the holds that were thinned out of the recording.
+
+use leptos::prelude::*;
+use zooscope_protocol::ZnodePath;
+use zooscope_protocol::contention::TurnFigures;
+use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::request::FamilyStatisticsRequest;
+
+use super::waiting::change_of;
+use crate::components::{dynamic, footnote, time_shapes};
+use crate::format::{format_latency, or_unknown};
+use crate::memo::memo;
+use crate::panels::charts::use_history;
+use crate::panels::histogram::{percentile_figures, scale_labels};
+use crate::panels::profile::Profile;
+use crate::state::utc_offset_minutes;
+use crate::text;
+use crate::timeline::{HistogramScale, TimeRange};
+
+type Recorded = (Option<Percentiles>, Vec<u32>);
+
+#[derive(Clone, Default, PartialEq)]
+struct Durations {
+    period: String,
+    now: TurnFigures,
+    /// The time before a change.
+    before: Option<TurnFigures>,
+}
+
+/// After a change, they are those since then, beside the earlier ones.
+pub(super) fn profile_durations(profile: Profile) -> AnyView {
+    let durations = memo(move |_| {
+        let times = profile.times()?;
+        let (period, now, before) = match change_of(profile) {
+            Some(change) => (times.of_change(&change), change.after, Some(change.before)),
+            None => (
+                times.whole(),
+                profile.with(|it| Some(it.figures.clone()))?,
+                None,
+            ),
+        };
+        Some(Durations {
+            period: text::capitalized(&period),
+            now,
+            before,
+        })
+    });
+    panel("summed-durations", durations, ().into_any())
+}
+
+/// `path` is a lock whose family is shown.
+pub(super) fn family_durations(path: ZnodePath, range: Memo<TimeRange>) -> AnyView {
+    let own_path = path.clone();
+    let statistics = use_history(range, move |range| {
+        Some(FamilyStatisticsRequest {
+            path: own_path.clone(),
+            from: Some(range.from),
+            to: Some(range.to),
+        })
+    });
+
+    let durations = memo(move |_| {
+        statistics.last_value(|(_, all)| Durations {
+            period: text::time_range(
+                TimeRange::between(all.from, all.to),
+                utc_offset_minutes(all.from),
+            ),
+            now: TurnFigures {
+                held: all.held,
+                waited: all.waited,
+                held_histogram: all.held_histogram.clone(),
+                waited_histogram: all.waited_histogram.clone(),
+                ..TurnFigures::default()
+            },
+            before: None,
+        })
+    });
+
+    let note = memo(move |_| match statistics.last_error() {
+        Some(error) => Some(text::plain(&format!(
+            "The history is not available. {}",
+            error.message()
+        ))),
+        None => statistics.last_value(|(_, all)| text::family_statistics(all, &path)),
+    });
+    let note = dynamic(move || note.get().map(footnote));
+    panel("family-statistics", durations, note.into_any())
+}
+
+fn panel(testid: &'static str, durations: Memo<Option<Durations>>, note: AnyView) -> AnyView {
+    let held = |all: &TurnFigures| (all.held, all.held_histogram.clone());
+    let waited = |all: &TurnFigures| (all.waited, all.waited_histogram.clone());
+
+    view! {
+        <section class="panel distributions summed-durations" aria-label="Hold and wait times" data-testid=testid>
+            {distribution("distribution of-holds", "Hold time", durations, held)}
+            {distribution("distribution of-waits", "Wait time", durations, waited)}
+            {note}
+        </section>
+    }
+    .into_any()
+}
+
+fn distribution(
+    class: &'static str,
+    title: &'static str,
+    durations: Memo<Option<Durations>>,
+    part: fn(&TurnFigures) -> Recorded,
+) -> AnyView {
+    let now = memo(move |_| {
+        durations
+            .read()
+            .as_ref()
+            .map(|it| part(&it.now))
+            .unwrap_or_default()
+    });
+    let before = memo(move |_| durations.read().as_ref()?.before.as_ref().map(part));
+
+    let figure = move |value: fn(&Percentiles) -> u64| {
+        or_unknown(now.read().0.map(|all| format_latency(value(&all))))
+    };
+    let earlier = move |value: fn(&Percentiles) -> u64| {
+        let all = before.read().as_ref()?.0?;
+        Some(format!("was {}", format_latency(value(&all))))
+    };
+
+    let scale = memo(move |_| {
+        let mut counts = now.read().1.clone();
+        let earlier = before.get().unwrap_or_default().1;
+        counts.resize(counts.len().max(earlier.len()), 0);
+        counts
+            .iter_mut()
+            .zip(earlier)
+            .for_each(|(count, other)| *count |= other);
+        HistogramScale::new(&counts, 0)
+    });
+    let shapes = memo(move |_| {
+        let outline = before
+            .read()
+            .as_ref()
+            .map(|it| ("earlier", scale.get().outline(&it.1)));
+        let bars = ("buckets", scale.get().bars(&now.read().1));
+        Vec::from_iter([bars].into_iter().chain(outline))
+    });
+    let period = move || {
+        let period = durations.read().as_ref()?.period.clone();
+        Some(
+            period
+                + if before.read().is_some() {
+                    " · dashed: before"
+                } else {
+                    ""
+                },
+        )
+    };
+
+    view! {
+        <div class=class>
+            <header><h2>{title}</h2> <span class="quiet num">{period}</span></header>
+            {percentile_figures(figure, earlier)}
+            <div class="histogram" aria-hidden="true">
+                {time_shapes(Vec::new, move || shapes.get(), Vec::new)} {scale_labels(scale)}
+            </div>
+        </div>
+    }
+    .into_any()
+}

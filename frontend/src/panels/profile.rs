@@ -1,0 +1,249 @@
+//! Loads the profile of all locks, of one lock or family, or of one client, and keeps it up to date.
+
+use std::time::Duration;
+
+use leptos::prelude::*;
+use zooscope_protocol::contention::{ContentionProfile, RankedLock, WaitingChart};
+use zooscope_protocol::request::ContentionProfileRequest;
+use zooscope_protocol::{Timestamp, ZnodePath};
+
+use crate::api;
+use crate::browser::{scoped_timeout, sleep};
+use crate::lists::Ranking;
+use crate::memo::memo;
+use crate::router::{Router, SPAN};
+use crate::state::{
+    ClusterState, Fetch, Rewind, Stream, browser_time_ms, shows_files, use_fetch,
+    utc_offset_minutes,
+};
+use crate::text::{self, ChartTimes};
+use crate::timeline::{Selection, TimeRange};
+
+/// The console explains each ranked lock again for each answer.
+const MAX_RANKED: u32 = 300;
+const MIN_PAUSE_MS: i64 = 2_000;
+const MAX_PAUSE_MS: i64 = 10_000;
+const REFRESHES_PER_SPAN: i64 = 60;
+/// The pause is at least this many times as long as the last answer took.
+const PAUSE_FACTOR: i64 = 5;
+/// The debounce delay for typing, panning and selecting by key.
+const LOAD_DELAY: Duration = Duration::from_millis(100);
+/// A page waits this long for the first answer, and then shows its live parts without it.
+const MAX_FIRST_WAIT: Duration = Duration::from_secs(2);
+
+#[derive(Clone, Copy, Debug, Default, PartialEq)]
+pub(crate) enum Period {
+    /// The span or the zoom of the page's charts. In the past, the figures end at the moment that the page shows.
+    #[default]
+    Page,
+    /// So many milliseconds up to the moment that the page shows.
+    Last(i64),
+    Fixed(TimeRange),
+}
+
+/// The parameters of a [`ContentionProfileRequest`], with a period that may move.
+#[derive(Clone, Debug, Default, PartialEq)]
+pub(crate) struct ProfileChoice {
+    pub(crate) path: Option<ZnodePath>,
+    pub(crate) period: Period,
+    pub(crate) selection: Option<Selection>,
+    pub(crate) text: String,
+    pub(crate) client: Option<String>,
+    pub(crate) limit: u32,
+}
+
+#[derive(Clone, PartialEq)]
+struct Key {
+    cluster: String,
+    choice: ProfileChoice,
+    /// The parts of the URL on which the period depends.
+    span: (String, Option<TimeRange>, Option<Timestamp>),
+}
+
+struct Loaded {
+    key: Key,
+    times: ChartTimes,
+    profile: ContentionProfile,
+}
+
+/// The last answer stays while the next one loads. All methods are reactive.
+#[derive(Clone, Copy)]
+pub(crate) struct Profile {
+    fetch: Fetch<Loaded>,
+    /// Whether the last answer is about this cluster, and no later request has failed.
+    pub(crate) is_loaded: Memo<bool>,
+    /// Whether it is too early to show the page without an answer.
+    pub(crate) is_awaited: Memo<bool>,
+    /// Increases with the first answer to each new choice.
+    pub(crate) choice_number: Memo<u32>,
+}
+
+impl Profile {
+    /// Nothing is loaded while the choice is `None`.
+    pub(crate) fn follow(
+        choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static,
+    ) -> Self {
+        let router = expect_context::<Router>();
+        let fetch = load(choice);
+
+        let is_loaded = memo(move |_| {
+            let is_own = fetch.last_value(|loaded| loaded.key.cluster == router.cluster());
+            is_own == Some(true) && fetch.last_error().is_none()
+        });
+
+        let is_late = RwSignal::new(false);
+        scoped_timeout(move || _ = is_late.try_set(true), MAX_FIRST_WAIT);
+        let is_awaited =
+            memo(move |_| !is_late.get() && !is_loaded.get() && fetch.last_error().is_none());
+
+        let key = memo(move |_| fetch.last_value(|loaded| loaded.key.clone()));
+        Self {
+            fetch,
+            is_loaded,
+            is_awaited,
+            choice_number: crate::components::change_count(move || key.with(|_| ())),
+        }
+    }
+
+    pub(crate) fn with<T>(self, read: impl FnOnce(&ContentionProfile) -> Option<T>) -> Option<T> {
+        let is_loaded = self.is_loaded.get();
+        (self.fetch).last_value(|loaded| is_loaded.then(|| read(&loaded.profile))?)?
+    }
+
+    pub(crate) fn with_chart<T>(self, read: impl FnOnce(&WaitingChart) -> Option<T>) -> Option<T> {
+        self.with(|profile| read(profile.chart.as_ref()?))
+    }
+
+    pub(crate) fn times(self) -> Option<ChartTimes> {
+        self.fetch.last_value(|loaded| loaded.times)
+    }
+
+    /// The row of a lock, a family or a hot key.
+    pub(crate) fn row(self, path: &ZnodePath) -> Option<RankedLock> {
+        self.with(|profile| {
+            let mut rows = profile.locks.iter().chain(&profile.keys);
+            rows.find(|row| row.path == *path).cloned()
+        })
+    }
+
+    /// A sentence that says why there is no profile.
+    pub(crate) fn error(self) -> Option<String> {
+        let error = self.fetch.last_error()?.message();
+        Some(text::plain(&format!(
+            "The history is not available. {error}"
+        )))
+    }
+
+    /// The steady order and the colours of the names that `weights` returns. Nothing changes while the page `is_read`.
+    pub(crate) fn ranking(
+        self,
+        weights: impl Fn(&ContentionProfile) -> Vec<(String, u64)> + Send + Sync + 'static,
+        is_read: Signal<bool>,
+    ) -> Memo<Ranking> {
+        let last_choice = StoredValue::new(None);
+
+        memo(move |before: Option<&Ranking>| {
+            let choice = Some(self.choice_number.get());
+            let is_same = last_choice.get_value() == choice;
+            last_choice.set_value(choice);
+
+            let before = before.cloned().unwrap_or_default();
+            let weights = self.with(|profile| Some(weights(profile)));
+            match is_read.get() && is_same && !before.names.is_empty() {
+                true => before,
+                false => before.next(&weights.unwrap_or_default(), is_same),
+            }
+        })
+    }
+}
+
+fn load(choice: impl Fn() -> Option<ProfileChoice> + Send + Sync + 'static) -> Fetch<Loaded> {
+    let router = expect_context::<Router>();
+    let rewind = expect_context::<Rewind>();
+    let clock = expect_context::<Stream>().clock;
+
+    // Only the cluster tells whether the present is the end of some files.
+    let info = expect_context::<ClusterState>().info;
+    let key = memo(move |_| {
+        let choice = choice().filter(|_| info.read().is_some() || clock.files().is_some())?;
+        let span = match choice.period {
+            Period::Page => (router.query(SPAN), rewind.zoom.get(), clock.moment.get()),
+            Period::Last(_) => (String::new(), None, clock.moment.get()),
+            Period::Fixed(_) => Default::default(),
+        };
+        Some(Key {
+            cluster: router.cluster(),
+            choice,
+            span,
+        })
+    });
+    let range_of = move |period| match period {
+        Period::Page => rewind.chosen_range(),
+        Period::Last(span_ms) => TimeRange::ending_at(Timestamp(clock.now()), span_ms),
+        Period::Fixed(range) => range,
+    };
+
+    let last_range = StoredValue::new(None::<TimeRange>);
+    let next_load = StoredValue::new(0);
+    let fetch = use_fetch(
+        move || key.get(),
+        move |key: Key| {
+            let range = untrack(|| range_of(key.choice.period));
+            let moment = key.span.2.filter(|_| key.choice.selection.is_none());
+            let is_present =
+                untrack(|| range.to >= clock.present() && !shows_files()) && moment.is_none();
+
+            let mut request = request(&key.choice, range);
+            request.selected_to = request.selected_to.or(moment.filter(|it| *it < range.to));
+
+            async move {
+                if last_range.try_get_value().flatten().is_some() {
+                    sleep(LOAD_DELAY).await;
+                }
+
+                let started = browser_time_ms();
+                let answer = api::read(&key.cluster, &request).await;
+                let span_ms = answer.as_ref().map_or(i64::MAX, |it| it.to.0 - it.from.0);
+                let pause_ms = (span_ms / REFRESHES_PER_SPAN).clamp(MIN_PAUSE_MS, MAX_PAUSE_MS);
+                let now = browser_time_ms();
+                next_load.try_set_value(now + pause_ms.max((now - started) * PAUSE_FACTOR));
+                last_range.try_set_value(answer.is_ok().then_some(range));
+
+                let profile = answer?;
+                let times = ChartTimes {
+                    range: TimeRange::between(
+                        profile.from,
+                        moment.map_or(profile.to, |it| it.min(profile.to)),
+                    ),
+                    is_present,
+                    offset_minutes: utc_offset_minutes(profile.to),
+                };
+                Ok(Loaded {
+                    key,
+                    times,
+                    profile,
+                })
+            }
+        },
+    );
+
+    fetch.refresh_every(Duration::from_secs(1), move || {
+        let range = key.get().map(|key| range_of(key.choice.period));
+        browser_time_ms() >= next_load.get_value() && last_range.get_value() != range
+    });
+    fetch
+}
+
+fn request(choice: &ProfileChoice, range: TimeRange) -> ContentionProfileRequest {
+    ContentionProfileRequest {
+        path: choice.path.clone(),
+        from: Some(range.from),
+        to: Some(range.to),
+        selected_from: choice.selection.map(|selection| selection.from),
+        selected_to: choice.selection.and_then(|selection| selection.to),
+        q: choice.text.clone(),
+        client: choice.client.clone(),
+        chart: choice.client.is_none(),
+        limit: Some(choice.limit.min(MAX_RANKED)),
+    }
+}

@@ -1,0 +1,196 @@
+//! The parts of a ranked lock's row that the list of locks and the Overview share.
+
+use leptos::prelude::*;
+use zooscope_protocol::contention::ContentionProfile;
+use zooscope_protocol::view::LockList;
+use zooscope_protocol::wait_cause::WaitCauseCode;
+use zooscope_protocol::{Lock, LockFamily, Timestamp, View, ZnodePath};
+
+use crate::components::dynamic;
+use crate::format::{escape_invisible, or_unknown};
+use crate::lists::{LockLine, Ranking};
+use crate::memo::memo;
+use crate::panels::profile::Profile;
+use crate::state::{Clock, ClusterState, ViewHandle, use_view, views};
+use crate::text;
+
+/// The waiting at each ranked lock and family.
+pub(crate) fn lock_weights(profile: &ContentionProfile) -> Vec<(String, u64)> {
+    let weights = profile.locks.iter().map(|lock| {
+        let waiting_ms = lock.figures.waiting_ms.unwrap_or_default();
+        (lock.path.to_string(), waiting_ms)
+    });
+    weights.collect()
+}
+
+/// The time at which to ask whether a lock is in use. A picture of the past stands still, so each hold counts in it. Reactive.
+pub(crate) fn in_use_at(clock: Clock) -> Timestamp {
+    match clock.moment.get().is_some() || clock.files().is_some() {
+        true => Timestamp(i64::MAX),
+        false => Timestamp(clock.now()),
+    }
+}
+
+/// The rows of a ranking of [`lock_weights`]. Reactive.
+pub(crate) fn ranked_lines(ranking: &Ranking, profile: Profile) -> Vec<LockLine> {
+    let lines = ranking.names.iter().filter_map(|name| {
+        let path = ZnodePath::parse(name).ok()?;
+        let key_count =
+            profile.with(|it| Some(it.locks.iter().find(|it| it.path == path)?.key_count));
+        Some(
+            match key_count.map_or(name.contains('*'), |count| count.is_some()) {
+                true => LockLine::Family(path),
+                false => LockLine::Lock(path),
+            },
+        )
+    });
+    lines.collect()
+}
+
+/// The present state of the ranked locks that no other view of the page has. Its methods are reactive.
+#[derive(Clone, Copy)]
+pub(crate) struct ChosenLocks {
+    view: ViewHandle<LockList>,
+    cluster: ClusterState,
+}
+
+impl ChosenLocks {
+    pub(crate) fn follow(paths: impl Fn() -> Vec<ZnodePath> + Send + Sync + 'static) -> Self {
+        let view = use_view(move || {
+            let mut paths = paths();
+            paths.truncate(View::MAX_CHOSEN_LOCKS);
+
+            // A new order needs no new subscription.
+            paths.sort_unstable();
+            (!paths.is_empty()).then_some(views::ChosenLocks { paths })
+        });
+
+        Self {
+            view,
+            cluster: expect_context(),
+        }
+    }
+
+    /// `None` if the state is unknown. A lock whose directory is gone is free.
+    pub(crate) fn lock(self, path: &ZnodePath) -> Option<Lock> {
+        let found =
+            (self.view).read(|list| list.rows.iter().find(|it| it.path == *path).cloned())?;
+        found.or_else(|| {
+            self.is_absent(path).then(|| Lock {
+                path: path.clone(),
+                ..Lock::default()
+            })
+        })
+    }
+
+    pub(crate) fn family(self, pattern: &ZnodePath) -> Option<LockFamily> {
+        let find = |list: &LockList| {
+            list.families
+                .iter()
+                .find(|it| it.pattern == *pattern)
+                .cloned()
+        };
+        self.view.read(find)?.or_else(|| {
+            self.is_absent(pattern).then(|| LockFamily {
+                pattern: pattern.clone(),
+                waiters_are_known: true,
+                ..LockFamily::default()
+            })
+        })
+    }
+
+    /// A thinned moment lacks the locks with short holds.
+    fn is_absent(self, path: &ZnodePath) -> bool {
+        let is_asked = matches!(self.view.source(), Some((_, View::ChosenLocks { paths })) if paths.contains(path));
+        is_asked && self.cluster.has_evidence.get() && self.cluster.thinned().is_none()
+    }
+}
+
+/// The part of the profile's waiting at a lock or family. `None` if it is unknown. Reactive.
+pub(crate) fn share_of(profile: Profile, path: &ZnodePath, shows_waiters: bool) -> Option<f64> {
+    profile.with(|profile| {
+        let mut rows = profile.locks.iter().chain(&profile.keys);
+        if let Some(row) = rows.find(|row| row.path == *path) {
+            return Some(row.figures.waiting_ms? as f64 / profile.seen_waiting_ms().max(1) as f64);
+        }
+
+        // The recording and the present may differ in whether they see a family.
+        let is_within = |lock: &ZnodePath, pattern: &ZnodePath| {
+            let start = pattern.as_str().split_once('*');
+            start.is_some_and(|(start, _)| lock.as_str().starts_with(start))
+        };
+        let may_be_counted = (profile.locks.iter())
+            .any(|row| is_within(path, &row.path) || is_within(&row.path, path));
+        let may_be_election = profile.possible_elections.iter().any(|it| it.path == *path);
+
+        let is_complete = profile.other_locks_ms == 0 && profile.figures.recorded_ms > 0;
+        (shows_waiters && is_complete && !may_be_counted && !may_be_election).then_some(0.0)
+    })
+}
+
+/// A percentage with its bar. The bar has the colour of the `--series` of its row.
+pub(crate) fn share_bar(share: impl Fn() -> Option<f64> + Send + Sync + 'static) -> AnyView {
+    let percent = memo(move |_| share().map(|share| (text::share(share), (share * 100.0).round())));
+    let width = move || format!("{}%", percent.get().map_or(0.0, |it| it.1));
+    let is_none = move || percent.read().as_ref().is_none_or(|it| it.0 == "0%");
+
+    view! {
+        <span class="share" class:none=is_none>
+            <span class="num" data-testid="share">{move || or_unknown(percent.get().map(|it| it.0))}</span>
+            <span class="share-track"><span style:width=width></span></span>
+        </span>
+    }
+    .into_any()
+}
+
+/// The main cause of a ranked lock's waiting, and what else there is to know.
+#[derive(Clone, PartialEq)]
+pub(crate) struct Cause {
+    headline: String,
+    is_notable: bool,
+    note: Option<String>,
+}
+
+impl Cause {
+    /// `None` if there is nothing to say. Reactive.
+    pub(crate) fn of(profile: Profile, path: &ZnodePath) -> Option<Self> {
+        const MIN_GIVE_UP_SHARE: f64 = 0.005;
+
+        let row = profile.row(path)?;
+        let change = row.explanation.as_ref().and_then(|it| it.change.as_ref());
+        let figures = change.map_or(&row.figures, |change| &change.after);
+        let gave_up = text::give_up_share(figures).filter(|share| *share >= MIN_GIVE_UP_SHARE);
+        let gave_up = gave_up.map(|share| format!("{} gave up", text::share(share)));
+        let Some(explanation) = row.explanation else {
+            return gave_up.map(|headline| Self {
+                headline,
+                is_notable: true,
+                note: None,
+            });
+        };
+
+        let times = profile.times()?;
+        let period = (explanation.change.as_ref()).map(|change| times.of_change(change));
+        let notes = Vec::from_iter(period.into_iter().chain(gave_up));
+        Some(Self {
+            is_notable: explanation.main_code() != Some(WaitCauseCode::Even),
+            headline: escape_invisible(&explanation.headline),
+            note: (!notes.is_empty()).then(|| notes.join(", ")),
+        })
+    }
+}
+
+pub(crate) fn cause_text(cause: Memo<Option<Cause>>) -> AnyView {
+    dynamic(move || {
+        let cause = cause.get()?;
+        let title = Vec::from_iter([&cause.headline].into_iter().chain(&cause.note).cloned());
+
+        Some(view! {
+            <span class="cause" title=title.join(", ") data-testid="cause">
+                <span class:quiet=!cause.is_notable>{cause.headline}</span> " "
+                <span class="quiet cause-note">{cause.note}</span>
+            </span>
+        })
+    })
+    .into_any()
+}

@@ -1,0 +1,220 @@
+//! Finding a slow holder: from the Overview to its lock, in the ranking, and on its own page.
+
+use std::sync::Arc;
+use std::sync::atomic::{AtomicU64, Ordering};
+use std::time::Duration;
+
+use fantoccini::key::Key;
+use harness::browser::Browser;
+use harness::history::wait_for_recording;
+use harness::zookeeper::put;
+use harness::{Fixture, TIMEOUT};
+use tokio::task::JoinSet;
+use zookeeper_client::{Acls, Client, LockPrefix};
+use zooscope_protocol::contention::ContentionProfile;
+
+use crate::appearance::check_appearance;
+use crate::helpers::{open_screen, row_selector, wait_for_rows};
+
+/// It comes last by path.
+const SLOW: &str = "/locks/zones";
+const CALM: &str = "/locks/calm";
+const IDLE: &str = "/locks/a-idle";
+const SLOW_CLIENT: &str = "worker-3";
+const USUAL_HOLD_MS: u64 = 40;
+
+const CHART: &str = "[data-testid=waiting-chart]";
+const LEGEND: &str = "[data-testid=waiting-legend]";
+const SENTENCE: &str = "[data-testid=locks-sentence]";
+const SLOW_HEADLINE: &str = "[data-testid=slow-headline]";
+
+async fn take_turn(client: &Client, lock: &str, name: &str, hold_ms: u64) {
+    let prefix = LockPrefix::new_curator(lock, "lock-").unwrap();
+    let turn = client.lock(prefix, name.as_bytes(), Acls::anyone_all());
+    let _hold = turn.await.unwrap();
+    tokio::time::sleep(Duration::from_millis(hold_ms)).await;
+}
+
+/// Four workers use each of two locks. `slow_hold_ms` is the hold of the slow client at the slow lock.
+async fn start_workers(fixture: &Fixture, slow_hold_ms: &Arc<AtomicU64>) -> JoinSet<()> {
+    let first = fixture.client().await;
+    for lock in [SLOW, CALM, IDLE] {
+        put(&first, lock, b"").await;
+    }
+    take_turn(&first, IDLE, "once", 500).await;
+
+    let mut workers = JoinSet::new();
+    for (lock, group) in [(SLOW, "worker"), (CALM, "reader")] {
+        for number in 1..=4 {
+            let (client, name) = (fixture.client().await, format!("{group}-{number}"));
+            let hold_ms = match name == SLOW_CLIENT {
+                true => Arc::clone(slow_hold_ms),
+                false => Arc::new(AtomicU64::new(USUAL_HOLD_MS)),
+            };
+
+            workers.spawn(async move {
+                loop {
+                    take_turn(&client, lock, &name, hold_ms.load(Ordering::Relaxed)).await;
+                    tokio::time::sleep(Duration::from_millis(400 + 37 * number)).await;
+                }
+            });
+        }
+    }
+    workers
+}
+
+#[tokio::test]
+async fn slow_holder_is_found_from_the_overview() {
+    /// The explanation needs 45 seconds before a change, and as many after it.
+    const PERIOD: Duration = Duration::from_secs(50);
+
+    let fixture = Fixture::start().await;
+    let console = &fixture.console;
+    wait_for_recording(console).await;
+    let slow_hold_ms = Arc::new(AtomicU64::new(USUAL_HOLD_MS));
+    let _workers = start_workers(&fixture, &slow_hold_ms).await;
+
+    let url = format!("/clusters/test/history/profile?path={SLOW}");
+    let has_past =
+        |profile: &ContentionProfile| Duration::from_millis(profile.figures.recorded_ms) >= PERIOD;
+    console
+        .wait_for_json_within(&url, PERIOD + TIMEOUT, has_past)
+        .await;
+    slow_hold_ms.store(1_200, Ordering::Relaxed);
+    let has_change = |profile: &ContentionProfile| {
+        profile
+            .explanation
+            .as_ref()
+            .is_some_and(|it| it.change.is_some())
+    };
+    console
+        .wait_for_json_within(&url, PERIOD + TIMEOUT, has_change)
+        .await;
+
+    let browser = Browser::start().await;
+    open_screen(&browser, console, "overview").await;
+    let first_row = "[data-testid=contention-row]:first-child";
+    browser
+        .wait_for_texts(first_row, &["zones", "worker-3 holds it"])
+        .await;
+    check_appearance(&browser, "overview-ranking").await;
+
+    browser.click_selector(&format!("{first_row} a")).await;
+    check_lock_page(&browser).await;
+    check_client_page(&browser).await;
+
+    open_screen(&browser, console, "locks").await;
+    check_ranking(&browser).await;
+    check_selection(&browser).await;
+
+    // The twin has not changed.
+    open_screen(&browser, console, &format!("lock?path={CALM}&last=1h")).await;
+    let figures = browser
+        .wait_for_text("[data-testid=waiting-figures]", "In the last")
+        .await;
+    assert!(!figures.contains("Before"), "{figures}");
+    browser.close().await;
+}
+
+async fn check_lock_page(browser: &Browser) {
+    browser
+        .wait_for_text(SLOW_HEADLINE, "worker-3 holds it")
+        .await;
+    browser
+        .wait_for_attribute("tr.series-blamed", "data-client", SLOW_CLIENT)
+        .await;
+    browser
+        .wait_for_texts("[data-testid=waiting-figures]", &["Before", "Since", "↑"])
+        .await;
+    browser
+        .wait_for_text("[data-testid=summed-durations]", "was ")
+        .await;
+    check_appearance(browser, "slow-lock").await;
+
+    // A zoom shows single turns below the same headline.
+    browser.move_mouse(CHART, [0.7, 0.9], true).await;
+    browser.find("[data-testid=timeline] .past-hold").await;
+    browser
+        .wait_for_text(SLOW_HEADLINE, "worker-3 holds it")
+        .await;
+    browser.click("reset-zoom").await;
+}
+
+async fn check_client_page(browser: &Browser) {
+    browser.click_selector("[data-client=worker-3] a").await;
+
+    // A session is listed only while it has a znode.
+    let open = "const row = document.querySelector('[data-testid=session-row]'); row?.click();
+        return document.querySelector('[data-testid=client-waiting]')?.textContent.includes('zones') ?? false";
+    browser.wait_for_script(open, true.into()).await;
+}
+
+async fn check_ranking(browser: &Browser) {
+    browser
+        .wait_for_texts("[data-testid=locks-headline]", &["zones", "of all waiting"])
+        .await;
+    wait_for_rows(browser, "lock", &[SLOW, CALM]).await;
+    browser
+        .wait_for_texts(
+            &row_selector("lock", SLOW),
+            &["worker-3 holds it", "since", "↑"],
+        )
+        .await;
+    check_appearance(browser, "locks-ranking").await;
+
+    browser
+        .wait_for_text("[data-testid=fold-other]", "without waiting")
+        .await;
+    browser.click("fold-other").await;
+    wait_for_rows(browser, "lock", &[SLOW, CALM, IDLE]).await;
+
+    browser
+        .click_selector("[aria-label=Colours] button:nth-child(2)")
+        .await;
+    browser
+        .wait_for_text(&format!("{LEGEND} > :first-child"), SLOW_CLIENT)
+        .await;
+
+    browser.fill("filter", "calm").await;
+    browser
+        .wait_until_text(LEGEND, "only the clients of that lock", |text| {
+            text.contains("reader-") && !text.contains("worker-")
+        })
+        .await;
+    browser.press_key(Key::Escape).await;
+}
+
+async fn check_selection(browser: &Browser) {
+    const SELECTION: &str = "[data-testid=selection]";
+
+    browser.move_mouse(CHART, [0.6, 0.8], true).await;
+    browser
+        .wait_for_texts(SENTENCE, &["From ", "up from"])
+        .await;
+    browser.reload().await;
+    browser.wait_for_text(SENTENCE, "up from").await;
+    check_appearance(browser, "locks-selection").await;
+    browser.click("clear-selection").await;
+    browser.wait_until_gone(SELECTION).await;
+
+    browser
+        .script(&format!("document.querySelector({CHART:?}).focus()"))
+        .await;
+    browser.press_key(Key::End).await;
+    browser.press_with(Key::Shift, Key::Left).await;
+    browser.find(SELECTION).await;
+    browser.press_key(Key::Escape).await;
+    browser.wait_until_gone(SELECTION).await;
+
+    browser.swipe(CHART, [0.1, 0.3]).await;
+    browser.find(SELECTION).await;
+    let location = browser.location().await;
+    assert!(
+        !location.contains("zoom=") && !location.contains("at="),
+        "{location}"
+    );
+
+    browser.move_mouse(CHART, [0.5, 0.5], true).await;
+    let is_rewound = "return new URLSearchParams(location.search).has('at')";
+    browser.wait_for_script(is_rewound, true.into()).await;
+}
