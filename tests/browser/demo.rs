@@ -31,7 +31,7 @@ const FIND_CLIPPED: &str = "
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
 
 /// Each with an element that shows that it has loaded.
-const SCREENS: [(&str, &str); 25] = [
+const SCREENS: [(&str, &str); 26] = [
     ("overview", ".summary .path"),
     ("problems", "[data-testid=problem-row]"),
     (
@@ -43,6 +43,10 @@ const SCREENS: [(&str, &str); 25] = [
     (
         "lock?path=/app/locks/billing&as=table",
         "[data-testid=timeline-row]",
+    ),
+    (
+        "lock?path=/app/locks/invoices",
+        "[data-testid=lock-page] .panel",
     ),
     ("lock?path=/app/locks/account-a", "[data-testid=holder]"),
     ("lock?path=/app/semaphores/uploads", "[data-testid=holder]"),
@@ -113,7 +117,7 @@ async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console)
     browser.open(&console.url("/c/demo/overview")).await;
     for part in [
         "[data-testid=problem-banner]",
-        "[data-testid=contention-row][data-path='/locks/order-*']",
+        "[data-testid=contention-row] [data-testid=share]",
         "[data-testid=map-row] path",
         "[data-testid=overview-queue]",
         ".overview-pair [data-testid=health]",
@@ -290,7 +294,7 @@ async fn wait_for_workload(console: &Console) -> String {
                 .find(|body| body.lock.path.as_str() == "/app/locks/account-a")
                 .and_then(|body| body.lock.holders.first()?.session);
             match (session, counts) {
-                (Some(session), (13.., 5.., 1..)) => Ok(session.to_string()),
+                (Some(session), (14.., 5.., 1..)) => Ok(session.to_string()),
                 _ => Err(counts),
             }
         },

@@ -26,7 +26,7 @@ use zooscope_protocol::view::ApplicationList;
 use zooscope_protocol::{Action, ClusterStatus, FindingCode};
 
 /// See the demo's workload.
-const LOCKS: [&str; 13] = [
+const LOCKS: [&str; 14] = [
     "/app/election/leader",
     "/app/election/scheduler",
     "/app/locks/account-a",
@@ -34,6 +34,7 @@ const LOCKS: [&str; 13] = [
     "/app/locks/billing",
     "/app/locks/index",
     "/app/locks/inventory",
+    "/app/locks/invoices",
     "/app/locks/ledger",
     "/app/locks/nightly",
     "/app/locks/report",

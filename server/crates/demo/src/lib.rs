@@ -10,6 +10,7 @@ mod client_log;
 pub mod ensemble;
 mod fault;
 mod hosts;
+mod invoices;
 mod kafka;
 mod locks;
 mod queues;

@@ -63,7 +63,7 @@ fn start_turns(clients: &Clients) {
             "/app/locks/index",
             CURATOR,
             millis(900),
-            millis(300),
+            millis(2_200),
         ),
         (
             "reporter",
@@ -71,7 +71,7 @@ fn start_turns(clients: &Clients) {
             "/app/locks/report",
             NodeNames::Shared("lock-"),
             millis(8_000),
-            millis(500),
+            millis(10_000),
         ),
         (
             "ledger",
@@ -79,7 +79,7 @@ fn start_turns(clients: &Clients) {
             "/app/locks/ledger",
             NodeNames::Custom("lock-"),
             millis(2_500),
-            millis(500),
+            millis(5_000),
         ),
         (
             "migrator",
@@ -135,9 +135,10 @@ async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
 }
 
 /// Locks one of the newest orders again and again. There is a new one each second.
-/// Sometimes another client has picked the same one.
+/// Sometimes another client has picked the same one. Half of the work goes to one old order, which is the family's hot key.
 async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
     const FIRST_ORDER: u64 = 48_200;
+    const HOT_ORDER: u64 = 40_117;
     const OPEN_ORDERS: u32 = 3;
     /// The numbers repeat, which limits the directories even if ZooKeeper removes none.
     const MAX_ORDERS: u64 = 500;
@@ -149,7 +150,10 @@ async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
         tokio::time::sleep(millis(500, 3_000)).await;
 
         let oldest = opened.elapsed().as_secs();
-        let order = FIRST_ORDER + (oldest + u64::from(random_below(OPEN_ORDERS))) % MAX_ORDERS;
+        let order = match random_below(2) {
+            0 => HOT_ORDER,
+            _ => FIRST_ORDER + (oldest + u64::from(random_below(OPEN_ORDERS))) % MAX_ORDERS,
+        };
         let path = format!("{ORDER_LOCKS}/order-{order}");
 
         let hold = Hold::acquire(&client, &path, CURATOR).await?;

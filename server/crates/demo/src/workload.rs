@@ -3,10 +3,11 @@
 //! | path | what | by |
 //! |---|---|---|
 //! | `/app/locks/billing` | a mutex of eight workers, one of which hangs after 25 seconds | zookeeper-client, Curator's names |
-//! | `/locks/order-*` | a family of mutexes in containers, some of them contended | zookeeper-client, Curator's names |
+//! | `/app/locks/invoices` | a mutex of twelve workers, one of which is slow after a minute, for five of every ten | zookeeper-client, Curator's names |
+//! | `/locks/order-*` | a family of mutexes in containers, with one hot key | zookeeper-client, Curator's names |
 //! | `/app/locks/index` | a mutex with a new holder every second | zookeeper-client, Curator's names |
-//! | `/app/locks/report` | a mutex with two waiters | zookeeper-client, `lock-` |
-//! | `/app/locks/ledger` | a mutex with three waiters | zookeeper-client, `<host>-lock-` |
+//! | `/app/locks/report` | a mutex with long holds | zookeeper-client, `lock-` |
+//! | `/app/locks/ledger` | a mutex with a waiter or two | zookeeper-client, `<host>-lock-` |
 //! | `/app/locks/schema` | a mutex without waiters | zookeeper-client, Curator's names |
 //! | `/app/locks/nightly` | a mutex that is free most of the time | zookeeper-client, Curator's names |
 //! | `/app/election/scheduler` | a latch with three candidates | zookeeper-client, `latch-` |
@@ -40,7 +41,7 @@ use crate::client::Clients;
 use crate::client_log::ClientLog;
 use crate::fault::FIX_DURATION;
 use crate::story::{Chapter, Observer, Pace, Story};
-use crate::{application, billing, hosts, kafka, locks, queues};
+use crate::{application, billing, hosts, invoices, kafka, locks, queues};
 
 const KAZOO_SCRIPT: &str = include_str!("kazoo_clients.py");
 const KAZOO_STOP_TIMEOUT: Duration = Duration::from_secs(3);
@@ -104,6 +105,7 @@ impl Workload {
 
         billing::start(&clients, &story);
         application::start(&clients);
+        invoices::start(&clients);
         locks::start(&clients);
         queues::start(&clients, &story);
         kafka::start(&clients);
