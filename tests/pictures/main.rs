@@ -1,4 +1,4 @@
-//! `make pictures`: runs the demo for three minutes, and replaces the pictures in `server/docs/pictures`.
+//! `make pictures`: runs the demo for four minutes, and replaces the pictures in `server/docs/pictures`.
 
 use harness::browser::Browser;
 use harness::demo::{
@@ -46,6 +46,20 @@ async fn main() {
     let deadlock = format!("problem?key={DEADLOCK}");
     let arrow = "[data-testid=problem-cycle] .wait-edge";
     take("deadlock", &deadlock, arrow).await;
+
+    let slow_lock = "lock?path=/app/locks/invoices";
+    take(
+        "slow-lock",
+        slow_lock,
+        "[data-testid=client-row].series-blamed",
+    )
+    .await;
+    take(
+        "locks",
+        "locks",
+        "[data-testid=family-member-row] [data-testid=cause]",
+    )
+    .await;
 
     take_tree(&console, &browser).await;
     browser.close().await;
