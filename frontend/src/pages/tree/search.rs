@@ -22,8 +22,13 @@ use crate::text;
 /// The search pauses after this many matches.
 const PAGE_SIZE: usize = 100;
 
-const TERMS: [(&str, &str); 13] = [
+const TERMS: [(&str, &str); 15] = [
     ("timeout", "Name or data contains the word"),
+    (
+        "prod payment pool",
+        "Name or data has one word, and the path may have the others",
+    ),
+    ("gateway/datasource", "The path contains this part"),
     ("\"max size\"", "Name or data contains the phrase"),
     (r"/node-\d+/", "Name or data matches the regular expression"),
     ("name:lock", "Name contains the word"),

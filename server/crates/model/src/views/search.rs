@@ -22,6 +22,8 @@ pub struct SearchQuery {
     paths: Vec<PathPattern>,
     conditions: Vec<Condition>,
     texts: Vec<TextTerm>,
+    /// The paths without `path:` and without a star. Each is a filter if its znode exists, and otherwise a pasted part of a path.
+    bare_paths: Vec<(PathPattern, TextTerm)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
@@ -47,7 +49,23 @@ struct TextTerm {
     pattern: Regex,
     in_names: bool,
     in_data: bool,
+    /// Whether the name of an ancestor may match in place of the znode's own. That is so for plain words.
+    in_ancestors: bool,
+    /// Only for a word with a slash.
+    path_part: Option<PathPart>,
 }
+
+/// Successive segments of a path, such as `gateway/datasource/max`.
+#[derive(Debug, Clone)]
+struct PathPart {
+    /// Matches a name that begins with the last segment. Paths are built only for those.
+    last: Regex,
+    /// Matches a path in whose last name the part ends.
+    whole: Regex,
+}
+
+/// One bit for each text term of the query.
+type TermSet = u16;
 
 struct Search<'a, T, R> {
     query: &'a SearchQuery,
@@ -57,6 +75,8 @@ struct Search<'a, T, R> {
     read_data: R,
     /// The path of the current znode.
     names: Vec<&'a str>,
+    /// The terms that the names of its ancestors match.
+    inherited: TermSet,
     page: SearchPage,
 }
 
@@ -75,6 +95,7 @@ pub fn search<'a>(
         total: tree.len(),
         ..SearchPage::default()
     };
+    let query = &query.resolved(tree);
     let mut search = Search {
         query,
         now,
@@ -82,6 +103,7 @@ pub fn search<'a>(
         is_time_up,
         read_data,
         names: Vec::new(),
+        inherited: 0,
         page,
     };
 
@@ -119,6 +141,15 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .collect()
         };
 
+        // A single term must match the znode itself, so its ancestors do not matter.
+        let outer = self.inherited;
+        let texts = &self.query.texts;
+        for (bit, text) in texts.iter().enumerate().filter(|_| texts.len() > 1) {
+            if text.in_ancestors && text.is_in_name(&self.names) {
+                self.inherited |= 1 << bit;
+            }
+        }
+
         if let Some((&name, rest)) = last.split_first()
             && let Some(child) = parent.child(name)
         {
@@ -143,6 +174,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             self.names.pop();
         }
 
+        self.inherited = outer;
         ControlFlow::Continue(())
     }
 
@@ -189,16 +221,15 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 
     fn search_texts(&mut self, znode: &Znode) {
         let query = self.query;
-        let name = self.names.last().copied().unwrap_or_default();
         let mut data = znode.readable().then(|| Cow::from(znode.data()));
-        let mut is_match = query.matches(name, data.as_deref());
+        let mut is_match = self.matches(data.as_deref());
         let is_truncated = znode.readable() && znode.stat().data_length > Tree::DATA_BYTES as i32;
-        if !is_match && is_truncated && query.may_match(name) {
+        if !is_match && is_truncated && self.may_match() {
             match self.path().and_then(|path| (self.read_data)(&path)) {
                 Some(read) => {
                     self.page.read += 1;
                     self.page.read_bytes += read.len() as u64;
-                    is_match = query.matches(name, Some(&read));
+                    is_match = self.matches(Some(&read));
                     data = Some(Cow::from(read));
                 }
                 None => self.page.truncated += 1,
@@ -210,6 +241,33 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .items
                 .push(query.describe(path, &znode.stat(), data.as_deref()));
         }
+    }
+
+    /// Whether each text occurs in the current znode or in the name of an ancestor, and at least one in the znode itself. `data` is
+    /// `None` if it may not be read.
+    fn matches(&self, data: Option<&[u8]>) -> bool {
+        let is_own = |text: &TextTerm| {
+            text.is_in_name(&self.names) || data.is_some_and(|data| text.is_in_data(data))
+        };
+
+        let mut open = self.open_texts().peekable();
+        match open.peek() {
+            Some(_) => open.all(is_own),
+            None => self.query.texts.is_empty() || self.query.texts.iter().any(is_own),
+        }
+    }
+
+    /// Whether the current znode matches if it has the right data.
+    fn may_match(&self) -> bool {
+        let mut open = self.open_texts();
+        open.all(|text| text.in_data || text.is_in_name(&self.names))
+    }
+
+    /// The texts that no ancestor of the current znode has in its name.
+    fn open_texts(&self) -> impl Iterator<Item = &TextTerm> {
+        let texts = self.query.texts.iter().enumerate();
+        let open = texts.filter(|(bit, _)| self.inherited & (1 << bit) == 0);
+        open.map(|(_, text)| text)
     }
 
     fn path(&self) -> Option<ZnodePath> {
@@ -250,23 +308,25 @@ impl SearchQuery {
             .unwrap_or(("", text));
         let is_text = matches!(key, "" | "name" | "data");
         if is_text && let Some((pattern, rest)) = split_regex(value) {
-            self.add_text(key, &mut RegexBuilder::new(pattern))?;
+            self.texts
+                .push(self.new_text(key, &mut RegexBuilder::new(pattern))?);
             return Ok(rest);
         }
 
         let (word, rest) = split_word(value);
         let is_bare = key.is_empty() && !value.starts_with('"');
         if key == "path" || (is_bare && word.starts_with('/')) {
-            self.paths
-                .push(PathPattern::parse_filter(word).map_err(|error| error.to_string())?);
+            let pattern = PathPattern::parse_filter(word).map_err(|error| error.to_string())?;
+            if is_bare && !word.contains('*') && word.len() > 1 {
+                self.bare_paths.push((pattern, self.new_word(key, word)?));
+            } else {
+                self.paths.push(pattern);
+            }
         } else if is_bare && word == "ephemeral" {
             let is_ephemeral = Condition::exact(owner, Ordering::Greater, 0);
             self.conditions.push(is_ephemeral);
         } else if is_text {
-            self.add_text(
-                key,
-                RegexBuilder::new(&word_pattern(word)).case_insensitive(true),
-            )?;
+            self.texts.push(self.new_word(key, word)?);
         } else {
             self.conditions.push(Condition::parse(key, word)?);
         }
@@ -274,8 +334,35 @@ impl SearchQuery {
         Ok(rest)
     }
 
-    fn add_text(&mut self, key: &str, pattern: &mut RegexBuilder) -> Result<(), String> {
-        if self.texts.len() == Self::MAX_TEXTS {
+    /// Decides what the bare paths mean in this tree.
+    fn resolved(&self, tree: &Tree) -> Self {
+        let mut query = self.clone();
+        for (pattern, part) in std::mem::take(&mut query.bare_paths) {
+            let path = pattern.as_path().parent().unwrap_or_else(ZnodePath::root);
+            if tree.get(&path).is_some() || tree.left_out_above(&path).is_some() {
+                query.paths.push(pattern);
+            } else {
+                query.texts.push(part);
+            }
+        }
+        query
+    }
+
+    fn new_word(&self, key: &str, word: &str) -> Result<TextTerm, String> {
+        let text = self.new_text(
+            key,
+            RegexBuilder::new(&word_pattern(word)).case_insensitive(true),
+        )?;
+        let is_plain = key.is_empty();
+        Ok(TextTerm {
+            in_ancestors: is_plain,
+            path_part: is_plain.then(|| PathPart::parse(word)).flatten(),
+            ..text
+        })
+    }
+
+    fn new_text(&self, key: &str, pattern: &mut RegexBuilder) -> Result<TextTerm, String> {
+        if self.texts.len() + self.bare_paths.len() == Self::MAX_TEXTS {
             return Err(format!(
                 "search for at most {} words; put a phrase in quotes",
                 Self::MAX_TEXTS
@@ -292,27 +379,13 @@ impl SearchQuery {
                     }
                     error => invalid_regex(&error),
                 })?;
-        self.texts.push(TextTerm {
+        Ok(TextTerm {
             pattern,
             in_names: key != "data",
             in_data: key != "name",
-        });
-
-        Ok(())
-    }
-
-    /// Whether all texts occur in the name or in the data. `data` is `None` if it may not be read.
-    fn matches(&self, name: &str, data: Option<&[u8]>) -> bool {
-        self.texts
-            .iter()
-            .all(|text| text.is_in_name(name) || data.is_some_and(|data| text.is_in_data(data)))
-    }
-
-    /// Whether a znode with this name matches if it has the right data.
-    fn may_match(&self, name: &str) -> bool {
-        self.texts
-            .iter()
-            .all(|text| text.in_data || text.is_in_name(name))
+            in_ancestors: false,
+            path_part: None,
+        })
     }
 
     fn describe(&self, path: ZnodePath, stat: &Stat, data: Option<&[u8]>) -> SearchMatch {
@@ -327,9 +400,16 @@ impl SearchQuery {
 
         let in_name = |name: &str| find(|text| text.in_names, name.as_bytes(), MAX_EXCERPT_CHARS);
         let decoded = url_decoded(path.name()).and_then(|name| in_name(&name));
+        let end_of_part = || {
+            let name = path.name().as_bytes();
+            let mut parts = self.texts.iter().filter_map(|text| text.path_part.as_ref());
+            parts.find_map(|part| Some(excerpt(name, &part.last.find(name)?, 0)))
+        };
 
         SearchMatch {
-            name: decoded.or_else(|| in_name(path.name())),
+            name: decoded
+                .or_else(|| in_name(path.name()))
+                .or_else(end_of_part),
             data: data.and_then(|data| find(|text| text.in_data, data, 30)),
             size: stat.data_length,
             changed: stat.mtime,
@@ -339,13 +419,49 @@ impl SearchQuery {
 }
 
 impl TextTerm {
-    fn is_in_name(&self, name: &str) -> bool {
+    /// Whether the term occurs in the last name of a path, or is a part of the path that ends in that name.
+    fn is_in_name(&self, names: &[&str]) -> bool {
+        let name = names.last().copied().unwrap_or_default();
         let matches = |name: &str| self.pattern.is_match(name.as_bytes());
-        self.in_names && (matches(name) || url_decoded(name).is_some_and(|name| matches(&name)))
+        let ends_here = |part: &PathPart| {
+            part.last.is_match(name.as_bytes())
+                && part
+                    .whole
+                    .is_match(format!("/{}", names.join("/")).as_bytes())
+        };
+
+        self.in_names
+            && (matches(name)
+                || url_decoded(name).is_some_and(|name| matches(&name))
+                || self.path_part.as_ref().is_some_and(ends_here))
     }
 
     fn is_in_data(&self, data: &[u8]) -> bool {
         self.in_data && self.pattern.is_match(data)
+    }
+}
+
+impl PathPart {
+    /// Returns `None` if the word has no slash, or nothing else.
+    fn parse(word: &str) -> Option<Self> {
+        let part = word.trim_end_matches('/');
+        if !word.contains('/') || part.is_empty() {
+            return None;
+        }
+
+        let (anchor, last) = part
+            .rsplit_once('/')
+            .map_or(("", part), |(_, last)| ("^", last));
+        let regex = |pattern: String| {
+            RegexBuilder::new(&pattern)
+                .case_insensitive(true)
+                .build()
+                .ok()
+        };
+        Some(Self {
+            last: regex(format!("{anchor}{}", regex::escape(last)))?,
+            whole: regex(format!("{}[^/]*$", regex::escape(part)))?,
+        })
     }
 }
 

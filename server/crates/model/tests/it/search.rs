@@ -15,7 +15,7 @@ use crate::test_tree::TestTree;
 
 type Matches = fn(&ZnodePath, &Znode) -> bool;
 
-const QUERIES: [(&str, Matches); 10] = [
+const QUERIES: [(&str, Matches); 12] = [
     ("VERSION", |path, znode| {
         in_name(path, "version") || in_data(znode, "version")
     }),
@@ -23,7 +23,18 @@ const QUERIES: [(&str, Matches); 10] = [
         in_data(znode, "version: 1") && znode.stat().owner().is_some()
     }),
     ("name:lock 00", |path, znode| {
-        in_name(path, "lock") && (in_name(path, "00") || in_data(znode, "00"))
+        in_name(path, "lock") && (path.as_str().contains("00") || in_data(znode, "00"))
+    }),
+    ("LOCKS lock-", |path, znode| {
+        let is_own = |word| in_name(path, word) || in_data(znode, word);
+        let is_found = |word| is_own(word) || path.as_str().to_lowercase().contains(word);
+        is_found("locks") && is_found("lock-") && (is_own("locks") || is_own("lock-"))
+    }),
+    ("s/lock", |path, _| {
+        let parent = path
+            .parent()
+            .filter(|parent| parent.name().ends_with(['s', 'S']));
+        parent.is_some() && path.name().to_lowercase().starts_with("lock")
     }),
     (r"name:/^lock-\d+$/", |path, _| {
         path.name().strip_prefix("lock-").is_some_and(is_number)
@@ -31,7 +42,7 @@ const QUERIES: [(&str, Matches); 10] = [
     ("path:/s/** data:1", |path, znode| {
         path.is_within(&at("/s")) && in_data(znode, "1")
     }),
-    ("/s path:/*/locks/*", |path, _| {
+    ("/s/** path:/*/locks/*", |path, _| {
         path.depth() == 3 && path.as_str().starts_with("/s/locks/")
     }),
     ("children:>0", |_, znode| znode.child_count() > 0),
@@ -177,6 +188,43 @@ fn excerpt_surrounds_match_in_binary_data() {
     let name = search_all(&zk.tree, "SIZE").items.remove(0).name.unwrap();
     assert_eq!([name.before, name.matched, name.after], ["my-", "size", ""]);
     assert_eq!(search_all(&zk.tree, r"/(?-u)\xff=?G/").items.len(), 1);
+}
+
+#[test]
+fn words_and_parts_match_several_segments() {
+    let mut zk = TestTree::default();
+    for stage in ["prod", "staging"] {
+        for service in ["orders", "payment-gateway"] {
+            zk.create(
+                &format!("/config/{stage}/{service}/db/maxPoolSize"),
+                0,
+                b"10",
+            );
+        }
+    }
+
+    let wanted = ["/config/prod/payment-gateway/db/maxPoolSize"];
+    for (query, expected) in [
+        ("prod payment pool", &wanted[..]),
+        ("10 payment prod", &wanted),
+        ("prod gateway/db/maxpool", &wanted),
+        ("prod/payment-gateway/db/maxPoolSize", &wanted),
+        ("/prod/payment-gateway/db/maxPoolSize", &wanted),
+        ("prod/payment-gateway/ pool", &wanted),
+        ("/config/prod/payment-gateway pool", &wanted),
+        ("prod payment", &["/config/prod/payment-gateway"]),
+        ("prod/orders/", &["/config/prod/orders"]),
+        ("prod/db", &[]),
+        ("name:prod pool", &[]),
+        ("prod staging pool", &[]),
+    ] {
+        let found = paths(&search_all(&zk.tree, query));
+        assert_eq!(
+            found,
+            Vec::from_iter(expected.iter().map(|it| at(it))),
+            "{query}"
+        );
+    }
 }
 
 #[test]
