@@ -100,7 +100,7 @@ pub(super) async fn release(
         && client.is_live()
     {
         print(if lock.is_free() {
-            "The lock is free.\n".to_owned()
+            "Nobody holds the lock at this moment. A client that waits or polls may take it at once.\n".to_owned()
         } else {
             format!("Now held by {}.\n", holder(&lock))
         })?;

@@ -1,5 +1,7 @@
 //! `requeue` and `dead-letter`. The path of a queue means the one item that its problems name.
 
+use std::collections::BTreeMap;
+
 use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace};
 use zooscope_protocol::api::QueueBody;
 use zooscope_protocol::escape::quote_for_shell;
@@ -101,8 +103,12 @@ async fn find_item(
         other => return Ok((target_of(&node), other.ok())),
     };
 
-    let suspects = Vec::from_iter(body.queue.suspect_items());
-    if let [(item, code)] = suspects[..] {
+    let suspects = body.queue.suspect_items().into_iter();
+    let mut suspects = Vec::from_iter(suspects.map(|(item, code)| (item.clone(), code)));
+    if suspects.is_empty() {
+        suspects = items_of_problems(client, path).await?;
+    }
+    if let [(ref item, code)] = suspects[..] {
         let target = match poison_target(client, path).await? {
             Some(target) if code == FindingCode::PoisonLoop => target,
             _ => target_of(&read_live_node(client, item).await?),
@@ -117,7 +123,7 @@ async fn find_item(
         ),
         _ => (
             "problems name several items of this queue",
-            suspects.iter().map(|(item, _)| (*item).clone()).collect(),
+            suspects.iter().map(|(item, _)| item.clone()).collect(),
         ),
     };
     if candidates.is_empty() {
@@ -128,7 +134,7 @@ async fn find_item(
         let arguments = command(
             &quote_for_shell(item.as_str()),
             is_taken(&body, &item)
-                && !suspects.contains(&(&item, FindingCode::ConsumerDisconnected)),
+                && !suspects.contains(&(item.clone(), FindingCode::ConsumerDisconnected)),
         );
         note_unwrapped(&one_line(&format!(
             "zooscope {arguments}{}",
@@ -138,6 +144,36 @@ async fn find_item(
     Err(Failure::usage(format!(
         "{reason}; choose one, for example with a command above (not_item)"
     )))
+}
+
+/// The items that the open problems of a queue name. That includes the first item of a queue that has stopped, and the item of a
+/// problem whose cause is gone for a moment.
+async fn items_of_problems(
+    client: &Client,
+    queue: &ZnodePath,
+) -> Result<Vec<(ZnodePath, FindingCode)>, Failure> {
+    use FindingCode::{ItemWaitsLong, NoConsumer, PoisonLoop, StuckHead, TakenLong};
+
+    let request = ProblemsRequest {
+        open: Some(true),
+        path: Some(queue.clone()),
+        ..ProblemsRequest::default()
+    };
+    let problems = client.read(&request).await?.items;
+
+    let items: BTreeMap<_, _> = problems
+        .iter()
+        .flat_map(|problem| problem.symptoms.iter().chain([&problem.finding]))
+        .filter(|finding| finding.about.path() == Some(queue))
+        .filter(|it| {
+            matches!(
+                it.code(),
+                ItemWaitsLong | NoConsumer | PoisonLoop | StuckHead | TakenLong
+            )
+        })
+        .filter_map(|finding| Some((finding.members.first()?.clone(), finding.code())))
+        .collect();
+    Ok(items.into_iter().collect())
 }
 
 /// A poison item may have no znode at the moment. The fix of its problem has the last one, from which the plan follows it.
