@@ -27,6 +27,8 @@ pub(crate) struct QueueRecord {
     pub(crate) is_idle: bool,
     /// Whether the console could not read one of its first items.
     pub(crate) has_had_private_items: bool,
+    /// The czxid of the newest item that the console has seen leave.
+    pub(crate) newest_gone: Zxid,
     /// `None` until its first tick.
     pub(crate) flow: Option<Arc<QueueFlow>>,
     /// Each with the time when it was first seen.
@@ -267,6 +269,7 @@ impl Observations {
                 detected: Arc::clone(queue),
                 is_idle,
                 has_had_private_items: false,
+                newest_gone: Zxid(0),
                 flow: None,
                 orphans: Vec::new(),
                 returning_items: ReturningItems::default(),
@@ -350,6 +353,12 @@ impl Observations {
             let Some(record) = self.queue_mut(path) else {
                 continue;
             };
+            let czxid = |tree: &Tree, name| Some(tree.get(&queue.items)?.child(name)?.stat().czxid);
+            let changed_items = names.get(&queue.items).into_iter().flatten();
+            let gone = changed_items.filter(|name| czxid(tree, name).is_none());
+            let gone = gone.filter_map(|name| czxid(old_tree, name));
+            record.newest_gone = gone.fold(record.newest_gone, Zxid::max);
+
             if is_ignored || tree.get(&queue.items).is_none() {
                 record.returning_items = ReturningItems::default();
             } else {

@@ -1,6 +1,6 @@
 //! Learns from the items that leave a queue where its consumers claim them, and whether a hand-written queue is one.
 //!
-//! Many queues have equal item names. A claim is therefore paired with an item only if no namesake of either has left at the same time.
+//! The name of a claim is that of its item, or one ends with the other. Many queues have equal item names. A claim is therefore paired with an item only if no namesake of either has left at the same time.
 
 use std::collections::BTreeMap;
 
@@ -10,7 +10,7 @@ use super::Change;
 use super::recent::RecentMap;
 use crate::learn::lessons::Lessons;
 use crate::recognize::members::{MemberKind, sequence};
-use crate::recognize::roles::Role;
+use crate::recognize::roles::{ClaimNames, Role};
 use crate::tree::{DifferenceKind, Name};
 
 /// The longest time between the deletions of an item and its claim.
@@ -23,10 +23,15 @@ const MAX_ALONE: u32 = 20;
 /// A hand-written queue is confirmed after this many items. One that overtakes others costs [`PENALTY`].
 const MIN_ITEMS: usize = 10;
 const PENALTY: usize = 3;
+/// An item overtakes only if more older ones stay. Workers take the first items together, and finish them in any order.
+const MAX_IN_WORK: usize = 16;
+/// The number of ways to name claims that are followed in one directory. Each queue may have its own.
+const MAX_NAMINGS: usize = 8;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueueRoles {
+    /// By the sequence number in their names, or else by the whole name.
     unpaired: RecentMap<Name, Vec<Departure>, 2_000>,
     /// When znodes left the known places. Some consumers delete the claim before the item.
     released: RecentMap<ZnodePath, Timestamp, 2_000>,
@@ -35,9 +40,10 @@ pub(crate) struct QueueRoles {
 }
 
 /// A deleted znode that may have been an item or a claim.
-#[derive(Debug, Clone)]
+#[derive(Debug, Clone, PartialEq)]
 struct Departure {
     directory: ZnodePath,
+    name: Name,
     is_claim: bool,
     czxid: Zxid,
     at: Timestamp,
@@ -51,9 +57,8 @@ struct Place {
     /// The name of the last of them, and how many znodes have left since.
     last_name: Option<Name>,
     alone: u32,
-    /// The queue of the last pair, and how many pairs in a row it had.
-    queue: Option<ZnodePath>,
-    pairs: u32,
+    /// For each way to name claims, the newest last: the queue of the last pair, and how many pairs in a row it had.
+    pairs: Vec<(ClaimNames, ZnodePath, u32)>,
 }
 
 /// A directory that looks like a queue.
@@ -95,7 +100,10 @@ impl QueueRoles {
                     .push(path.name());
             }
             if !self.was_claimed(&departure.directory, path.name(), change) {
-                by_name.entry(path.name()).or_default().push(departure);
+                by_name
+                    .entry(pairing_key(path.name()))
+                    .or_default()
+                    .push(departure);
             }
         }
 
@@ -104,7 +112,7 @@ impl QueueRoles {
         }
 
         for (queue, names) in by_queue {
-            let (claims, was_confirmed) = queue_role(lessons, &queue);
+            let (claims, claim_names, was_confirmed) = queue_role(lessons, &queue);
             let is_confirmed = self
                 .judge_order(&queue, &names, change)
                 .unwrap_or(was_confirmed);
@@ -114,6 +122,7 @@ impl QueueRoles {
                     &queue,
                     Role::Queue {
                         claims,
+                        claim_names,
                         is_confirmed,
                     },
                     change.at,
@@ -124,8 +133,12 @@ impl QueueRoles {
 
     /// Whether an item that has just left had a claim in the known place.
     fn was_claimed(&self, queue: &ZnodePath, name: &str, change: &Change<'_>) -> bool {
-        let place = change.old_catalog.claim_places.of(queue);
-        let Some(claim) = place.and_then(|place| place.child(name).ok()) else {
+        let catalog = change.old_catalog;
+        let claim = catalog.claim_places.of(queue).and_then(|place| {
+            let names = ClaimNames::learned(&catalog.roles, queue, place);
+            place.child(&names.claim_of(name)).ok()
+        });
+        let Some(claim) = claim else {
             return false;
         };
 
@@ -136,7 +149,7 @@ impl QueueRoles {
 
     fn pair(
         &mut self,
-        name: Name,
+        key: Name,
         mut departures: Vec<Departure>,
         change: &Change<'_>,
         lessons: &mut Lessons,
@@ -148,85 +161,83 @@ impl QueueRoles {
             }
         }
 
-        let earlier = self.unpaired.get(&name).into_iter().flatten();
+        let earlier = self.unpaired.get(&key).into_iter().flatten();
         departures.extend(
             earlier
                 .filter(|earlier| earlier.at.millis_until(change.at) <= MAX_GAP_MS)
                 .cloned(),
         );
 
+        // So many namesakes leave no pair, and comparing them all would take quadratic time.
+        departures.truncate(2 * MAX_NAMESAKES);
+
         let (claims, items): (Vec<&Departure>, Vec<&Departure>) =
             departures.iter().partition(|departure| departure.is_claim);
-        let oldest_item = items.iter().map(|item| item.czxid).min();
-        let is_pair = claims.len() == 1 && items.len() == 1;
-        let queue = items
-            .first()
-            .filter(|_| is_pair)
-            .map(|item| &item.directory);
+        let mut paired = Vec::new();
+        for claim in &claims {
+            let own_items = claim.possible_items(&items);
+            let is_only_claim = |item: &&Departure| {
+                let rivals = claims.iter().map(|other| other.possible_items(&items));
+                rivals.filter(|own| own.contains(item)).count() == 1
+            };
+            let item = own_items.first().copied().filter(|_| own_items.len() == 1);
+            let item = item.filter(is_only_claim);
 
-        for claim in claims {
-            if oldest_item.is_some_and(|czxid| czxid <= claim.czxid) {
-                self.count_match(&claim.directory, &name, queue, change, lessons);
+            paired.extend(
+                item.into_iter()
+                    .flat_map(|item| [item.clone(), (*claim).clone()]),
+            );
+            if own_items.iter().any(|item| item.czxid <= claim.czxid) {
+                self.count_match(claim, item, change, lessons);
             }
         }
 
-        if is_pair {
-            self.unpaired.remove(&name);
+        departures.retain(|departure| !paired.contains(departure));
+        departures.truncate(MAX_NAMESAKES);
+        if departures.is_empty() {
+            self.unpaired.remove(&key);
         } else {
-            departures.truncate(MAX_NAMESAKES);
-            self.unpaired.insert(name, departures);
+            self.unpaired.insert(key, departures);
         }
     }
 
-    /// `queue` is `None` if the claim could belong to several.
+    /// `item` is `None` if the claim could belong to several.
     fn count_match(
         &mut self,
-        directory: &ZnodePath,
-        name: &Name,
-        queue: Option<&ZnodePath>,
+        claim: &Departure,
+        item: Option<&Departure>,
         change: &Change<'_>,
         lessons: &mut Lessons,
     ) {
         let known = self
             .places
-            .get(directory)
+            .get(&claim.directory)
             .filter(|place| place.alone <= MAX_ALONE);
         let mut place = known.cloned().unwrap_or_default();
-        if place.last_name.as_ref() == Some(name) {
+        if place.last_name.as_ref() == Some(&claim.name) {
             return;
         }
 
-        place.last_name = Some(name.clone());
+        place.last_name = Some(claim.name.clone());
         place.alone = 0;
         place.matches = place.matches.saturating_add(1);
         if place.matches >= MIN_PAIRS {
-            set_role(lessons, directory, Role::Claims, change.at);
+            set_role(lessons, &claim.directory, Role::Claims, change.at);
         }
 
-        if let Some(queue) = queue {
-            let is_same = place.queue.as_ref() == Some(queue);
-            place.pairs = if is_same {
-                place.pairs.saturating_add(1)
-            } else {
-                1
+        if let Some(item) = item
+            && let Some(claim_names) = ClaimNames::between(&item.name, &claim.name)
+            && place.count_pair(&claim_names, &item.directory) >= MIN_PAIRS
+        {
+            let (.., is_confirmed) = queue_role(lessons, &item.directory);
+            let role = Role::Queue {
+                claims: Some(claim.directory.clone()),
+                claim_names,
+                is_confirmed,
             };
-            place.queue = Some(queue.clone());
-
-            if place.pairs >= MIN_PAIRS {
-                let (_, is_confirmed) = queue_role(lessons, queue);
-                let claims = Some(directory.clone());
-                set_role(
-                    lessons,
-                    queue,
-                    Role::Queue {
-                        claims,
-                        is_confirmed,
-                    },
-                    change.at,
-                );
-            }
+            set_role(lessons, &item.directory, role, change.at);
         }
-        self.places.insert(directory.clone(), place);
+        self.places.insert(claim.directory.clone(), place);
     }
 
     /// Whether actions are possible on a hand-written queue, now that these items have left. `None` if the verdict stays.
@@ -252,13 +263,15 @@ impl QueueRoles {
 
         let directory = change.catalog.directory(change.tree, path)?;
         let depth = directory.member_count(queue.item_kind);
-        let first = directory
-            .members(queue.item_kind)
-            .and_then(|items| items.first());
         let last_gone = names
             .iter()
             .filter_map(|name| Some(sequence::split(name)?.1))
             .max()?;
+        let items = directory.members(queue.item_kind).into_iter();
+        let overtaken = items
+            .flat_map(|items| items.ordered.iter().take(MAX_IN_WORK + 1))
+            .take_while(|item| item.sequence < last_gone)
+            .count();
 
         // A log also loses its oldest entries first, but it is trimmed to the same length again and again.
         let mut candidate = self.candidates.get(path).copied().unwrap_or_default();
@@ -275,7 +288,7 @@ impl QueueRoles {
                 .all(|name| self.was_claimed(path, name, change))
         {
             candidate.score += names.len();
-        } else if first.is_some_and(|first| first.sequence < last_gone) {
+        } else if overtaken > MAX_IN_WORK.min(depth / 2) {
             candidate.score = candidate.score.saturating_sub(PENALTY);
         } else if is_new_depth {
             candidate.score += 1;
@@ -286,7 +299,38 @@ impl QueueRoles {
     }
 }
 
+impl Place {
+    /// Returns how many pairs in a row the queue has had with these names.
+    fn count_pair(&mut self, names: &ClaimNames, queue: &ZnodePath) -> u32 {
+        let index = self.pairs.iter().position(|(known, ..)| known == names);
+        let earlier = index.map(|index| self.pairs.remove(index));
+        let earlier = earlier.filter(|(_, known, _)| known == queue);
+        let count = earlier.map_or(1, |(.., count)| count.saturating_add(1));
+
+        if self.pairs.len() == MAX_NAMINGS {
+            self.pairs.remove(0);
+        }
+        self.pairs.push((names.clone(), queue.clone(), count));
+        count
+    }
+}
+
 impl Departure {
+    /// The items to which this claim may belong. An item with the same name, or one whose queue the claim names, displaces the others.
+    fn possible_items<'a>(&self, items: &[&'a Self]) -> Vec<&'a Self> {
+        let mut items = items.to_vec();
+        items.retain(|item| ClaimNames::between(&item.name, &self.name).is_some());
+
+        let is_named = |item: &&Self| {
+            let prefix = self.name.strip_suffix(&*item.name);
+            prefix.is_some_and(|it| it.is_empty() || it.contains(item.directory.name()))
+        };
+        if items.iter().any(is_named) {
+            items.retain(is_named);
+        }
+        items
+    }
+
     /// `None` for a znode that is known to be something else, and for a claim whose queue is known.
     fn of(path: &ZnodePath, change: &Change<'_>) -> Option<Self> {
         let catalog = change.old_catalog;
@@ -299,7 +343,11 @@ impl Departure {
                 .locks
                 .get(&directory)
                 .is_some_and(|lock| !lock.may_be_claims());
-            !is_contender && !catalog.claim_places.contains(&directory)
+            let is_known = catalog.claim_places.queues(&directory).any(|queue| {
+                let names = ClaimNames::learned(&catalog.roles, queue, &directory);
+                names.item_of(path.name()).is_some()
+            });
+            !is_contender && !is_known
         } else {
             let index = catalog.member_indexes.get(&directory)?;
             let kind = index
@@ -318,6 +366,7 @@ impl Departure {
             && !catalog.applications.may_own(change.old_tree, &directory);
         is_evidence.then(|| Self {
             directory,
+            name: Name::from(path.name()),
             is_claim,
             czxid: znode.stat().czxid,
             at: change.at,
@@ -325,14 +374,20 @@ impl Departure {
     }
 }
 
+/// The part of its name that a claim has in common with its item.
+fn pairing_key(name: &str) -> &str {
+    sequence::split(name).map_or(name, |(label, _)| &name[label.len()..])
+}
+
 /// The fields of [`Role::Queue`].
-fn queue_role(lessons: &Lessons, queue: &ZnodePath) -> (Option<ZnodePath>, bool) {
+fn queue_role(lessons: &Lessons, queue: &ZnodePath) -> (Option<ZnodePath>, ClaimNames, bool) {
     match lessons.roles().get(queue) {
         Some(Role::Queue {
             claims,
+            claim_names,
             is_confirmed,
-        }) => (claims.clone(), *is_confirmed),
-        _ => (None, false),
+        }) => (claims.clone(), claim_names.clone(), *is_confirmed),
+        _ => (None, ClaimNames::Same, false),
     }
 }
 

@@ -62,7 +62,14 @@ fn combine(
             }
         }
 
-        for effect in plan.effects {
+        for mut effect in plan.effects {
+            // The places of the items depend on each other.
+            if let Effect::ItemMovedToTail {
+                position: TailPosition::NewPriority { ahead, others, .. },
+            } = &mut effect
+            {
+                (*ahead, *others) = (None, 0);
+            }
             if changes_priority_or_time(&effect) && !draft.effects.contains(&effect) {
                 draft.effects.push(effect);
             }

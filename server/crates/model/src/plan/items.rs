@@ -46,7 +46,7 @@ impl<'a> QueuedItem<'a> {
 
         let mut missing_directories = Vec::new();
         if let Some(claims) = &queue.claims {
-            let claim = claims.child(&item.name).map_err(|_| not_item())?;
+            let claim = queue.claim_path(&item.name).ok_or_else(not_item)?;
             check_mirrored(state, &claim)?;
             check_actions_on(state, claims)?;
             missing_directories = state.tree.missing_ancestors(&claim);
@@ -134,10 +134,13 @@ impl<'a> QueuedItem<'a> {
 
     /// The step that makes the transaction fail if a consumer has the item of this name.
     pub(super) fn try_lock_step(&self, name: &str) -> Result<Option<Step>, Refusal> {
-        let Some(claims) = &self.queue.claims else {
+        if self.queue.claims.is_none() {
             return Ok(None);
-        };
-        let path = claims.child(name).map_err(|_| not_item(&self.item.path))?;
+        }
+        let path = self
+            .queue
+            .claim_path(name)
+            .ok_or_else(|| not_item(&self.item.path))?;
         Ok(Some(Step::TryLock { path }))
     }
 

@@ -8,6 +8,7 @@ use zooscope_protocol::{Confidence, QueueKind, Refusal, ZnodePath};
 use super::items::queue_with_items;
 use super::left_out::check_parts;
 use super::protection::{LockOrQueue, enclosing_lock, other_application};
+use crate::recognize::roles::ClaimNames;
 use crate::state::ClusterState;
 
 /// The use of a directory, as far as it matters for new children.
@@ -21,6 +22,7 @@ pub struct NewChildren {
     pub is_consumed: bool,
     /// Where consumers claim them.
     claims: Option<ZnodePath>,
+    claim_names: ClaimNames,
     lock: Option<ZnodePath>,
     is_lock_in_use: bool,
     /// Set if it may belong to a lock or queue of which a part is left out.
@@ -50,12 +52,13 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
             .claims
             .clone()
             .filter(|claims| !state.tree.lacks(claims));
+        children.claim_names = queue.claim_names.clone();
     }
 
     children
 }
 
-/// The znode with which a consumer claims an item. `None` for other znodes, and if claims have other names than their items.
+/// The znode with which a consumer claims an item. `None` for other znodes, and if the name of the item does not tell that of its claim.
 pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     let (_, queue) = queue_with_items(state, &item.parent()?)?;
     let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
@@ -64,11 +67,9 @@ pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     }
 
     // The server removes an empty container, and a claim cannot be tried without it.
-    let claims = queue
-        .claims
-        .as_ref()
-        .filter(|claims| !state.tree.lacks(claims))?;
-    claims.child(item.name()).ok()
+    let claims = queue.claims.as_ref();
+    claims.filter(|claims| !state.tree.lacks(claims))?;
+    queue.claim_path(item.name())
 }
 
 impl NewChildren {
@@ -91,7 +92,7 @@ impl NewChildren {
         Ok(self
             .claims
             .as_ref()
-            .and_then(|claims| claims.child(name).ok()))
+            .and_then(|claims| claims.child(&self.claim_names.claim_of(name)).ok()))
     }
 
     /// Whether its counter may be raised although it gets no children.

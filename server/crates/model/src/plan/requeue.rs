@@ -79,7 +79,11 @@ fn new_position(item: &QueuedItem<'_>, requeue: &Requeue) -> Effect {
     let time = requeue.not_before.and_then(Due::time);
     let others = saturating_u32(item.items.len().saturating_sub(1));
     let position = match (requeue.priority, time, item.queue.kind) {
-        (Some(priority), ..) => TailPosition::NewPriority { priority },
+        (Some(priority), ..) => TailPosition::NewPriority {
+            priority,
+            ahead: (item.items.count_up_to_priority(priority, &item.item.name)).map(saturating_u32),
+            others,
+        },
         (_, Some(time), _) => TailPosition::NewTime { time },
         _ if others == 0 => TailPosition::OnlyItem,
         (.., QueueKind::Priority) => TailPosition::SamePriority,

@@ -221,7 +221,10 @@ fn readable_tree<'a>(
         count: saturating_u32(znodes.len()),
         size: root.subtree_bytes(),
     }];
-    effects.extend(watchers_effect(state, |path| path.is_within(&target.path)));
+    if let Some(watchers) = watchers_effect(state, |path| path.is_within(&target.path)) {
+        effects.push(watchers);
+        warnings.push(Warning::WatchersMayNotRecover);
+    }
 
     if target
         .path

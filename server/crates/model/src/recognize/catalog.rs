@@ -20,7 +20,7 @@ use crate::recognize::recipes::{
     dependent_directories, detect, is_lease_directory, is_lease_name, is_single_lock_name,
     lock_by_recipe, may_be_single_lock, symptoms, within,
 };
-use crate::recognize::roles::{Role, Roles};
+use crate::recognize::roles::{ClaimNames, Role, Roles};
 use crate::set_entry;
 use crate::tree::{Difference, Name, Tree, Znode, names_by_parent};
 
@@ -481,8 +481,10 @@ impl Catalog {
             });
             let is_shared = self.claim_places.queues(claims).nth(1).is_some()
                 || matches!(detected, Some(Detection::Lock(lock)) if !lock.may_be_claims());
+            let names = ClaimNames::learned(&self.roles, directory.path, claims);
             queue.taken_items =
-                TakenItems::scan_place(directory, claims, is_shared).unwrap_or_default();
+                TakenItems::scan_place(directory, claims, names, is_shared).unwrap_or_default();
+            queue.claim_names = names.clone();
             queue.claims = Some(claims.clone());
             queue.may_have_unseen_claims = self.declarations.claims_of(directory.path).is_none();
         }

@@ -79,6 +79,22 @@ impl<'a> QueueItems<'a> {
         Some(name)
     }
 
+    /// The number of items besides `own` that consumers take before a new one with this priority. `None` if there are very many.
+    pub(crate) fn count_up_to_priority(&self, priority: i32, own: &str) -> Option<usize> {
+        const MAX_SCANNED: usize = 10_000;
+
+        // Curator has the sign of the priority in the upper digits, too.
+        let is_ahead = |position: &&Position| position.primary as i32 <= priority;
+        let ordered = &self.members.ordered;
+        if ordered.iter().next_back().filter(is_ahead).is_some() {
+            return Some(self.len().saturating_sub(1));
+        }
+
+        let ahead = ordered.iter().take(MAX_SCANNED + 1).take_while(is_ahead);
+        let count = ahead.filter(|position| &*position.name != own).count();
+        (count < MAX_SCANNED).then_some(count)
+    }
+
     pub(crate) fn first(&self) -> Option<Item> {
         self.window(0, 1).pop()
     }
@@ -187,7 +203,7 @@ impl<'a> QueueItems<'a> {
 
     fn claim_name<'n>(&self, name: &'n str) -> Cow<'n, str> {
         if !self.queue.has_claims_beside_items() {
-            return Cow::Borrowed(name);
+            return self.queue.claim_names.claim_of(name);
         }
 
         let [usual, others @ ..] = CLAIM_SUFFIXES.map(|suffix| format!("{name}{suffix}"));
@@ -208,7 +224,7 @@ impl<'a> QueueItems<'a> {
         claims
             .filter(|(item, ..)| self.directory.child(item).is_some())
             .filter_map(|(item, name, claim)| {
-                let item = self.queue.items.child(item);
+                let item = self.queue.items.child(&item);
                 let path = self.queue.claims.as_ref()?.child(name);
                 Some((item.ok()?, path.ok()?, claim.stat()))
             })

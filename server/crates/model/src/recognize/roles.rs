@@ -1,8 +1,12 @@
 //! What only the behaviour of its clients shows about a path. `learn` collects that evidence, and recognition applies it.
 
+use std::borrow::Cow;
+
 use imbl::OrdMap;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::ZnodePath;
+
+use super::members::sequence;
 
 /// Locks by the pattern of their family. Queues and their claims by path, because siblings have different directories of claims.
 pub(crate) type Roles = OrdMap<ZnodePath, Role>;
@@ -23,9 +27,73 @@ pub enum Role {
     Queue {
         /// Where consumers claim them.
         claims: Option<ZnodePath>,
+        /// How the claims there are named.
+        #[serde(default)]
+        claim_names: ClaimNames,
         /// Whether they have left in order. Only a hand-written queue needs that evidence.
         is_confirmed: bool,
     },
     /// A directory of claims, even if it is unclear to which queue they belong.
     Claims,
+}
+
+/// How the name of a claim follows from the name of its item. One ends with the other: the queue of Indoqa claims `item-7` of `queue-1`
+/// as `queue-1|item-7`.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum ClaimNames {
+    #[default]
+    Same,
+    /// The name of the claim has this text before that of the item.
+    ClaimPrefix(String),
+    /// The name of the item has this text before that of the claim.
+    ItemPrefix(String),
+}
+
+impl ClaimNames {
+    /// Returns `None` unless one name ends with the other. A bare number is not enough, because a lock that is taken for each item has
+    /// the same numbers.
+    pub(crate) fn between(item: &str, claim: &str) -> Option<Self> {
+        let prefix = |long: &str, short: &str| {
+            let has_label = sequence::split(short).is_some_and(|(label, _)| !label.is_empty());
+            long.strip_suffix(short)
+                .filter(|_| has_label)
+                .map(str::to_owned)
+        };
+
+        if item == claim {
+            return Some(Self::Same);
+        }
+        let of_claim = prefix(claim, item).map(Self::ClaimPrefix);
+        of_claim.or_else(|| prefix(item, claim).map(Self::ItemPrefix))
+    }
+
+    /// Returns `None` if the claim belongs to another queue.
+    pub(crate) fn item_of<'a>(&self, claim: &'a str) -> Option<Cow<'a, str>> {
+        match self {
+            Self::Same => Some(claim.into()),
+            Self::ClaimPrefix(prefix) => claim.strip_prefix(prefix).map(Cow::from),
+            Self::ItemPrefix(prefix) => Some(format!("{prefix}{claim}").into()),
+        }
+    }
+
+    pub(crate) fn claim_of<'a>(&self, item: &'a str) -> Cow<'a, str> {
+        match self {
+            Self::Same => item.into(),
+            Self::ClaimPrefix(prefix) => format!("{prefix}{item}").into(),
+            Self::ItemPrefix(prefix) => item.strip_prefix(prefix).unwrap_or(item).into(),
+        }
+    }
+
+    /// The names that were learned for the claims of a queue in a directory.
+    pub(crate) fn learned<'a>(roles: &'a Roles, queue: &ZnodePath, place: &ZnodePath) -> &'a Self {
+        match roles.get(queue) {
+            Some(Role::Queue {
+                claims: Some(claims),
+                claim_names,
+                ..
+            }) if claims == place => claim_names,
+            _ => &Self::Same,
+        }
+    }
 }

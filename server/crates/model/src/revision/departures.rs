@@ -8,7 +8,6 @@ use super::Revision;
 use crate::learn::{ReturningItem, ZnodeId};
 use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
-use crate::state::consumers::item_name;
 use crate::tree::{Znode, diff, names_by_parent};
 
 const MAX_CLAIMS_PER_ITEM: usize = 10;
@@ -178,7 +177,7 @@ impl Departures {
             && was_deleted(claim, before, after)
             && let Some(queue) = before.queue(path)
             && queue.recipe.application.is_none()
-            && let Ok(item) = queue.items.child(item_name(path, claim))
+            && let Ok(item) = queue.items.child(&before.claimed_item(path, claim))
             && after.tree.get(&item).is_some()
             && !was_deleted(&item, before, after)
             && (self.returned.len() < MAX_RETURNED_ITEMS || self.returned.contains_key(&item))

@@ -311,6 +311,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             consumers: _,
             // Only the findings use these fields, and they come from the full revision.
             orphans: _,
+            newest_gone: _,
             returning_items: _,
             // No view uses these fields.
             is_idle: _,

@@ -1,5 +1,6 @@
 //! Finds the queue of each claim, and describes its consumer like the holder of a lock.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 
 use serde_json::Value;
@@ -8,6 +9,7 @@ use zooscope_protocol::{Member, MemberState, SessionId, Timestamp, ZnodePath};
 use crate::recognize::members::{
     MemberKind, claimed_item, decode_identity, displayable, is_payload,
 };
+use crate::recognize::roles::ClaimNames;
 use crate::state::ClusterState;
 use crate::tree::thresholds::LONG_HOLD_MS;
 use crate::tree::{Difference, Tree, names_by_parent};
@@ -30,6 +32,16 @@ impl ClusterState {
             state: MemberState::Holding,
             ..Member::default()
         })
+    }
+
+    /// The name of the item that a claim of this queue is for. A recorded revision has no queues, so the lessons give the names.
+    pub(crate) fn claimed_item<'a>(&self, queue: &ZnodePath, claim: &'a ZnodePath) -> Cow<'a, str> {
+        let name = claim.name();
+        let item = claim.parent().and_then(|place| match place == *queue {
+            true => claimed_item(name).map(Cow::from),
+            false => ClaimNames::learned(self.lessons().roles(), queue, &place).item_of(name),
+        });
+        item.unwrap_or(name.into())
     }
 
     /// `None` unless the znode is a claim that has lasted for [`LONG_HOLD_MS`].
@@ -88,9 +100,10 @@ impl ClusterState {
             };
 
             // Claims beside the items make their place known, so the first one is among the differences.
-            let was_known = old
-                .queue(path)
-                .is_some_and(|old| old.claims == queue.claims || queue.has_claims_beside_items());
+            let was_known = old.queue(path).is_some_and(|old| {
+                (&old.claims, &old.claim_names) == (&queue.claims, &queue.claim_names)
+                    || queue.has_claims_beside_items()
+            });
             if !was_known || differences.is_empty() {
                 let taken = items.taken_items(usize::MAX);
                 found.extend(taken.map(|(_, claim, _)| (claim, path.clone())));
@@ -99,27 +112,20 @@ impl ClusterState {
 
             // The mirror may read a claim before its item.
             let names = &*changed_names.get_or_insert_with(|| names_by_parent(differences));
-            let of_items = names.get(&queue.items).into_iter().flatten().copied();
+            let of_items = names.get(&queue.items).into_iter().flatten();
+            let of_items = of_items.map(|name| Cow::from(*name));
             let of_claims = names.get(claims).into_iter().flatten().copied();
             let of_claims = of_claims.filter_map(|name| queue.item_of_claim(name));
 
             let directory = self.tree.get(&queue.items);
             for name in of_items.chain(of_claims) {
-                if directory.is_some_and(|directory| directory.child(name).is_some()) {
-                    found.extend(items.claim(name).map(|(claim, _)| (claim, path.clone())));
+                if directory.is_some_and(|directory| directory.child(&name).is_some()) {
+                    found.extend(items.claim(&name).map(|(claim, _)| (claim, path.clone())));
                 }
             }
         }
         found
     }
-}
-
-/// The name of the item that a claim is for. A claim beside its item has a suffix.
-pub(crate) fn item_name<'a>(queue: &ZnodePath, claim: &'a ZnodePath) -> &'a str {
-    let is_beside = claim.parent().as_ref() == Some(queue);
-    claimed_item(claim.name())
-        .filter(|_| is_beside)
-        .unwrap_or(claim.name())
 }
 
 /// TaskFlow writes `{"owner": …}`, Curator the address of its host, and kazoo a random id, which is no name.

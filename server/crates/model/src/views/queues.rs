@@ -18,7 +18,6 @@ use crate::recognize::queue_items::QueueItems;
 use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
 use crate::saturating_u32;
-use crate::state::consumers::item_name;
 use crate::tree::{Name, Tree, Znode};
 
 impl Query for QueuesQuery<'_> {
@@ -276,16 +275,16 @@ fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
     by_age.sort_unstable();
 
     let describe = |claim: &ZnodePath| {
-        let name = item_name(path, claim);
+        let name = revision.claimed_item(path, claim);
         let item = if revision.queue_samples.contains_key(path) {
             None
         } else {
-            Some(queue_items(revision, path, |items| Vec::from_iter(items.item(name)))?.pop()?)
+            Some(queue_items(revision, path, |items| Vec::from_iter(items.item(&name)))?.pop()?)
         };
 
         Some(Claim {
             consumer: revision.visible_consumer(claim)?,
-            item_name: name.to_owned(),
+            item_name: name.into_owned(),
             item,
         })
     };

@@ -42,6 +42,8 @@ fact!(
         MixedLock,
         /// A later holder can get the same path.
         MayDeleteSuccessor,
+        /// Clients watch a znode that is deleted. A job of Iceberg never got its lock again after that, also not after an undo.
+        WatchersMayNotRecover,
         /// The console knows the library of a lock, but not the application that uses it.
         UnknownApplication,
         /// The tree shows no waiter of `lock`, nor of `more` other locks of the plan.

@@ -212,6 +212,9 @@ fact!(
         pub since: Timestamp,
         /// Why the queue should be left alone, if it belongs to another application.
         pub protection: Option<Protection>,
+        /// Whether only older items have left, so that no consumer may have listed the queue since the item arrived.
+        #[serde(default)]
+        pub may_be_unseen: bool,
     }
 );
 
@@ -229,8 +232,8 @@ impl FindingType for StuckHead {
     };
     const MEANING: &str = "\
         The first item has stayed in a queue for 5 minutes (by default) while later items have \
-        left. Consumers cannot process it, or are still working through the items that they \
-        listed before it arrived. To change the limit, set \
+        left. Consumers cannot process it. While only older items leave, this is an info: consumers \
+        are then still working through the items that they listed before it arrived. To change the limit, set \
         `thresholds.queue_s`.";
     const FIX: &str = "\
         Check the item's data and the consumers' logs. If they cannot process it, move it to the \
@@ -238,29 +241,40 @@ impl FindingType for StuckHead {
 
     fn sentence(&self) -> String {
         let since = self.since;
+        if self.may_be_unseen {
+            return format!(
+                "{} has been first in this queue since {since:#}, but only older items have left. \
+                 Consumers probably listed the queue before it arrived, and will take it when that \
+                 list is used up. A consumer that is restarted takes it at once.",
+                self.item.name()
+            );
+        }
+
         let usual =
             "Check its data, and move it to the dead-letter queue if it cannot be processed.";
         let advice = queue_advice(self.protection.as_ref(), usual);
 
         format!(
             "{} has been at the head of this queue since {since:#}, while later items have left. \
-             Consumers have not noticed it yet, or cannot process it. {advice}",
+             Consumers pass over it, or cannot process it. {advice}",
             self.item.name()
         )
     }
 
     fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} is stuck at the head of this queue while later items leave.",
-            self.item.name()
-        )
+        let state = match self.may_be_unseen {
+            true => "is first in this queue, but consumers have probably not seen it yet",
+            false => "is stuck at the head of this queue while later items leave",
+        };
+        format!("{} {state}.", self.item.name())
     }
 
     fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} was stuck at the head of this queue while later items left.",
-            self.item.name()
-        ))
+        let state = match self.may_be_unseen {
+            true => "was first in this queue while only older items left",
+            false => "was stuck at the head of this queue while later items left",
+        };
+        Past::brief(format!("{} {state}.", self.item.name()))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -277,9 +291,14 @@ impl FindingType for StuckHead {
             item: path(ITEM),
             since: SINCE,
             protection,
+            may_be_unseen: false,
+        };
+        let unseen = Self {
+            may_be_unseen: true,
+            ..example(None)
         };
 
-        vec![example(None), example(Some(protection()))]
+        vec![example(None), example(Some(protection())), unseen]
     }
 }
 

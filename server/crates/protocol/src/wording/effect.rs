@@ -145,8 +145,14 @@ fn item_moved_to_tail(position: &TailPosition) -> String {
         TailPosition::SameTime => {
             "The item keeps its due time, so it does not go to the tail.".into()
         }
-        TailPosition::NewPriority { priority } => {
-            format!("The item gets priority {priority} and becomes the last one with it.")
+        TailPosition::NewPriority { priority, ahead, others } => {
+            let place = match ahead {
+                None => "becomes the last one with it".to_owned(),
+                Some(0) => "goes first".to_owned(),
+                Some(ahead) if ahead == others => format!("goes last, behind {}", counted(*others, "other item")),
+                Some(ahead) => format!("goes behind {ahead} of the {others} other items"),
+            };
+            format!("The item gets priority {priority} and {place}. Lower numbers are taken first.")
         }
         TailPosition::NewTime { time } => {
             format!("The item becomes available at {time}.")

@@ -24,8 +24,10 @@ impl Wording for Warning {
             Self::ObservedLock { lock, usual_ms } => observed_lock(lock, *usual_ms),
             Self::UncertainLock { lock, contenders, usual_ms } => uncertain_lock(lock, *contenders, *usual_ms),
             Self::MixedLock => "Several libraries use this lock. They may ignore each other, so another client may hold it already.".into(),
-            Self::MayDeleteSuccessor => "A late unlock by the old holder may delete a later holder's znode. Both can have the same name, \
-                and then a third client gets in.".into(),
+            Self::MayDeleteSuccessor => "A late unlock by the old holder may delete a later holder's znode, and this can repeat from holder to \
+                holder. Their znodes can have the same name, so two clients then work at once until the lock stays free for a while. Stop \
+                the old holder's process first, if you can.".into(),
+            Self::WatchersMayNotRecover => "A client that watches a deleted znode may not recover, even after an undo. It may need a restart.".into(),
             Self::NoWaiters { lock, more } => no_waiters(lock, *more),
             Self::HolderWaits => "This client may not hold the lock. ZooKeeper's watches show that it waits for another one, \
                  although the declared recipe says that it holds.".into(),
@@ -201,7 +203,7 @@ fn uncertain_lock(lock: &FactPath, contenders: u32, usual_ms: Option<u32>) -> St
     let turns = usual_ms.map(|ms| format!(", and turns of about {}", format_duration(ms.into())));
 
     format!(
-        "`{}` is a lock only by a guess. The console has seen {} of that shape{}. It may be an election or a list of members, and this \
+        "`{}` is a lock only by the shape of its znodes. The console has seen {} of that shape{}. It may be an election or a list of members, and this \
          client may be healthy.",
         lock.text(),
         counted(contenders, "znode"),

@@ -319,12 +319,21 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
+        // A consumer of kazoo 2.11 lists the items once, and works through that list before it looks again.
+        let record = state.observations.queues.get(path);
+        let may_be_unseen = queue.oldest.is_some_and(|oldest| oldest < item.created)
+            && record.is_some_and(|record| record.newest_gone < item.czxid);
+
         let fact = StuckHead {
+            may_be_unseen,
             item: (&item.path).into(),
             since,
             protection: hands_off(queue),
         };
-        let severity = stall_severity(state, path, queue);
+        let severity = match may_be_unseen {
+            true => Severity::Info,
+            false => stall_severity(state, path, queue),
+        };
         found.push(queue_finding(path, fact, severity, vec![item.path]));
     }
 }

@@ -104,7 +104,8 @@ impl ReturningItems {
         };
 
         let mut created = Vec::new();
-        let is_item = |name: &&str| queue.item_of_claim(name).is_none_or(|item| item == *name);
+        let is_item =
+            |name: &&str| !queue.has_claims_beside_items() || queue.item_of_claim(name).is_none();
         for name in names(&queue.items).filter(is_item) {
             let old = child(old_items, name);
             let new = child(new_items, name);
@@ -132,7 +133,7 @@ impl ReturningItems {
 
             if claim(after, name) != Some(old)
                 && let (Some((item, _)), Some((same, _))) =
-                    (child(old_items, item), child(new_items, item))
+                    (child(old_items, &item), child(new_items, &item))
                 && item == same
             {
                 let key = ItemKey::Znode(item.clone());

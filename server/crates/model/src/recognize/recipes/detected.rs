@@ -1,5 +1,6 @@
 //! The locks and queues that are recognised at directories, with the data that depends only on the tree.
 
+use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
@@ -18,6 +19,7 @@ use crate::recognize::holders::{HolderRule, LockCounts, library_kinds};
 use crate::recognize::members::{
     DeclaredRecipe, Directory, MemberKind, Members, claimed_item, sequence,
 };
+use crate::recognize::roles::ClaimNames;
 use crate::saturating_u32;
 use crate::tree::Znode;
 
@@ -68,6 +70,7 @@ pub(crate) struct DetectedQueue {
     pub(crate) item_kind: MemberKind,
     /// The directory in which consumers claim items.
     pub(crate) claims: Option<ZnodePath>,
+    pub(crate) claim_names: ClaimNames,
     /// Whether consumers can claim items, and neither the layout nor a declaration says where.
     pub(crate) may_have_unseen_claims: bool,
     pub(crate) depth: u32,
@@ -357,6 +360,7 @@ impl DetectedQueue {
                 .collect(),
             items,
             claims,
+            claim_names: ClaimNames::Same,
         })
     }
 
@@ -384,12 +388,20 @@ impl DetectedQueue {
     }
 
     /// The name of the item that a child of [`Self::claims`] claims. `None` for a child that is no claim.
-    pub(crate) fn item_of_claim<'a>(&self, claim: &'a str) -> Option<&'a str> {
+    pub(crate) fn item_of_claim<'a>(&self, claim: &'a str) -> Option<Cow<'a, str>> {
         if self.has_claims_beside_items() {
-            claimed_item(claim)
+            claimed_item(claim).map(Cow::from)
         } else {
-            Some(claim)
+            self.claim_names.item_of(claim)
         }
+    }
+
+    /// The znode with which a consumer would claim an item of this name. `None` if the queue has no claims.
+    pub(crate) fn claim_path(&self, item: &str) -> Option<ZnodePath> {
+        self.claims
+            .as_ref()?
+            .child(&self.claim_names.claim_of(item))
+            .ok()
     }
 
     /// The name of an item without its sequence number.
@@ -510,6 +522,7 @@ impl TakenItems {
     pub(crate) fn scan_place(
         queue: &Directory<'_>,
         place: &ZnodePath,
+        names: &ClaimNames,
         is_shared: bool,
     ) -> Option<Self> {
         if queue.tree.lacks(place) {
@@ -523,7 +536,12 @@ impl TakenItems {
         let scanned = directory.children().take(Self::MAX_SCANNED);
         let (claims, others): (Vec<_>, Vec<_>) = scanned
             .filter(|(_, znode)| !znode.is_persistent())
-            .partition(|(name, _)| queue.znode.child(name).is_some());
+            .filter(|(name, _)| names.item_of(name).is_some())
+            .partition(|(name, _)| {
+                names
+                    .item_of(name)
+                    .is_some_and(|it| queue.znode.child(&it).is_some())
+            });
         let sessions: BTreeSet<SessionId> = claims
             .iter()
             .filter_map(|(_, claim)| claim.stat().owner())

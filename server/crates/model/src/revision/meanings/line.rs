@@ -11,7 +11,6 @@ use crate::recognize::holders::HolderRule;
 use crate::recognize::queue_items::item_data;
 use crate::recognize::recipes::{DetectedLock, DetectedQueue};
 use crate::revision::Revision;
-use crate::state::consumers::item_name;
 use crate::tree::Znode;
 
 const MAX_SUCCESSORS: usize = 3;
@@ -319,7 +318,9 @@ impl<'a> Line<'a> {
         let is_new = change.kind == EventKind::Created;
         let revision = if is_new { self.after } else { self.before };
         let items = &revision.queue(path)?.items;
-        let item = items.child(item_name(path, change.path)).ok()?;
+        let item = items
+            .child(&revision.claimed_item(path, change.path))
+            .ok()?;
         let (queue, consumer) = (path.into(), client(revision, consumer)?);
 
         if is_new {

@@ -225,6 +225,12 @@ fact!(
         SameTime,
         NewPriority {
             priority: i32,
+            /// The number of items that consumers take first. `null` in a batch, and if there are very many.
+            #[serde(default)]
+            ahead: Option<u32>,
+            /// The number of all other items, if `ahead` is known.
+            #[serde(default)]
+            others: u32,
         },
         NewTime {
             time: Timestamp,

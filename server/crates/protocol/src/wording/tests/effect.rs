@@ -93,7 +93,26 @@ fn item_effects() -> Vec<Effect> {
         tail(TailPosition::OnlyItem),
         tail(TailPosition::SamePriority),
         tail(TailPosition::SameTime),
-        tail(TailPosition::NewPriority { priority: 5 }),
+        tail(TailPosition::NewPriority {
+            priority: 5,
+            ahead: None,
+            others: 9,
+        }),
+        tail(TailPosition::NewPriority {
+            priority: 5,
+            ahead: Some(0),
+            others: 9,
+        }),
+        tail(TailPosition::NewPriority {
+            priority: 5,
+            ahead: Some(3),
+            others: 9,
+        }),
+        tail(TailPosition::NewPriority {
+            priority: 5,
+            ahead: Some(9),
+            others: 9,
+        }),
         tail(TailPosition::NewTime { time: TIME }),
         tail(TailPosition::GivenBack),
         tail(TailPosition::Replayed {

@@ -116,6 +116,7 @@ fn lock_warnings() -> Vec<Warning> {
         },
         Warning::MixedLock,
         Warning::MayDeleteSuccessor,
+        Warning::WatchersMayNotRecover,
         Warning::UnknownApplication,
         no_waiters(0),
         no_waiters(1),
