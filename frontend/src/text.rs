@@ -71,7 +71,8 @@ pub const NO_LOCKS_BODY: &str = "Locks of kazoo, Curator and the ZooKeeper recip
 pub const FIRST_STEPS_BODY: &str = "Zooscope detects the locks and queues of kazoo, Curator and the ZooKeeper recipes by the names of their znodes. They appear here as soon as a client uses one. If your clients use other names, declare a recipe.";
 pub const NO_LOCK_BODY: &str = "No client holds or waits for this lock, or the path is not a lock. This page updates when a client arrives.";
 pub const WAITERS_UNKNOWN: &str =
-    "This lock is a single znode, so the console cannot see whether a client is waiting.";
+    "This lock is a single znode, so the console cannot see for how long clients wait.";
+pub const WATCHING_WAITERS: &str = "These clients have held the lock before, and watch it now. A client that has given up may still be watching.";
 pub const UNCERTAIN_RECIPE: &str =
     "The recipe is uncertain. To enable all actions, confirm on its page what it is.";
 pub const NOT_HOLDING: &str = "This client no longer holds the lock.";

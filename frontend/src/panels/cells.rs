@@ -4,11 +4,13 @@ use leptos::prelude::*;
 use zooscope_protocol::address::host_of;
 use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::Figure;
+use zooscope_protocol::znode::Watcher;
 use zooscope_protocol::{Lock, LockKind, Member, Queue};
 
 use crate::components::{duration, elapsed_with_level, figure_level, lock_level, sparkline};
-use crate::format::{Level, format_number, location_facts, member_name, or_unknown};
+use crate::format::{Level, format_number, identity_name, location_facts, member_name, or_unknown};
 use crate::panels::list::Row;
+use crate::router::{Page, Router};
 use crate::text;
 
 pub(crate) fn time_held(lock: Row<Lock>) -> AnyView {
@@ -60,7 +62,8 @@ pub(crate) fn waiter_text(lock: &Lock) -> String {
     // A policy that hides the holder probably hides the waiters too.
     let is_visible = lock.is_free() || lock.first_holder().is_some() || lock.waiter_count > 0;
     or_unknown(
-        (lock.waiters_are_known() && is_visible).then(|| format_number(blocked_waiters(lock))),
+        (lock.known_waiter_count().is_some() && is_visible)
+            .then(|| format_number(blocked_waiters(lock))),
     )
 }
 
@@ -89,4 +92,21 @@ pub(crate) fn places_beside_name(member: &Member) -> Vec<(&'static str, String)>
     let host = address.filter(|address| *address != name).map(host_of);
     let host = host.filter(|host| *host != name);
     Vec::from_iter(host.map(|host| ("Host", host.to_owned())))
+}
+
+/// A row in a list of the sessions that watch a znode.
+pub(crate) fn watcher_row(watcher: &Watcher) -> AnyView {
+    let session = watcher.session.to_string();
+    let href = expect_context::<Router>().live_href(Page::Session(session.clone()));
+    let client = identity_name(watcher.name.as_deref()).or_else(|| watcher.client.clone());
+
+    view! {
+        <li class="line" data-testid="watcher">
+            <span class="mono grow">
+                <a class="link" href=href>{session}</a>
+                <span class="soft" title=watcher.client.clone()>{client}</span>
+            </span>
+        </li>
+    }
+    .into_any()
 }

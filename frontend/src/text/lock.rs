@@ -1,6 +1,7 @@
 //! The words of a lock's page.
 
 use zooscope_protocol::duration::format_usual_hold;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::lock::Blame;
 use zooscope_protocol::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Timestamp};
@@ -36,7 +37,12 @@ pub enum HeadlinePart {
 /// Who holds the lock, and how many clients wait. `lock` must have its first holders.
 pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
     let words = |text: &str| HeadlinePart::Words(text.to_owned());
-    let count = HeadlinePart::WaiterCount(format_number(lock.waiter_count.into()));
+    // In a shared lock, only some of the contenders behind the holder may be blocked.
+    let shown_count = match blame.are_waiters_blocked && lock.blocked_total > 0 {
+        true => lock.waiter_count.min(lock.blocked_total),
+        false => lock.waiter_count,
+    };
+    let count = HeadlinePart::WaiterCount(format_number(shown_count.into()));
 
     let mut holders_to_blame = lock
         .holders
@@ -77,7 +83,7 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
         (_, None) if lock.waiter_count == 0 => vec![words("This lock is free")],
         (_, None) => vec![words("No holder")],
         (_, Some(name)) if blocker.is_some() && blame.are_waiters_blocked => {
-            let noun = if lock.waiter_count == 1 {
+            let noun = if shown_count == 1 {
                 " client"
             } else {
                 " clients"
@@ -104,6 +110,9 @@ pub fn lock_headline(lock: &Lock, blame: &Blame) -> Vec<HeadlinePart> {
                 ", {}",
                 many(standbys.into(), "standby", "standbys")
             )));
+        }
+        _ if blame.doubt == Some(HoldDoubt::Sharing) => {
+            parts.extend([words(", "), count, words(" more in line")]);
         }
         _ => parts.extend([words(", "), count, words(" waiting")]),
     }

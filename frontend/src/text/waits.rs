@@ -41,10 +41,10 @@ pub const PROBLEM_UNWATCHED: &str = "Zooscope can no longer see it, so it may st
 pub const PROBLEM_TOO_NEW: &str = "This problem is too new to trigger alerts.";
 
 // Recipes.
-pub const GUESSED_LOCK: &str =
-    "This is a guess from the shape of its znodes, so the console proposes no release.";
-pub const GUESSED_QUEUE: &str =
-    "This is a guess from the shape of its znodes, so actions are disabled.";
+pub const LIKELY_LOCK: &str =
+    "The console knows this only by the shape of its znodes, so it proposes no release.";
+pub const LIKELY_QUEUE: &str =
+    "The console knows this only by the shape of its znodes, so actions are disabled.";
 pub const DEADLOCK_OR_ELECTION: &str = "If one of these elects a leader, there is no deadlock.";
 pub const ACTIONS_OFF_HELP: &str = "Refuses releases and changes at and below these directories.";
 pub const NOTE_HELP: &str = "Shown in plans, problems and alerts.";

@@ -130,7 +130,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
             .map(|text| format!("Meaning: {}", text.meaning)),
         explanation
             .as_ref()
-            .filter(|_| !problem.finding.is_reacquisition())
+            .filter(|_| !problem.finding.has_own_advice())
             .map(|text| format!("Fix: {}", text.fix)),
     ];
 

@@ -397,7 +397,7 @@ fn locks(mut items: Vec<LockBody>) -> String {
             ))
         };
         let held = cell(length(lock.time_held(), held_ms));
-        let waiters = lock.waiters_are_known().then_some(lock.waiter_count);
+        let waiters = lock.known_waiter_count();
         let longest_wait = match (lock.kind, waiters) {
             (LockKind::Election, Some(1..)) => "standby".to_owned(),
             _ => cell(length(lock.longest_wait(), longest_wait_ms)),
@@ -595,7 +595,19 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         waiters,
         ..
     } = lock;
-    let rows = holders.iter().chain(waiters).map(row);
+    let watchers = lock.watchers.iter().map(|watcher| {
+        let none = || cell(None::<String>);
+        let (name, session) = (cell(&watcher.name), cell(watcher.session));
+        [
+            "watching".to_owned(),
+            name,
+            session,
+            cell(&watcher.client),
+            none(),
+            none(),
+        ]
+    });
+    let rows = holders.iter().chain(waiters).map(row).chain(watchers);
     let members = if holders.is_empty() && waiters.is_empty() {
         format!("{}\n", describe_empty(lock.kind))
     } else {

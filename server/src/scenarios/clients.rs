@@ -310,7 +310,12 @@ impl Thread {
 
         let znode = match self.group.form {
             Form::KazooLock | Form::CuratorLock | Form::AiozkLock | Form::NumberedLock => {
-                return self.is_first(server, "");
+                let own = self.znodes.last().unwrap().name();
+                let mut admitted = server
+                    .children(directory)
+                    .into_iter()
+                    .take(self.group.leases);
+                return admitted.any(|name| name == own);
             }
             Form::ResourceLock => return self.is_first(server, &self.group.label),
             Form::Member => return true,

@@ -16,11 +16,12 @@ use zooscope_protocol::{Confidence, Finding, FindingScope, Lock, LockKind, Znode
 use crate::components::{
     DetailState, Icon, SettingStart, absence_state, blind_spots, button, command_line_copies,
     detection_note, dynamic, error_state, footnote, guess_buttons, limit_note, loading_state,
-    protection_note, setting_button, team_note, unless_lock_left_out, when,
+    protection_note, section, setting_button, team_note, unless_lock_left_out, when,
 };
 use crate::memo::memo;
 use crate::pages::locks::explanation::SlowStory;
 use crate::pages::locks::summed_durations::{family_durations, profile_durations};
+use crate::panels::cells::watcher_row;
 use crate::panels::lanes::{LOCK_SPANS, LanesOptions, LockState, lanes_panel};
 use crate::panels::problem::parts::ProblemMemo;
 use crate::panels::problem::subject::use_own_problem;
@@ -182,10 +183,10 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             }
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {
-                Some((text::GUESSED_LOCK, Some(DeclaredKind::Election)))
+                Some((text::LIKELY_LOCK, Some(DeclaredKind::Election)))
             }
             _ if lock.confidence == Confidence::Likely => {
-                Some((text::GUESSED_LOCK, Some(DeclaredKind::Mutex)))
+                Some((text::LIKELY_LOCK, Some(DeclaredKind::Mutex)))
             }
             _ if lock.kind_evidence == KindEvidence::Missing && blame.severity.is_some() => {
                 Some((text::kind_reason(lock)?, None))
@@ -280,6 +281,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     view! {
         {dynamic(timeline)}
         {problem_tools(problem)}
+        {watchers(state)}
         <div class="lock-panels">
             {when(move || is_wide.get(), move || profile_durations(profile))}
             {when(move || has_turns() && !is_thinned.get(), move || distribution::distributions(state))}
@@ -289,6 +291,25 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
         {dynamic(move || unknown_watches.get().map(watches_note))}
         {when(move || has_turns() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}
     }
+    .into_any()
+}
+
+/// The waiters of a lock of one znode. They have no lanes, because their waits cannot be measured.
+fn watchers(state: LockState) -> AnyView {
+    let watchers = memo(move |_| {
+        let line = state.line.read();
+        let lock = line.as_ref().and_then(|line| line.lock.as_ref());
+        lock.map(|lock| lock.watchers.clone()).unwrap_or_default()
+    });
+
+    when(
+        move || !watchers.read().is_empty(),
+        move || {
+            let rows = move || watchers.read().iter().map(watcher_row).collect_view();
+            let list = view! { <ul class="lines watchers">{dynamic(rows)}</ul> {footnote(text::WATCHING_WAITERS)} };
+            section("Waiting clients", (), list)
+        },
+    )
     .into_any()
 }
 

@@ -189,7 +189,7 @@ fn next_step(problem: ProblemMemo, detail: Fetch<ProblemDetail>) -> AnyView {
     let state = |problem: &ProblemRow| (problem.state, problem_level(problem));
     let advice = move || {
         let fix = match &*problem.read() {
-            Some(problem) if problem.finding.is_reacquisition() => Some(prose(&problem.sentence)),
+            Some(problem) if problem.finding.has_own_advice() => Some(prose(&problem.sentence)),
             _ => detail.last_value(|detail| prose(&detail.explanation.fix)),
         };
         let note = problem
@@ -257,28 +257,11 @@ fn released_holders(problem: ProblemMemo) -> AnyView {
 
     problem_part(
         follow_up,
-        |other| {
-            (
-                page_of(other),
-                problem_level(other),
-                other.finding.is_reacquisition(),
-            )
-        },
-        move |(page, level, has_reacquired)| {
-            let (state, consequence) = match has_reacquired {
-                true => (
-                    " has acquired the lock again.",
-                    " Unless several threads share its session, or its library restores a deleted lock, the old hold is over. ",
-                ),
-                false => (
-                    " may still be running. Stop its process.",
-                    " It may believe that it holds the lock. ",
-                ),
-            };
+        |other| (page_of(other), problem_level(other), other.sentence.clone()),
+        move |(page, level, sentence)| {
             let advice = view! {
                 <p>
-                    <strong>{problem_blocker(follow_up)} {state}</strong>
-                    {consequence}
+                    {prose(&sentence)} " "
                     <a class="link" href=router.live_href(page)>"Show details"</a>
                 </p>
             };

@@ -319,7 +319,7 @@ fn warnings(sampled: SampledQueue) -> AnyView {
     let question = move || {
         let answers = guess_buttons(&guessed.get()?, DeclaredKind::Queue);
         Some(
-            view! { <p class="footnote kind-mark" data-testid="kind-question">{text::GUESSED_QUEUE} {answers}</p> },
+            view! { <p class="footnote kind-mark" data-testid="kind-question">{text::LIKELY_QUEUE} {answers}</p> },
         )
     };
 

@@ -36,6 +36,7 @@ mod zxid_ages;
 pub(crate) use change_counts::ChangeCounts;
 use endings::Endings;
 use handovers::Handovers;
+use lock::clients::LockClients;
 pub(crate) use lock::failed_attempts::{FailedAttempts, MIN_WAIT_MS, Timeouts};
 pub(crate) use lock::record::{LockRecord, Presence, ShortTerms, Vacancy};
 pub(crate) use lock::table::{LockClass, LockIndex, LockTable, LockTraits, MIN_FOLDED, NOT_HELD};
@@ -61,6 +62,7 @@ pub(crate) struct Observations {
     pub(crate) lessons: Lessons,
     pub(crate) endings: Endings,
     pub(crate) handovers: Handovers,
+    pub(crate) clients: LockClients,
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,

@@ -14,7 +14,7 @@ pub mod views;
 pub use judge::findings::left_over_locks;
 pub use judge::lessons::{RunningStall, StallPeriod};
 pub use learn::lessons::{Lessons, PathLessons};
-pub use learn::released_holders::ReleasedHolder;
+pub use learn::released_holders::{ReleasedHolder, UnlockChain};
 pub use learn::{CountedTurn, TurnOutcome};
 pub use plan::{
     CheckedTree, NewChildren, TreeLimit, acl_tree, application_warning, check_change,

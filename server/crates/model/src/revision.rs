@@ -200,9 +200,31 @@ impl Revision {
 
     /// The number of clients that a lock blocks, directly or through others. It does not fall between their attempts.
     pub(crate) fn blocked_by_lock(&self, lock: &ZnodePath) -> u32 {
-        self.waits()
-            .blocked_by_lock(lock)
-            .max(self.timed_out_count(lock))
+        self.blocked_by_watches(lock).unwrap_or_else(|| {
+            let in_line = self.waits().blocked_by_lock(lock);
+            in_line.max(self.timed_out_count(lock))
+        })
+    }
+
+    /// The number of visible clients that a lock blocks, if only their watches tell that. `None` if its line does.
+    pub(crate) fn blocked_by_watches(&self, lock: &ZnodePath) -> Option<u32> {
+        let count = if self.has_unseen_waiters(lock) {
+            self.visible_watchers(lock).len()
+        } else if self.lock(lock)?.counts.waiter_count > 0 && self.observations.may_be_shared(lock)
+        {
+            let waiters = self.full().proven_waiters(lock).into_iter();
+            waiters.filter(|waiter| self.shows(&waiter.path)).count()
+        } else {
+            return None;
+        };
+        Some(saturating_u32(count))
+    }
+
+    /// The sessions that wait for a lock of one znode, without the hidden ones.
+    pub(crate) fn visible_watchers(&self, lock: &ZnodePath) -> Vec<SessionId> {
+        let mut sessions = self.lock_watchers(lock);
+        sessions.retain(|session| !self.hides_session(*session));
+        sessions
     }
 
     /// The number of a lock's waiters without the hidden ones.

@@ -209,7 +209,46 @@ impl ClusterState {
             true => attempts.timeouts.as_ref(),
             false => attempts.recurring_timeouts(),
         };
-        timeouts.filter(|_| !self.may_be_election(lock))
+        timeouts.filter(|_| !self.may_be_election(lock) && !self.observations.may_be_shared(lock))
+    }
+
+    /// The sessions that wait for a lock of one znode: they have held it before, and watch it now. Empty without a report of watches.
+    pub(crate) fn lock_watchers(&self, lock: &ZnodePath) -> Vec<SessionId> {
+        let track = self.observations.locks.track(lock);
+        let found = track.and_then(|track| track.watchers.as_ref().zip(track.tenures.first()));
+        found.map_or_else(Vec::new, |(watchers, holder)| {
+            watchers.behind(holder, self.at)
+        })
+    }
+
+    /// The contenders that have stayed in line beyond the lowest limit, and watch one ahead of them. They are blocked even if the lock
+    /// is shared. Each has the watched znode in `waits_for`.
+    pub(crate) fn proven_waiters(&self, lock: &ZnodePath) -> Vec<Member> {
+        let track = self.observations.locks.track(lock);
+        let sharing = track.and_then(|track| track.sharing.as_ref());
+        let watches = sharing.into_iter().flat_map(|sharing| sharing.watches());
+
+        watches
+            .filter(|(_, watched)| self.tree.get(watched).is_some())
+            .filter_map(|(waiter, watched)| {
+                let (.., member) = self.contender(waiter)?;
+                Some(Member {
+                    waits_for: Some(watched.clone()),
+                    ..member
+                })
+            })
+            .filter(|it| it.created.millis_until(self.at) >= self.thresholds.min_overdue_ms())
+            .collect()
+    }
+
+    /// Whether only the servers' watches can tell who waits at a lock.
+    pub fn needs_watches(&self, lock: &ZnodePath) -> bool {
+        self.observations.locks.get(lock).is_some_and(|record| {
+            let sharing = record.track.sharing.as_ref();
+            record.detected.may_have_unseen_waiters()
+                || sharing.is_some_and(|sharing| sharing.is_suspected())
+                || self.observations.may_be_shared(lock)
+        })
     }
 
     pub(crate) fn timed_out_count(&self, lock: &ZnodePath) -> u32 {

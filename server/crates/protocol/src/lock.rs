@@ -15,6 +15,7 @@ use crate::limit::TimeLimit;
 use crate::location::Location;
 use crate::protection::Protection;
 use crate::redact::nothing_to_redact;
+use crate::znode::Watcher;
 use crate::{Finding, SessionId, Target, Timestamp, ZnodePath, Zxid};
 
 /// Anything that contenders hold and wait for: a lock, an election, a semaphore.
@@ -40,9 +41,13 @@ pub struct Lock {
     pub holders: Vec<Member>,
     /// The first waiters, the next holder first.
     pub waiters: Vec<Member>,
+    /// The first waiters of a lock of one znode: the sessions that have held it before, and watch it now. The console knows them only
+    /// while the lock has an incident, or while its page is open.
+    #[serde(default)]
+    pub watchers: Vec<Watcher>,
     /// The number of all holders.
     pub held_by: u32,
-    /// The number of all waiters, or of the standbys of an election. Not meaningful if `waiters_unknown`.
+    /// The number of all waiters, or of the standbys of an election. If `waiters_unknown`, only the watchers are counted.
     pub waiter_count: u32,
     /// Whether waiters create no znodes, as at a lock of one znode. Any number of clients may then be waiting.
     pub waiters_unknown: bool,
@@ -269,7 +274,7 @@ pub struct Blame {
     pub severity: Option<Severity>,
     /// Whether the waiters are known to be blocked by them. Those of a possible election may be standbys.
     pub are_waiters_blocked: bool,
-    /// Why they may block nobody after all.
+    /// Why they may block nobody after all. That a lock may be shared is also said while no holder is to blame.
     pub doubt: Option<HoldDoubt>,
 }
 
@@ -314,6 +319,11 @@ impl Lock {
     /// False if its waiters create no znodes, so that [`Self::waiter_count`] says nothing.
     pub fn waiters_are_known(&self) -> bool {
         !self.waiters_unknown
+    }
+
+    /// The number of its waiters. `None` for a lock of one znode, unless the servers have reported watchers.
+    pub fn known_waiter_count(&self) -> Option<u32> {
+        Some(self.waiter_count).filter(|count| *count > 0 || self.waiters_are_known())
     }
 
     /// Whether no client holds it. A lease that has ended is free, although [`Self::holders`] still has its last holder.

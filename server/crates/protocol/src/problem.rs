@@ -475,9 +475,9 @@ impl Finding {
         deadlock.cycle.iter().filter_map(wait).collect()
     }
 
-    /// Whether it is about a released holder that has acquired the lock again. Its sentence then replaces the fix of its type.
-    pub fn is_reacquisition(&self) -> bool {
-        self.code() == FindingCode::ReleasedHolderAlive && self.severity == Severity::Info
+    /// Whether its sentence says what to do, in place of the fix of its type. That depends on what a released holder has done since.
+    pub fn has_own_advice(&self) -> bool {
+        self.code() == FindingCode::ReleasedHolderAlive
     }
 
     /// Whether it is about a lock whose holders are known.

@@ -95,8 +95,8 @@ fn waiter_figure(lock: Memo<Option<Lock>>) -> AnyView {
     });
     let count = move || {
         let lock = lock.read();
-        let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
-        or_unknown(known.map(|lock| format_number(lock.waiter_count.into())))
+        let known = lock.as_ref().and_then(|lock| lock.known_waiter_count());
+        or_unknown(known.map(|count| format_number(count.into())))
     };
 
     dynamic(move || match is_election.get() {

@@ -1,13 +1,13 @@
 //! The sessions that watch a znode, such as the clients that wait at a barrier.
 
 use leptos::prelude::*;
-use zooscope_protocol::znode::{Watcher, Watchers};
+use zooscope_protocol::znode::Watchers;
 use zooscope_protocol::{SessionSource, ZnodePath};
 
 use crate::components::{age, dynamic, footnote, prose, section};
-use crate::format::{format_number, identity_name};
+use crate::format::format_number;
 use crate::memo::memo;
-use crate::router::{Page, Router};
+use crate::panels::cells::watcher_row;
 use crate::state::{use_view, views};
 use crate::text;
 
@@ -59,22 +59,6 @@ fn count(watchers: &Watchers) -> String {
         (total, true) => text::many(u64::from(total), "session", "sessions"),
         (total, false) => format!("at least {}", format_number(u64::from(total))),
     }
-}
-
-fn watcher_row(watcher: &Watcher) -> AnyView {
-    let session = watcher.session.to_string();
-    let href = expect_context::<Router>().live_href(Page::Session(session.clone()));
-    let client = identity_name(watcher.name.as_deref()).or_else(|| watcher.client.clone());
-
-    view! {
-        <li class="line" data-testid="watcher">
-            <span class="mono grow">
-                <a class="link" href=href>{session}</a>
-                <span class="soft" title=watcher.client.clone()>{client}</span>
-            </span>
-        </li>
-    }
-    .into_any()
 }
 
 /// Why the list may be incomplete: one short line, which opens the reasons.

@@ -88,6 +88,8 @@ struct Sampling {
     session: Option<SessionId>,
     expired_at: Option<Instant>,
     demanded_at: Option<Instant>,
+    /// The locks whose watches were requested then.
+    demanded_locks: Vec<ZnodePath>,
     downgrades_demanded_at: Option<Instant>,
 }
 
@@ -255,6 +257,14 @@ impl Monitor {
             .collect();
         let is_needed = !locks.is_empty() || views::contended_locks(revision).next().is_some();
 
+        // If the watches decide whether an incident is critical, they must not wait for the next minute.
+        let mut new_locks = locks
+            .iter()
+            .filter(|it| !sampling.demanded_locks.contains(it));
+        if new_locks.any(|lock| revision.needs_watches(lock)) {
+            sampling.demanded_at = None;
+        }
+
         if is_needed
             && is_due(
                 &mut sampling.demanded_at,
@@ -264,6 +274,7 @@ impl Monitor {
         {
             self.demand
                 .request_watches(&locks, Timestamp::default(), now.instant);
+            sampling.demanded_locks = locks;
         }
 
         // Two holders should not wait for an incident, or for the next request above.

@@ -122,6 +122,19 @@ impl<'a> JudgedLock<'a> {
             return Some(HoldDoubt::Guess);
         }
 
+        // A watch on a contender ahead shows that the two exclude each other, whatever their turns or labels suggest.
+        let waiters = self.state.proven_waiters(self.path);
+        if self.state.observations.may_be_shared(self.path) && waiters.is_empty() {
+            return Some(HoldDoubt::Sharing);
+        }
+        let holder = track.tenures.first().map(|tenure| &tenure.holder);
+        if waiters
+            .iter()
+            .any(|waiter| waiter.waits_for.as_ref() == holder)
+        {
+            return None;
+        }
+
         let labels = track.labels.as_ref()?;
         let known = self.state.lessons().get(&family_pattern(self.path));
         let has_one_line = known.is_some_and(|known| known.has_one_line);
@@ -144,8 +157,13 @@ impl<'a> JudgedLock<'a> {
     /// `None` if nobody wants the lock.
     pub(super) fn victims(self, tenure: &Tenure) -> Option<Victims> {
         let Self { state, path, lock } = self;
+        let age_ms = |since: Timestamp| since.millis_until(state.at);
         if !lock.rule.shows_waiters() {
-            return Some(Victims::Unknown);
+            // The waits of watchers cannot be measured. Those that lost the race for the znode have waited for the whole hold.
+            return Some(match state.lock_watchers(path).is_empty() {
+                true => Victims::Unknown,
+                false => Victims::Waiting(age_ms(tenure.since)),
+            });
         }
 
         let track = state.observations.locks.track(path)?;
@@ -153,7 +171,6 @@ impl<'a> JudgedLock<'a> {
             .attempts
             .as_ref()
             .and_then(|attempts| attempts.repeated_since());
-        let age_ms = |since: Timestamp| since.millis_until(state.at);
 
         // An attempt that does not wait is in line for a moment, too.
         let min_wait_ms = match tried_since {
@@ -174,6 +191,15 @@ impl<'a> JudgedLock<'a> {
 
         let timed_out = state.timeouts(path).map(|timeouts| age_ms(timeouts.since));
         let waiting = in_line.max(timed_out).map(Victims::Waiting);
-        waiting.or(tried_since.map(age_ms).map(Victims::TurnedAway))
+        let victims = waiting.or(tried_since.map(age_ms).map(Victims::TurnedAway));
+        if !state.observations.may_be_shared(path) {
+            return victims;
+        }
+
+        let proven = state.proven_waiters(path).into_iter();
+        let longest_ms = proven.map(|waiter| age_ms(waiter.created)).max();
+        longest_ms
+            .map(Victims::Waiting)
+            .or(victims.and(Some(Victims::Unknown)))
     }
 }

@@ -165,6 +165,6 @@ fn hold_baseline(
 
     match hold.map(|hold| hold.demand) {
         Some(Demand::Attempts | Demand::Unknown) => (key, Victims::Unknown),
-        Some(Demand::Waiters) | None => (key, Victims::Waiting(0)),
+        Some(Demand::Waiters | Demand::Watchers) | None => (key, Victims::Waiting(0)),
     }
 }

@@ -30,7 +30,7 @@ pub(crate) enum Victims {
     Waiting(u64),
     /// Clients have tried and given up at once for so many milliseconds. Some applications elect their leader this way.
     TurnedAway(u64),
-    /// The waiters of a lock of one znode leave no trace.
+    /// The tree does not show who waits: the lock is one znode, or its contenders may share it.
     Unknown,
     /// The items behind a claim.
     Backlog,

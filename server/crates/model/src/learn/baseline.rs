@@ -193,6 +193,13 @@ impl Baseline {
         (durations.len() >= MIN_RECENT).then(|| durations[durations.len() / 2])
     }
 
+    /// The longest recent duration but one, which may be an outlier.
+    pub(crate) fn second_longest_ms(&self) -> Option<u32> {
+        let mut durations = self.recent_ms.clone();
+        durations.sort_unstable();
+        (durations.len() >= MIN_RECENT).then(|| durations[durations.len() - 2])
+    }
+
     /// Returns the longest remembered duration, including those that an operator ended.
     pub(crate) fn longest_ms(&self) -> Option<u64> {
         let deferred = self.deferred.iter().flat_map(|it| &it.durations_ms);

@@ -94,6 +94,11 @@ impl Handovers {
         }
     }
 
+    /// Whether a session has had a turn in a family that only its handovers show to be a lock.
+    pub(super) fn has_had_turn(&self, session: SessionId, family: &ZnodePath) -> bool {
+        self.last_turns.get(&(session, family.clone())).is_some()
+    }
+
     fn follow(
         &mut self,
         path: ZnodePath,

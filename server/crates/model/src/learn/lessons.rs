@@ -34,6 +34,8 @@ pub struct PathLessons {
     pub(crate) role: Option<Role>,
     /// Whether contenders with different labels leave in the order of their numbers, so that they wait for each other.
     pub(crate) has_one_line: bool,
+    /// Whether contenders keep finishing before the one ahead of them, so that several may hold the lock at once.
+    pub(crate) is_shared: bool,
     pub(crate) hold: Baseline,
     claim: Baseline,
     pause: Baseline,
@@ -100,6 +102,12 @@ impl Lessons {
     /// Those of a lock and its siblings.
     pub(crate) fn holds(&self, lock: &ZnodePath) -> Option<&Baseline> {
         self.baseline(&family_pattern(lock), Measure::Hold)
+    }
+
+    /// Whether the turns at a lock or its siblings suggest that several clients hold it at once.
+    pub(crate) fn is_shared(&self, lock: &ZnodePath) -> bool {
+        self.get(&family_pattern(lock))
+            .is_some_and(|known| known.is_shared)
     }
 
     /// Whether a limit may change with the time alone. Linear in the number of paths.

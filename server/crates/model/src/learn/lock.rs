@@ -12,7 +12,9 @@ use self::downgrades::possible_downgrades;
 pub(crate) use self::labels::Labels;
 use self::overload::Overload;
 use self::record::{LockRecord, Presence};
+use self::sharing::{Sharing, doubt_give_ups, has_one_holder};
 use self::turns::{TurnCounter, TurnEvent, TurnOutcome, count_with};
+use self::watchers::Watchers;
 use super::baseline::{Baseline, BaselineKey, Measure};
 use super::lessons::Lessons;
 use super::{Change, FailedAttempts, Observations, Scene};
@@ -24,6 +26,7 @@ use crate::saturating_u32;
 use crate::tree::Name;
 use crate::tree::thresholds::Thresholds;
 
+pub(super) mod clients;
 pub(super) mod downgrades;
 mod estimated_holds;
 pub(super) mod failed_attempts;
@@ -31,8 +34,10 @@ pub(super) mod holds;
 mod labels;
 mod overload;
 pub(super) mod record;
+mod sharing;
 pub(super) mod table;
 pub(super) mod turns;
+mod watchers;
 
 /// Further holders of a shared lock are followed from when they move up.
 pub(crate) const MAX_TENURES: usize = 16;
@@ -55,6 +60,9 @@ pub(crate) struct LockTrack {
     pub(crate) possible_downgrades: Option<OrdSet<Name>>,
     /// Only for a hand-written lock.
     pub(crate) labels: Option<Box<Labels>>,
+    pub(crate) sharing: Option<Box<Sharing>>,
+    /// Only a lock of one znode has watchers.
+    pub(crate) watchers: Option<Box<Watchers>>,
     /// `None` if its acquisitions cannot be counted, or may include hidden ones.
     pub(crate) turns: Option<TurnCounter>,
     pub(crate) overload: Option<Box<Overload>>,
@@ -262,6 +270,12 @@ impl Observations {
         let step = LockStep::new(path, known.map(|record| &record.track), change);
         let (turns, mut events) = self.count_turns(&record.detected, &step);
         let gave_up = count_with(&events, TurnOutcome::GaveUp);
+        self.clients.observe(&step, &events);
+
+        let sharing = Sharing::after(old.sharing.as_deref(), &step, &events, &mut self.lessons);
+        if sharing.is_some() && self.lessons.is_shared(path) {
+            doubt_give_ups(&mut events);
+        }
         if !change.is_complete {
             let has_contenders = !step.before.is_empty() || !step.after.is_empty();
             events = Vec::from_iter(has_contenders.then_some(TurnEvent::Reinterpreted));
@@ -271,6 +285,8 @@ impl Observations {
         let acquired = turns.is_some().then_some(acquired);
         let track = LockTrack {
             turns,
+            sharing: sharing.map(Box::new),
+            watchers: old.watchers.clone(),
             overload: Overload::after(old.overload.as_deref(), &step, &events).map(Box::new),
             standbys_until: self.learn_holds(old.standbys_until, &mut record.short_terms, &step),
             contended_since: step.contended_since(old.contended_since),
@@ -409,6 +425,13 @@ impl Observations {
             self.change_lock(path, scene, |_| {});
         }
         paths
+    }
+
+    /// Whether the turns at a lock contradict its layout, so that its waiters may be holders.
+    pub(crate) fn may_be_shared(&self, lock: &ZnodePath) -> bool {
+        let record = self.locks.get(lock);
+        record.is_some_and(|record| has_one_holder(&record.detected))
+            && self.lessons.is_shared(lock)
     }
 
     /// That of the first holder.

@@ -1,9 +1,11 @@
 //! Holders and leaders that the console has released. ZooKeeper does not tell them, so they may be at work until their sessions end.
+//! Their late unlocks can do harm for even longer.
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
 use zooscope_protocol::{LockKind, SessionId, Timestamp, ZnodePath, Zxid};
 
+use super::Scene;
 use crate::recognize::catalog::Catalog;
 use crate::tree::Tree;
 use crate::tree::session_report::SessionReport;
@@ -29,14 +31,107 @@ pub struct ReleasedHolder {
     /// Whether the session has since asked for the lock again, and was seen to hold it.
     #[serde(default)]
     pub has_reacquired: bool,
+    /// Whether its session has ended. The holder is then kept only for its chain.
+    #[serde(default)]
+    pub has_ended: bool,
+    /// `None` if no other client can get the name of its znode, and once a chain must have ended.
+    #[serde(default)]
+    pub chain: Option<UnlockChain>,
+}
+
+/// What may follow if a released holder unlocks by name: it deletes the znode of its successor, which goes on working beside the next
+/// holder, and then deletes that one's znode. This ends only when an unlock finds no znode.
+///
+/// The times are not saved, because a restarted console has missed some turns.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+pub struct UnlockChain {
+    /// A long one of the lock's ordinary holds before the release, in milliseconds.
+    hold_ms: u64,
+    /// The znode that has the name now.
+    #[serde(skip)]
+    czxid: Option<Zxid>,
+    /// When that znode was created, or since when the name is free. `None` until the console has looked.
+    #[serde(skip)]
+    since: Option<Timestamp>,
+    /// When the last znode that is gone had been created.
+    #[serde(skip)]
+    previous_since: Option<Timestamp>,
+}
+
+impl UnlockChain {
+    pub(crate) fn new(hold_ms: u64) -> Self {
+        Self {
+            hold_ms,
+            czxid: None,
+            since: None,
+            previous_since: None,
+        }
+    }
+
+    /// For how long the lock must stay free, in whole seconds. Every client that was at work has then finished.
+    pub(crate) fn pause_s(&self) -> u64 {
+        self.hold_ms.saturating_mul(2).div_ceil(1_000).max(1)
+    }
+
+    fn has_paused(&self, now: Timestamp) -> bool {
+        let free_since = self.since.filter(|_| self.czxid.is_none());
+        free_since.is_some_and(|since| since.millis_until(now) >= self.pause_s() * 1_000)
+    }
+
+    /// Whether the last holder that lost its znode has had the time to finish, and no further znode was deleted meanwhile. A healthy
+    /// lock shows that at almost each turn, even if it is never free. One unusually long hold within a chain would show it, too.
+    fn has_clean_turn(&self, now: Timestamp) -> bool {
+        let since = self.previous_since;
+        since.is_some_and(|since| since.millis_until(now) > self.hold_ms.saturating_mul(5) / 4)
+    }
+
+    fn follow(&mut self, czxid: Option<Zxid>, now: Timestamp, is_complete: bool) {
+        if !is_complete || self.since.is_none() {
+            self.previous_since = Some(now);
+        } else if czxid == self.czxid {
+            return;
+        } else if self.czxid.is_some() {
+            self.previous_since = self.since;
+        }
+
+        self.czxid = czxid;
+        self.since = Some(now);
+    }
 }
 
 impl ReleasedHolder {
     /// Beyond this number, the oldest are forgotten.
     pub(crate) const MAX_KEPT: usize = 1_000;
 
+    /// Returns the holder after a change of the tree or a tick, or `None` if it is of no concern any more. `is_complete` tells whether
+    /// the console has seen every change since the last call.
+    pub(crate) fn after_change(&self, scene: &Scene<'_>, is_complete: bool) -> Option<Self> {
+        let mut next = self.clone();
+        next.has_reacquired = self.has_reacquired || self.holds_again(scene.catalog, scene.tree);
+
+        // A client that took another turn has certainly unlocked. One that only ended its session was more likely stopped.
+        next.chain
+            .take_if(|chain| match (self.has_reacquired, self.has_ended) {
+                _ if !is_complete => false,
+                (true, _) => chain.has_paused(scene.at),
+                (false, true) => chain.has_clean_turn(scene.at),
+                (false, false) => false,
+            });
+        if let Some(chain) = &mut next.chain {
+            let czxid = scene.tree.get(&self.znode).map(|znode| znode.stat().czxid);
+            chain.follow(czxid, scene.at, is_complete);
+        }
+
+        (!next.has_ended || next.chain.is_some()).then_some(next)
+    }
+
+    /// The chain that its unlock may have started already.
+    pub(crate) fn possible_chain(&self) -> Option<&UnlockChain> {
+        (self.chain.as_ref()).filter(|_| self.has_reacquired || self.has_ended)
+    }
+
     /// A contender from before the release does not count, because it belongs to another thread.
-    pub(crate) fn holds_again(&self, catalog: &Catalog, tree: &Tree) -> bool {
+    fn holds_again(&self, catalog: &Catalog, tree: &Tree) -> bool {
         const MAX_HOLDERS: usize = 64;
 
         let lock = catalog.locks.get(&self.lock);
@@ -49,7 +144,7 @@ impl ReleasedHolder {
             .any(|holder| holder.session == Some(self.session) && holder.czxid > self.newest_czxid)
     }
 
-    /// `None` if the report shows that its session has ended.
+    /// `None` if the report shows that its session has ended, and it cannot have left a chain behind.
     pub(crate) fn with_report(&self, report: &SessionReport) -> Option<Self> {
         // An empty report only replaces one that has become too old.
         if report.at <= self.released {
@@ -58,7 +153,12 @@ impl ReleasedHolder {
 
         let is_listed = report.clients.contains_key(&self.session);
         let address = report.client_address(self.session).map(str::to_owned);
-        (is_listed || !report.lists_all_sessions).then(|| Self {
+        let has_ended = self.has_ended || !is_listed && report.lists_all_sessions;
+        let chain =
+            (self.chain.as_ref()).filter(|it| self.has_reacquired || !it.has_paused(report.at));
+
+        (!has_ended || chain.is_some()).then(|| Self {
+            has_ended,
             address: address.or_else(|| self.address.clone()),
             is_listed,
             ..self.clone()

@@ -20,6 +20,8 @@ use crate::tree::session_report::{LockWatches, SessionReport};
 
 /// The maximum number of contenders of a lock that are compared with the watches.
 const MAX_SCANNED: usize = 1_000;
+/// How long a client may take to set its watch.
+const WATCH_DELAY_MS: u64 = 500;
 
 /// The result of comparing a lock's holder with the servers' watches. They can disprove a holder, never confirm one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
@@ -178,6 +180,18 @@ impl WatchAnalysis {
             })
     }
 
+    /// The waiters of a library that watch nothing in the latest report alone, although they have had the time to set a watch.
+    pub(super) fn waiters_without_watch(&self, lock: &WatchedLock<'_>) -> Vec<ZnodePath> {
+        let reports = self.0.get(lock.directory.path).into_iter();
+        reports
+            .flat_map(|reports| &reports.latest.silent_waiters)
+            .filter(|(_, silent)| silent.watched.is_empty())
+            .filter_map(|(path, _)| lock.member(path))
+            .filter(|waiter| waiter.created.millis_until(lock.watches.at) >= WATCH_DELAY_MS)
+            .map(|waiter| waiter.path)
+            .collect()
+    }
+
     pub(crate) fn stuck_readers(&self, lock: &ZnodePath) -> impl Iterator<Item = &StuckReader> {
         self.in_both(lock, |problems| &problems.stuck_readers)
     }
@@ -275,6 +289,21 @@ impl<'a> WatchedLock<'a> {
         self.lock.rule.member(&self.directory, path)
     }
 
+    /// Each of the first waiters whose session watches a contender ahead of it, with that contender.
+    pub(super) fn watches_ahead(&self, limit: usize) -> BTreeMap<ZnodePath, ZnodePath> {
+        let by_session = self.watches_by_session();
+        let waiters = self.lock.rule.waiters(&self.directory, limit).into_iter();
+        waiters
+            .filter_map(|waiter| {
+                let watched = by_session.get(&waiter.session?)?.iter();
+                let ahead = watched
+                    .filter_map(|path| self.member(path))
+                    .find(|other| other.order(&waiter).is_lt())?;
+                Some((waiter.path, ahead.path))
+            })
+            .collect()
+    }
+
     /// Whether a session owns a znode below the lock, or in the same directory as this one.
     pub(crate) fn has_znode_near(&self, session: SessionId, path: &ZnodePath) -> bool {
         let directory = path.parent();
@@ -308,9 +337,6 @@ impl<'a> WatchedLock<'a> {
     }
 
     fn problems(&self, own_session: Option<SessionId>) -> WatchProblems {
-        /// How long a client may take to set its watch.
-        const WATCH_DELAY_MS: u64 = 500;
-
         let DetectedLock {
             rule,
             recipe,

@@ -78,10 +78,9 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         _ => None,
     };
 
-    // The recipe of a single znode that was tried says itself what a late release does.
-    let is_described = !holder.lock.rule.shows_waiters() && holder.release.late_release.is_some();
-    let successor =
-        (holder.has_reusable_name() && !is_described).then_some(Warning::MayDeleteSuccessor);
+    let successor = holder
+        .has_reusable_name()
+        .then_some(Warning::MayDeleteSuccessor);
 
     [Some(old_holder), evidence, successor, Some(lifetime), doubt]
         .into_iter()

@@ -1,8 +1,10 @@
 //! The holders that a plan releases.
 
-use zooscope_protocol::{Action, LockKind, MemberState, Plan, Timestamp};
+use zooscope_protocol::{Action, LockKind, MemberState, Plan, Timestamp, ZnodePath};
 
-use crate::learn::released_holders::ReleasedHolder;
+use super::holder::LockMember;
+use crate::learn::baseline::Baseline;
+use crate::learn::released_holders::{ReleasedHolder, UnlockChain};
 use crate::state::ClusterState;
 
 impl ReleasedHolder {
@@ -16,8 +18,15 @@ impl ReleasedHolder {
 
         let holders = plan.work.deleted_znodes().filter_map(|znode| {
             let session = znode.session?;
-            let (path, lock, member) = state.contender(&znode.path)?;
-            let member = state.client_names().named(member);
+            let holder = LockMember::at(state, &znode.path)?;
+            let chain = (holder.has_reusable_name())
+                .then(|| UnlockChain::new(long_hold_ms(state, &holder.lock_path)));
+            let LockMember {
+                lock_path: path,
+                lock,
+                member,
+                ..
+            } = holder;
             let (kind, _) = state.kind_of(&path, lock);
             let address = state.session_report.client_address(session);
             let owned = state.catalog.ephemerals.owned_by(session);
@@ -35,8 +44,17 @@ impl ReleasedHolder {
                 is_listed: address.is_some(),
                 newest_czxid: czxids.max().unwrap_or(member.czxid),
                 has_reacquired: false,
+                has_ended: false,
+                chain,
             })
         });
         holders.take(MAX_HOLDERS).collect()
     }
+}
+
+/// Without a past, any hold below the lowest limit is ordinary.
+fn long_hold_ms(state: &ClusterState, lock: &ZnodePath) -> u64 {
+    let holds = state.lessons().holds(lock);
+    let long_ms = holds.and_then(Baseline::second_longest_ms);
+    long_ms.map_or(state.thresholds.min_overdue_ms(), u64::from)
 }

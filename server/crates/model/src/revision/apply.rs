@@ -102,6 +102,7 @@ impl Revision {
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
         let is_due = self.info.status == ClusterStatus::Live
             && (self.observations.is_due(self.at, at)
+                || (self.released_holders.iter()).any(|it| it.possible_chain().is_some())
                 || !self.catalog.symptoms(&self.tree, at).is_empty());
         is_due.then(|| self.apply(Input::Tick, at))
     }
@@ -162,7 +163,7 @@ impl Revision {
             Input::ReleasedHolders(mut holders) => {
                 holders.drain(..holders.len().saturating_sub(ReleasedHolder::MAX_KEPT));
                 self.state.released_holders = Arc::new(holders);
-                self.observe_reacquisitions(|_| true);
+                self.follow_released_holders(true, |_| true);
             }
             Input::WaitCauses(causes) => self.state.observations.wait_causes = Arc::new(causes),
             Input::Locations(changes) => {
@@ -198,9 +199,12 @@ impl Revision {
             self.state.tree = tree;
 
             self.update_observations(old, &changed, &differences, is_complete);
-            self.observe_reacquisitions(|lock| changed.contains(lock));
             self.update_vacancies(old, &changed, is_complete);
         }
+
+        self.follow_released_holders(is_complete, |holder| {
+            holder.chain.is_some() || changed.contains(&holder.lock)
+        });
 
         let (observations, scene) = self.state.observations_in_scene();
         // The server may come back with other settings.
@@ -219,6 +223,7 @@ impl Revision {
         let (observations, scene) = self.state.observations_in_scene();
         let changed = observations.tick(&scene);
         self.forget_unused_queues(old);
+        self.follow_released_holders(true, |holder| holder.chain.is_some());
         changed
     }
 
@@ -259,6 +264,10 @@ impl Revision {
         let released = old.released_holders.iter();
         let released = released.filter_map(|holder| holder.with_report(&report));
         state.released_holders = Arc::new(released.collect());
+
+        let analysis = Arc::clone(&state.watch_analysis);
+        let (observations, scene) = state.observations_in_scene();
+        observations.observe_watches(&report, &analysis, &scene);
 
         state.session_report = report;
         self.add_evidence(old, evidence_of_holders(self));
@@ -304,22 +313,23 @@ impl Revision {
         changed
     }
 
-    fn observe_reacquisitions(&mut self, has_changed: impl Fn(&ZnodePath) -> bool) {
-        let ClusterState {
-            released_holders,
-            catalog,
-            tree,
-            ..
-        } = &mut self.state;
-        let is_back = |holder: &ReleasedHolder| {
-            !holder.has_reacquired && has_changed(&holder.lock) && holder.holds_again(catalog, tree)
-        };
-
-        if released_holders.iter().any(is_back) {
-            for holder in Arc::make_mut(released_holders) {
-                holder.has_reacquired |= is_back(holder);
-            }
+    fn follow_released_holders(
+        &mut self,
+        is_complete: bool,
+        may_have_changed: impl Fn(&ReleasedHolder) -> bool,
+    ) {
+        if !self.released_holders.iter().any(&may_have_changed) {
+            return;
         }
+
+        let is_complete = is_complete && self.info.status == ClusterStatus::Live;
+        let scene = self.scene();
+        let holders = self.released_holders.iter();
+        let holders = holders.filter_map(|holder| match may_have_changed(holder) {
+            true => holder.after_change(&scene, is_complete),
+            false => Some(holder.clone()),
+        });
+        self.state.released_holders = Arc::new(holders.collect());
     }
 
     fn update_observations(

@@ -1,6 +1,7 @@
 //! The holders that the findings of a lock name. Problems, lists and the lock's page all take their blockers from here.
 
 use zooscope_protocol::finding::FindingRole;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::lock::Blame;
 use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
@@ -57,7 +58,10 @@ impl Revision {
         let severity = blockers.first().map(|(_, severity)| *severity);
 
         let judged = severity.and_then(|_| JudgedLock::at(self.full(), lock));
-        let doubt = judged.and_then(JudgedLock::doubt);
+        let doubt = match judged {
+            Some(judged) => judged.doubt(),
+            None => (self.observations.may_be_shared(lock)).then_some(HoldDoubt::Sharing),
+        };
         let is_lock = || !self.may_be_election(lock) || self.causes().is_deadlocked(lock);
 
         Blame {
@@ -69,7 +73,7 @@ impl Revision {
             are_waiters_blocked: judged.is_some()
                 && doubt.is_none()
                 && is_lock()
-                && self.waits().waiter_count(lock) > 0,
+                && (self.waits().waiter_count(lock) > 0 || !self.visible_watchers(lock).is_empty()),
             doubt,
         }
     }

@@ -193,6 +193,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             change_counts: _,
             // Views use these fields only for the paths and sessions that they show.
             lessons,
+            clients,
             missing_sessions,
             symptoms,
             // No view uses these fields.
@@ -243,6 +244,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             turns: Arc::default(),
             wait_causes: Arc::default(),
             lessons,
+            clients,
             missing_sessions,
             symptoms,
             endings,
@@ -284,6 +286,8 @@ impl<R: TreeRules> Restriction<'_, R> {
             // Views use these fields only for the contenders that they show.
             tenures: _,
             possible_downgrades: _,
+            sharing: _,
+            watchers: _,
             // Views use these fields only as counts and times.
             attempts: _,
             overload: _,

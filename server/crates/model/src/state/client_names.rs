@@ -14,7 +14,7 @@ use zooscope_protocol::location::Location;
 use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
 
 use crate::recognize::holders::HolderRule;
-use crate::recognize::members::address_in;
+use crate::recognize::members::{address_in, is_payload};
 use crate::recognize::recipes::{DetectedLock, is_presence_name};
 use crate::state::{ClusterState, RecordedName};
 use crate::tree::{Tree, Znode};
@@ -113,6 +113,20 @@ impl<'a> ClientNames<'a> {
         let known = self.scan(session);
         let (name, _) = self.locate(session, known.best().or(known.doubtful));
         name
+    }
+
+    /// A waiter of a lock of one znode owns nothing there, so it keeps the name of its last hold.
+    pub(crate) fn of_watcher(self, lock: &ZnodePath, session: SessionId) -> Option<ClientName> {
+        self.of_session(session).or_else(|| {
+            let hold = self.state.observations.clients.last_hold(lock, session)?;
+            let (.., holder) = self.state.contender(lock)?;
+            let is_own = |name: &&String| {
+                !is_payload(name) && holder.identity.as_ref() != Some(name) && !is_ip_address(name)
+            };
+
+            let name = hold.name.as_ref().filter(is_own)?;
+            (hold.lock == *lock && !self.is_masked(lock)).then(|| ClientName::new(name, lock))
+        })
     }
 
     /// `None` unless it has a name.

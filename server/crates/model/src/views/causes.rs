@@ -111,6 +111,9 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let contenders = |path: &ZnodePath, is_waiter: bool| {
         let found = revision.lock(path).zip(revision.full().directory(path));
         let mut members = match found {
+            Some(_) if is_waiter && revision.observations.may_be_shared(path) => {
+                revision.full().proven_waiters(path)
+            }
             Some((lock, directory)) if is_waiter => {
                 lock.rule.waiters(&directory, Cause::MAX_CLIENTS)
             }
@@ -133,7 +136,7 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     let holders = cause.finding.locks().into_iter();
     let holders = holders.flat_map(|lock| contenders(lock, false));
     let waiters = cause.findings().flat_map(Finding::locks);
-    let waiters = waiters.flat_map(|lock| contenders(lock, true));
+    let waiters = waiters.flat_map(|lock| contenders(lock, true).chain(watchers(revision, lock)));
     let evidence = cause.finding.members.iter();
     let owners = evidence.filter_map(|path| owner(revision, path));
 
@@ -270,6 +273,29 @@ fn contender(member: Member, is_waiter: bool) -> ProblemClient {
         location: member.location,
         is_waiter,
     }
+}
+
+/// The waiters of a lock of one znode.
+fn watchers<'a>(
+    revision: &'a Revision,
+    lock: &'a ZnodePath,
+) -> impl Iterator<Item = ProblemClient> + 'a {
+    let sessions = revision.visible_watchers(lock).into_iter();
+    sessions.map(move |session| {
+        let name = revision.visible_names().of_watcher(lock, session);
+        let sources = name.as_ref().map(|name| name.sources_beside(lock));
+        let address = revision.session_report.client_address(session);
+
+        ProblemClient {
+            znode: lock.clone(),
+            session: Some(session),
+            name: name.map(|name| name.text),
+            name_sources: sources.unwrap_or_default(),
+            address: address.map(str::to_owned),
+            location: None,
+            is_waiter: true,
+        }
+    })
 }
 
 fn released_client(revision: &Revision, holder: &ReleasedHolder) -> ProblemClient {

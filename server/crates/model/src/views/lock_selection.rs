@@ -152,10 +152,10 @@ pub(super) fn summary(revision: &Revision, path: &ZnodePath, record: &LockRecord
             0
         },
         waiter_count,
-        blocked_total: revision
-            .waits()
-            .blocked_by_lock(path)
-            .max(revision.blocked_count(path, lock)),
+        blocked_total: revision.blocked_by_watches(path).unwrap_or_else(|| {
+            let all = revision.waits().blocked_by_lock(path);
+            all.max(revision.blocked_count(path, lock))
+        }),
         deadlocked: revision.causes().is_deadlocked(path),
         harm_level: revision.causes().level(path),
         held_since: status.held_since,

@@ -8,6 +8,7 @@ use zooscope_protocol::redact::Reader;
 use zooscope_protocol::view::{
     IsLockQuery, ListPage, LockDetail, LockQuery, LockScope, LocksQuery, MemberQuery,
 };
+use zooscope_protocol::znode::Watcher;
 use zooscope_protocol::{
     Finding, FindingFact, Lock, LockKind, Member, MemberState, SessionId, Severity, ZnodePath,
 };
@@ -21,6 +22,7 @@ use crate::recognize::directory_findings::lock_finding;
 use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
 use crate::revision::Revision;
+use crate::saturating_u32;
 
 impl Query for LocksQuery<'_> {
     type Answer = ListPage<Lock>;
@@ -59,6 +61,7 @@ impl Query for LocksQuery<'_> {
             let mut lock = lock(revision, path, self.max_holders.max(self.max_waiters))?;
             lock.holders.truncate(self.max_holders);
             lock.waiters.truncate(self.max_waiters);
+            lock.watchers.truncate(self.max_waiters);
             Some(lock)
         });
         ListPage {
@@ -123,6 +126,8 @@ pub fn lock_detection_reason(
 
 /// The lock at a path, with at most `max_members` holders and as many waiters.
 pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option<Lock> {
+    const MAX_WATCHERS: usize = 100;
+
     let record = revision.observations.locks.get(path)?;
     let lock = &record.detected;
 
@@ -147,8 +152,24 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let usual = revision
         .usual_hold(path)
         .filter(|_| revision.changes_hands(path, lock));
+    let sessions = revision.visible_watchers(path);
+    let watchers = sessions
+        .iter()
+        .take(max_members.min(MAX_WATCHERS))
+        .map(|session| Watcher {
+            session: *session,
+            name: (revision.visible_names().of_watcher(path, *session)).map(|name| name.text),
+            client: revision
+                .session_report
+                .client_address(*session)
+                .map(str::to_owned),
+        });
+
+    let summary = summary(revision, path, record);
     Some(Lock {
         family: revision.family_of(path),
+        watchers: watchers.collect(),
+        waiter_count: summary.waiter_count.max(saturating_u32(sessions.len())),
         waiters_unknown: !lock.rule.shows_waiters(),
         rate: revision.rate(turns.map(|turns| &turns.acquisitions)),
         usual_hold_ms: usual.map(|usual| usual.ms),
@@ -161,7 +182,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
         holders,
         waiters: revision.visible_members(waiters.unwrap_or_default()),
         findings,
-        ..summary(revision, path, record)
+        ..summary
     })
 }
 

@@ -52,7 +52,7 @@ struct Suspects<'a> {
 impl<'a> Suspects<'a> {
     fn of(revision: &'a Revision) -> Self {
         let released = revision.released_holders.iter();
-        let released = released.filter(|holder| !holder.has_reacquired);
+        let released = released.filter(|holder| !holder.has_reacquired && !holder.has_ended);
 
         Self {
             stuck: stuck::holders(revision),

@@ -254,7 +254,7 @@ fn released_holder_that_acquires_again_is_an_info() {
     assert_eq!(hand_over(&mut zk).severity, Severity::Info);
 
     let afterwards = hand_over(&mut zk);
-    assert!(afterwards.is_reacquisition());
+    assert_eq!(afterwards.severity, Severity::Info);
     assert_contains(&afterwards.statement.to_string(), "has acquired it again");
     assert_eq!(views::sessions(&revision, "", 9).rows, []);
 }

@@ -124,6 +124,8 @@ fn lock_stays_with_a_problem_or_a_setting_of_its_own() {
         is_listed: true,
         newest_czxid: Default::default(),
         has_reacquired: false,
+        has_ended: false,
+        chain: None,
     };
     let settings = [("one", "/locks/order-1"), ("all", "/locks/order-*")];
     let settings = settings.map(|(name, path)| Declaration {

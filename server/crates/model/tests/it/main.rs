@@ -21,6 +21,7 @@ mod fixture;
 mod foreign_children;
 mod foreign_items;
 mod forgetting;
+mod hand_written;
 mod handovers;
 mod held_locks;
 mod hidden_details;

@@ -120,6 +120,8 @@ fn released_holder_is_listed_as_far_as_its_znode_was_visible() {
         is_listed: true,
         newest_czxid: Default::default(),
         has_reacquired: false,
+        has_ended: false,
+        chain: None,
     };
     let full = Arc::new(revision.apply(Input::ReleasedHolders(vec![holder]), revision.at));
 

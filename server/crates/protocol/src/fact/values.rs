@@ -149,6 +149,8 @@ impl Client {
     /// For the start of a sentence.
     pub(crate) fn text(&self) -> String {
         match (self.name_or_address(), self.session) {
+            // A name that all clients share has the session already.
+            (Some(name), Some(session)) if name.contains(&session.to_string()) => name.to_owned(),
             (Some(name), Some(session)) => format!("{name} (session {session})"),
             (None, Some(session)) => format!("Session {session}"),
             (Some(name), None) => name.to_owned(),

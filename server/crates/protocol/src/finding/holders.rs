@@ -4,7 +4,7 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{HOLDER, SINCE, client, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
-use crate::fact::{Client, FactPath, fact};
+use crate::fact::{Client, FactPath, counted, fact};
 use crate::summary::Summary;
 use crate::{LockKind, SessionId, Timestamp};
 
@@ -225,6 +225,9 @@ fact!(
         /// Whether the session has asked for the lock again since, and has held it.
         #[serde(default)]
         pub has_reacquired: bool,
+        /// For how many seconds the lock must stay free to end a chain of late unlocks. `null` unless the holder may have started one.
+        #[serde(default)]
+        pub pause_s: Option<u64>,
     }
 );
 
@@ -247,10 +250,27 @@ impl FindingType for ReleasedHolderAlive {
     const FIX: &str = "\
         Stop the previous holder's process, or dismiss this problem if that process can do no \
         harm. The problem resolves when the session ends, provided that a server allows the dump \
-        command or has an AdminServer. It becomes an info when the session acquires the lock again.";
+        command or has an AdminServer. It becomes an info when the session acquires the lock again. \
+        If other clients use the same znode name, a late unlock can keep two of them at work at \
+        once. The warning then stands until the lock has been free for twice a long ordinary hold.";
 
     fn sentence(&self) -> String {
         let released = self.released;
+        if let Some(pause_s) = self.pause_s {
+            let state = match self.has_reacquired {
+                true => "has gone on since. Its late unlock may have deleted",
+                false => "its session has ended since. If it unlocked first, that deleted",
+            };
+            return format!(
+                "{} was released from {} at {released:#}, and {state} the znode of the next holder. \
+                 That repeats from holder to holder, so two clients may be working at once. To end \
+                 it, pause all clients of this lock until it has been free for {}.",
+                self.holder.text_with_address(),
+                self.lock.text(),
+                counted(u32::try_from(pause_s).unwrap_or(u32::MAX), "second")
+            );
+        }
+
         if self.has_reacquired {
             return format!(
                 "{} was released from {} at {released:#}, and has acquired it again since. Unless \
@@ -281,6 +301,7 @@ impl FindingType for ReleasedHolderAlive {
 
     fn summary(&self) -> impl Into<Summary> {
         let state = match self.has_reacquired {
+            _ if self.pause_s.is_some() => "and two clients may be working at once since",
             true => "and has acquired the lock again since",
             false => "but may still be acting as the holder",
         };
@@ -312,6 +333,7 @@ impl FindingType for ReleasedHolderAlive {
             released: SINCE,
             is_confirmed,
             has_reacquired: false,
+            pause_s: None,
         };
 
         vec![
@@ -320,6 +342,15 @@ impl FindingType for ReleasedHolderAlive {
             Self {
                 has_reacquired: true,
                 ..example(LockKind::Mutex, None, true)
+            },
+            Self {
+                has_reacquired: true,
+                pause_s: Some(2),
+                ..example(LockKind::Mutex, None, true)
+            },
+            Self {
+                pause_s: Some(1),
+                ..example(LockKind::Mutex, None, false)
             },
         ]
     }

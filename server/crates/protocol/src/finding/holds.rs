@@ -37,7 +37,7 @@ impl FindingType for HeldLong {
         the hold has taken twice its ordinary time and has blocked a client for 30 seconds (by \
         default), and critical after three times and 1 minute. Before that it is an info. \
         Clients that give up count while they keep trying. It is never critical if they do not \
-        wait or cannot be seen, or if the lock is a guess. The lock's page shows its limit. To \
+        wait or cannot be seen, or if the lock is a guess or may be shared. The lock's page shows its limit. To \
         change the minimum, set `thresholds.waiting_s` and `thresholds.held_s`.";
     const FIX: &str = "\
         Check the holder's process, and stop it if it is hung. Release the lock only if you cannot \
@@ -50,7 +50,7 @@ impl FindingType for HeldLong {
 
         let first = match hold.demand {
             _ if hold.is_blocking() => format!("{holders} blocking {} on {lock}.", hold.waiters()),
-            Demand::Waiters => {
+            Demand::Waiters | Demand::Watchers => {
                 format!("{holders} holding {lock}, with {} in line.", hold.waiters())
             }
             Demand::Attempts | Demand::Unknown => format!("{holders} holding {lock}."),
@@ -145,6 +145,15 @@ impl FindingType for HeldLong {
             LongHold {
                 demand: Demand::Unknown,
                 doubt: Some(HoldDoubt::Guess),
+                ..LongHold::example(HoldStart::Acquired, Some(400), 0)
+            },
+            LongHold {
+                demand: Demand::Watchers,
+                ..LongHold::example(HoldStart::Acquired, Some(400), 24)
+            },
+            LongHold {
+                demand: Demand::Unknown,
+                doubt: Some(HoldDoubt::Sharing),
                 ..LongHold::example(HoldStart::Acquired, Some(400), 0)
             },
             LongHold {
@@ -259,8 +268,10 @@ pub enum Demand {
     Waiters,
     /// They try it and give up at once. Only the counters of its directory show them.
     Attempts,
-    /// It does not: waiters of a lock of one znode leave no trace.
+    /// The console does not know: the lock is one znode without known watchers, or its contenders may share it.
     Unknown,
+    /// The lock is one znode, and the servers report that sessions which have held it before watch it now.
+    Watchers,
 }
 
 /// Why a long hold may block nobody. It is then at most a warning, and no release is proposed.
@@ -272,6 +283,8 @@ pub enum HoldDoubt {
     Guess,
     /// The contenders have different labels, which may stand for different resources.
     Labels,
+    /// Contenders have repeatedly finished before the one ahead of them, so they may not be waiting.
+    Sharing,
 }
 
 impl HoldDoubt {
@@ -279,6 +292,10 @@ impl HoldDoubt {
         match self {
             Self::Guess => "That this is a lock is a guess from the behaviour of its clients.",
             Self::Labels => "The znodes have different labels, so they may be different locks.",
+            Self::Sharing => {
+                "Contenders keep finishing before the one ahead of them, so they may share this \
+                 lock. The console cannot tell whether anybody is waiting."
+            }
         }
     }
 }
@@ -364,7 +381,9 @@ fact!(
 
 impl LongHold {
     fn is_blocking(&self) -> bool {
-        self.demand == Demand::Waiters && self.doubt.is_none() && self.ordinary_ms.is_none()
+        matches!(self.demand, Demand::Waiters | Demand::Watchers)
+            && self.doubt.is_none()
+            && self.ordinary_ms.is_none()
     }
 
     /// Each sentence begins with a space.
@@ -373,7 +392,9 @@ impl LongHold {
             .ordinary_ms
             .map(|ms| format!("Holds of {} are ordinary here.", format_duration(ms)));
         let demand = match self.demand {
+            _ if self.doubt == Some(HoldDoubt::Sharing) => None,
             Demand::Waiters => None,
+            Demand::Watchers => Some("The waiters have held the lock before, and watch it now."),
             Demand::Attempts => Some("Other clients keep trying to acquire it and giving up."),
             Demand::Unknown => Some("Its waiters cannot be seen, so nobody may be waiting."),
         };
@@ -397,9 +418,10 @@ impl LongHold {
         match (self.doubt, self.demand) {
             (Some(HoldDoubt::Guess), _) => Some(" This lock is only a guess."),
             (Some(HoldDoubt::Labels), _) => Some(" These may be separate locks."),
+            (Some(HoldDoubt::Sharing), _) => Some(" Other clients may share it."),
             (None, Demand::Attempts) => Some(" Others keep giving up."),
             (None, Demand::Unknown) => Some(" Its waiters cannot be seen."),
-            (None, Demand::Waiters) => self
+            (None, Demand::Waiters | Demand::Watchers) => self
                 .has_own_waiters
                 .then_some(" Its own session waits, too."),
         }

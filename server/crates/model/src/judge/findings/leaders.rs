@@ -5,6 +5,7 @@ use zooscope_protocol::finding::holders::{LeaderExpired, LeaderFlapping, Release
 use zooscope_protocol::{Finding, FindingScope, Severity};
 
 use super::Check;
+use crate::learn::released_holders::UnlockChain;
 use crate::recognize::directory_findings::lock_finding;
 use crate::state::ClusterState;
 
@@ -73,8 +74,9 @@ fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
             released: holder.released,
             is_confirmed: holder.is_listed || state.owns_znodes(holder.session),
             has_reacquired: holder.has_reacquired,
+            pause_s: holder.possible_chain().map(UnlockChain::pause_s),
         };
-        let severity = match holder.has_reacquired {
+        let severity = match holder.has_reacquired && holder.chain.is_none() {
             true => Severity::Info,
             false => Severity::Warn,
         };

@@ -82,6 +82,10 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let holder = lock.rule.member(&state.directory(path)?, &tenure.holder)?;
     let waiters = judged.waiters_behind(tenure);
     let (other_holders, waiter_count) = match lock.rule {
+        _ if state.observations.may_be_shared(path) => {
+            (0, saturating_u32(state.proven_waiters(path).len()))
+        }
+        HolderRule::Znode { .. } => (0, saturating_u32(state.lock_watchers(path).len())),
         HolderRule::FirstOfLabel => (0, saturating_u32(waiters.len())),
         _ => (
             lock.counts.held_by.saturating_sub(1),
@@ -101,6 +105,7 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
         waiter_count: waiter_count.max(state.timed_out_count(path)),
         has_timeouts: state.timeouts(path).is_some(),
         demand: match victims {
+            Victims::Waiting(_) if !lock.rule.shows_waiters() => Demand::Watchers,
             Victims::Waiting(_) => Demand::Waiters,
             Victims::TurnedAway(_) => Demand::Attempts,
             Victims::Unknown | Victims::Backlog | Victims::DueItems => Demand::Unknown,
@@ -139,6 +144,11 @@ fn long_wait(
         .waiting
         .severity(state.seconds_since(since))?;
     let waiter = lock.rule.waiters(&state.directory(path)?, 1).pop()?;
+    if state.observations.may_be_shared(path)
+        && !(state.proven_waiters(path).iter()).any(|proven| proven.path == waiter.path)
+    {
+        return None;
+    }
 
     let fact = WaitingLong {
         waiter: state.client(&waiter),
@@ -155,7 +165,10 @@ fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
         let Some(overload) = record.track.overload.as_ref().filter(|it| it.is_confirmed) else {
             continue;
         };
-        if state.may_have_standbys(path) != Some(false) || record.detected.recipe.is_probed {
+        if state.may_have_standbys(path) != Some(false)
+            || record.detected.recipe.is_probed
+            || state.observations.may_be_shared(path)
+        {
             continue;
         }
 

@@ -29,7 +29,9 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
         // The lock has another recipe, so the expected watches are unknown.
-        if state.watch_analysis.waiting_holders(path).next().is_some() {
+        if state.watch_analysis.waiting_holders(path).next().is_some()
+            || state.observations.may_be_shared(path)
+        {
             continue;
         }
 

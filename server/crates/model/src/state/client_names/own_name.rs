@@ -43,9 +43,10 @@ pub(super) fn find(
     Some(ClientName::new(text, &member.path))
 }
 
-/// What tells a member of a group from another one that has written the same name. `None` if there is no such member.
+/// What tells a member from another one that has written the same name. `None` if there is no such member.
 ///
-/// The contenders of a lock get no id, because their names would change whenever a namesake comes or goes.
+/// The contenders of a lock get an id only if all its clients share their name. Otherwise a name would change whenever a namesake comes
+/// or goes.
 fn id_among_namesakes(
     names: ClientNames<'_>,
     lock_path: &ZnodePath,
@@ -57,8 +58,17 @@ fn id_among_namesakes(
 
     let is_own_group = lock.kind == LockKind::Group && lock.recipe.application.is_none();
     let is_address = || is_ip_address(name) || address_in(name.as_bytes()).is_some();
-    if !is_own_group || member.identity.as_deref() != Some(name) || is_address() {
+    let is_shared = names
+        .state
+        .observations
+        .clients
+        .shares_name(lock_path, member);
+    let has_namesakes = is_shared || is_own_group && !is_address();
+    if !has_namesakes || member.identity.as_deref() != Some(name) {
         return None;
+    }
+    if is_shared {
+        return Some(member.session?.to_string());
     }
 
     // A search for the text is much cheaper than decoding each member.
@@ -138,7 +148,12 @@ fn name_or_id(
     let written = |member: &Member| member.identity.clone().filter(|text| !is_payload(text));
     let is_known = lock.recipe.application.is_some();
     let is_vague = |text: &str| !is_known && is_ip_address(text) || text.parse::<f64>().is_ok();
-    let own = distinct(&written);
+    let is_shared = names
+        .state
+        .observations
+        .clients
+        .shares_name(directory.path, member);
+    let own = distinct(&written).filter(|_| !is_shared);
     if own.as_deref().is_some_and(|text| !is_vague(text)) {
         return own;
     }

@@ -1,0 +1,258 @@
+//! Notices when the turns at a lock contradict its layout: a contender that finishes before the one ahead of it was not waiting. Some
+//! hand-written locks admit readers side by side, and kazurator 0.2.0 admits several holders under the names of Curator's mutex.
+//!
+//! A client that gives up leaves early, too. A try-lock stays only for a moment, time-outs are all alike, and both watch a contender
+//! ahead if they wait at all.
+
+use std::collections::{BTreeMap, BTreeSet};
+use std::sync::Arc;
+
+use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::{Confidence, LockKind, Member, Timestamp, ZnodePath};
+
+use super::LockStep;
+use super::turns::{TurnEvent, TurnOutcome};
+use crate::learn::lessons::Lessons;
+use crate::learn::watch_analysis::WatchedLock;
+use crate::recognize::family_patterns::family_pattern;
+use crate::recognize::holders::HolderRule;
+use crate::recognize::recipes::DetectedLock;
+
+/// One turn for or against sharing changes the score by this much. An ordinary handover only lowers it by 1.
+const STEP: u8 = 8;
+/// The lock may be shared from this score on, until the score has fallen to 0.
+const MIN_SCORE: u8 = 3 * STEP;
+const MAX_SCORE: u8 = 5 * STEP;
+
+/// A contender that leaves sooner has only tried the lock.
+const MIN_STAY_MS: u64 = 200;
+const MAX_REMEMBERED: usize = 8;
+const MAX_WAITERS: usize = 1_000;
+
+#[derive(Debug, Clone, Default, PartialEq, Eq)]
+pub(crate) struct Sharing {
+    score: u8,
+    /// How long the last contenders that left out of order had stayed.
+    overtakers_ms: Vec<u64>,
+    /// How long the last holders had stayed in all, and how long as the first in line.
+    turns_ms: Vec<[u64; 2]>,
+    /// The waiters that watched a contender ahead of them in the last report, each with that contender.
+    watches: Arc<BTreeMap<ZnodePath, ZnodePath>>,
+    /// The waiters of a library that watched nothing in a report.
+    silent: BTreeSet<ZnodePath>,
+    has_had_silent: bool,
+    /// Whether a waiter has left during the present hold while it watched a contender ahead. That was a time-out.
+    has_timeouts: bool,
+}
+
+impl Sharing {
+    /// Follows the turns of one change, and stores the verdict in the lessons. Returns `None` if there is nothing to remember.
+    pub(super) fn after(
+        known: Option<&Self>,
+        step: &LockStep<'_>,
+        events: &[TurnEvent],
+        lessons: &mut Lessons,
+    ) -> Option<Self> {
+        let Some(lock) = step.lock.or(step.old_lock) else {
+            return known.cloned();
+        };
+        if !has_one_holder(lock) {
+            return None;
+        }
+
+        // The end of a session removes all its threads at once, so only one overtaker of a change counts.
+        let overtaker = events.iter().find_map(|event| match event {
+            TurnEvent::Left {
+                waiter,
+                outcome: TurnOutcome::GaveUp,
+                waited_ms,
+            } => Some((waiter, *waited_ms)),
+            _ => None,
+        });
+        if known.is_none() && overtaker.is_none() && is_of_library(lock) {
+            return None;
+        }
+
+        let mut sharing = Self::resume(known, step.path, lessons);
+        let earlier_score = sharing.score;
+        if let Some((waiter, stay_ms)) = overtaker {
+            sharing.observe_overtaker(waiter, stay_ms, step);
+        }
+        if !step.keeps_first_holder() {
+            sharing.has_timeouts = false;
+            sharing.observe_handover(lock, step);
+        }
+
+        let tree = step.change.tree;
+        sharing.silent.retain(|path| tree.get(path).is_some());
+        if sharing.score != earlier_score {
+            sharing.conclude(step.path, lock, lessons, step.change.at);
+        }
+        Some(sharing)
+    }
+
+    /// Adds the watches of a report. `silent` are the waiters that watch nothing although their library would.
+    pub(super) fn with_report(
+        known: Option<&Self>,
+        watched: &WatchedLock<'_>,
+        silent: Vec<ZnodePath>,
+        lessons: &mut Lessons,
+    ) -> Option<Self> {
+        let (path, lock) = (watched.directory.path, watched.lock);
+        let is_plain = known.is_none() && silent.is_empty() && is_of_library(lock);
+        if !has_one_holder(lock) || is_plain && !lessons.is_shared(path) {
+            return None;
+        }
+
+        let mut sharing = Self::resume(known, path, lessons);
+        sharing.watches = Arc::new(watched.watches_ahead(MAX_WAITERS));
+        if !silent.is_empty() {
+            sharing.has_had_silent = true;
+            sharing.silent.extend(silent);
+        }
+        if sharing.is_suspected() {
+            sharing.conclude(path, lock, lessons, watched.watches.at);
+        }
+        Some(sharing)
+    }
+
+    /// Whether the turns suggest sharing. The lock of a library also needs a waiter that watches nothing.
+    pub(crate) fn is_suspected(&self) -> bool {
+        self.score >= MIN_SCORE
+    }
+
+    /// The waiters that watched a contender ahead of them in the last report, each with that contender. Either may have left since.
+    pub(crate) fn watches(&self) -> &BTreeMap<ZnodePath, ZnodePath> {
+        &self.watches
+    }
+
+    /// A lock that the console meets again goes on from its lesson.
+    fn resume(known: Option<&Self>, path: &ZnodePath, lessons: &Lessons) -> Self {
+        known.cloned().unwrap_or_else(|| {
+            let is_shared = lessons.is_shared(path);
+            Self {
+                score: if is_shared { MAX_SCORE } else { 0 },
+                has_had_silent: is_shared,
+                ..Self::default()
+            }
+        })
+    }
+
+    fn observe_overtaker(&mut self, waiter: &Member, stay_ms: u64, step: &LockStep<'_>) {
+        let watched = self.watches.get(&waiter.path);
+        self.has_timeouts |= watched.is_some_and(|path| step.change.tree.get(path).is_some());
+
+        let is_turn = self.is_ordinary_stay(stay_ms, step);
+        if self.has_timeouts {
+            self.score = 0;
+        } else if is_turn && self.silent.contains(&waiter.path) {
+            self.raise();
+        } else if stay_ms < MIN_STAY_MS {
+            self.lower(STEP / 4);
+        } else if !is_turn || self.is_like_timeouts(stay_ms) {
+            self.lower(STEP);
+        } else if self.overtakers_ms.len() >= 2 {
+            self.raise();
+        }
+        remember(&mut self.overtakers_ms, stay_ms);
+    }
+
+    fn observe_handover(&mut self, lock: &DetectedLock, step: &LockStep<'_>) {
+        let now = step.change.at;
+        let Some(ended) = step.released.first().filter(|_| step.change.is_complete) else {
+            return;
+        };
+        let stay_ms = ended.queued.millis_until(now);
+
+        // Holders with equal holds never overtake each other. They show only by finishing without ever having watched.
+        if self.silent.contains(&ended.holder) && self.is_ordinary_stay(stay_ms, step) {
+            self.raise();
+        } else if !step.after.is_empty() {
+            // What the watches have shown about a library holds until they show otherwise.
+            let is_confirmed = is_of_library(lock) && self.has_had_silent && self.is_suspected();
+            if !is_confirmed || self.watches.contains_key(&ended.holder) {
+                self.lower(1);
+            }
+        }
+        remember(&mut self.turns_ms, [stay_ms, ended.since.millis_until(now)]);
+    }
+
+    /// A client that is restarted or times out behind a hung holder has stayed for longer than any recent turn.
+    fn is_ordinary_stay(&self, stay_ms: u64, step: &LockStep<'_>) -> bool {
+        let longest_ms = self.turns_ms.iter().map(|[stay_ms, _]| *stay_ms).max();
+        let max_ms = longest_ms.map(|ms| ms.saturating_mul(3) / 2);
+        stay_ms <= max_ms.unwrap_or(step.change.thresholds.min_overdue_ms())
+    }
+
+    /// Whether other overtakers have stayed just as long, unless the holders work for exactly that time, too.
+    fn is_like_timeouts(&self, stay_ms: u64) -> bool {
+        let is_alike = |ms: &u64| ms.abs_diff(stay_ms) <= 50 + stay_ms / 50;
+        let overtakers = self.overtakers_ms.iter().filter(|ms| is_alike(ms)).count();
+        let turns = self.turns_ms.iter().filter(|it| it.iter().any(is_alike));
+
+        let is_usual_work = turns.count() * 3 > self.turns_ms.len().max(3);
+        overtakers > 0 && overtakers * 4 >= self.overtakers_ms.len() && !is_usual_work
+    }
+
+    fn raise(&mut self) {
+        self.score = MAX_SCORE.min(self.score + STEP);
+    }
+
+    fn lower(&mut self, points: u8) {
+        self.score = self.score.saturating_sub(points);
+    }
+
+    fn conclude(
+        &mut self,
+        path: &ZnodePath,
+        lock: &DetectedLock,
+        lessons: &mut Lessons,
+        at: Timestamp,
+    ) {
+        self.has_had_silent &= self.score > 0;
+        let is_shared = match self.score {
+            0 => false,
+            MIN_SCORE.. if self.has_had_silent || !is_of_library(lock) => true,
+            _ => return,
+        };
+
+        if is_shared != lessons.is_shared(path) {
+            lessons.update(&family_pattern(path), at, |known| {
+                known.is_shared = is_shared;
+            });
+        }
+    }
+}
+
+/// Whether only the layout says that the first contender holds alone. A declaration or a known application outranks the turns.
+pub(crate) fn has_one_holder(lock: &DetectedLock) -> bool {
+    matches!(
+        lock.rule,
+        HolderRule::First { .. } | HolderRule::FirstOfLabel
+    ) && lock.kind == LockKind::Mutex
+        && lock.kind_evidence != KindEvidence::Declaration
+        && lock.recipe.declared.is_none()
+        && lock.recipe.application.is_none()
+}
+
+/// Contenders that leave a lock early may have had their turn, if the lock is shared.
+pub(super) fn doubt_give_ups(events: &mut [TurnEvent]) {
+    for event in events {
+        if let TurnEvent::Left { outcome, .. } | TurnEvent::Missed { outcome, .. } = event
+            && *outcome == TurnOutcome::GaveUp
+        {
+            *outcome = TurnOutcome::Unknown;
+        }
+    }
+}
+
+fn is_of_library(lock: &DetectedLock) -> bool {
+    lock.recipe.confidence == Confidence::Certain
+}
+
+fn remember<T>(recent: &mut Vec<T>, value: T) {
+    if recent.len() == MAX_REMEMBERED {
+        recent.remove(0);
+    }
+    recent.push(value);
+}
