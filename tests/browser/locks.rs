@@ -249,7 +249,9 @@ async fn lock_of_one_znode_says_that_its_waiters_are_unknown() {
     zookeeper::put(&client, LEASE, data).await;
 
     open_screen(&browser, &fixture.console, &format!("lock?path={LEASE}")).await;
-    browser.wait_for_text("main", "cannot see whether").await;
+    browser
+        .wait_for_text("main", "cannot see for how long")
+        .await;
     browser
         .wait_for_exact_text("[data-testid=waiter-count]", "–")
         .await;

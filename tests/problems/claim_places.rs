@@ -1,10 +1,13 @@
 //! A queue that is written by hand, with its claims in a directory of an unrelated name.
 
 use harness::api::confirmation;
+use harness::console::run_command;
 use harness::queue_fixture::{refusal_code, requeue_action};
-use harness::zookeeper::{EPHEMERAL, PERSISTENT_SEQUENTIAL, create_sequential, put};
+use harness::zookeeper::{EPHEMERAL, PERSISTENT_SEQUENTIAL, create_sequential, options, put};
 use harness::{Fixture, TIMEOUT, eventually};
-use zooscope_protocol::RefusalCode;
+use zooscope_protocol::{FindingCode, RefusalCode, Severity};
+
+use crate::verdicts::wait_for_problems;
 
 const QUEUE: &str = "/shop/orders";
 const CLAIMS: &str = "/busy";
@@ -69,4 +72,22 @@ async fn learned_queue_is_requeued_after_a_restart() {
         .await
         .unwrap();
     assert_eq!(data, [12]);
+}
+
+#[tokio::test]
+async fn requeue_takes_the_item_that_a_stopped_queue_names() {
+    let fixture = Fixture::start_with(options(), "[thresholds]\nqueue_s = 1\n").await;
+    let client = fixture.client().await;
+    put(&client, "/mail", b"").await;
+    for _ in 0..2 {
+        create_sequential(&client, &PERSISTENT_SEQUENTIAL, "/mail/entry-100-", b"").await;
+    }
+
+    let expected = [("queue:/mail", FindingCode::NoConsumer, Severity::Warn)];
+    wait_for_problems(&fixture.console, &expected).await;
+
+    let url = fixture.console.url("");
+    let (code, output) = run_command(&["requeue", "/mail", "--dry-run", "--url", &url]).await;
+    assert_eq!(code, Some(0), "{output}");
+    assert!(output.contains("entry-100-0000000000"), "{output}");
 }

@@ -127,3 +127,51 @@ async fn handwritten_locks_are_found_and_released() {
         assert_eq!(watcher.changed().await.event_type, EventType::NodeDeleted);
     }
 }
+
+#[tokio::test]
+async fn hung_lock_of_one_znode_pages_once_a_past_holder_watches() {
+    const WANTED: &str = "/orders/lock";
+    const OBSERVED: &str = "/stock/lock";
+
+    let fixture = Fixture::start_with(options(), THRESHOLDS).await;
+    let [ann, bob, observer] = [(); 3].map(|()| fixture.client());
+    let (ann, bob, observer) = tokio::join!(ann, bob, observer);
+    put(&ann, "/orders", b"").await;
+    put(&ann, "/stock", b"").await;
+
+    for (name, client) in [("ann", &ann), ("bob", &bob)].iter().cycle().take(20) {
+        for lock in [WANTED, OBSERVED] {
+            client
+                .create(lock, name.as_bytes(), &EPHEMERAL)
+                .await
+                .unwrap();
+            fixture.console.wait_for_znode(lock).await;
+            client.delete(lock, None).await.unwrap();
+        }
+    }
+
+    ann.create(WANTED, b"ann", &EPHEMERAL).await.unwrap();
+    ann.create(OBSERVED, b"ann", &EPHEMERAL).await.unwrap();
+    let _watches = (
+        bob.check_and_watch_stat(WANTED).await.unwrap(),
+        observer.check_and_watch_stat(OBSERVED).await.unwrap(),
+    );
+
+    // No page is open, so the console must ask for the watches by itself.
+    let expected = [
+        (
+            "lock:/orders/lock",
+            FindingCode::HeldLong,
+            Severity::Critical,
+        ),
+        ("lock:/stock/lock", FindingCode::HeldLong, Severity::Warn),
+    ];
+    wait_for_problems(&fixture.console, &expected).await;
+
+    let url = fixture.console.url("");
+    let (_, output) = run_command(&["who", WANTED, "--url", &url]).await;
+    assert!(
+        output.contains("watching") && output.contains("bob"),
+        "{output}"
+    );
+}

@@ -33,8 +33,8 @@ use crate::memo::memo;
 use crate::panels::events::action_line;
 use crate::panels::problem::headline::recap_or_headline;
 use crate::panels::problem::parts::{
-    ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, page_of, problem_blocker,
-    problem_name, problem_part, problem_subject, scope_link, scope_page, state_pill,
+    ProblemMemo, fix_actions, incident_key, is_newest, kind_buttons, page_of, problem_name,
+    problem_part, problem_subject, scope_link, scope_page, state_pill,
 };
 use crate::panels::problem::timeline;
 use crate::panels::problem::tools::{permalink, problem_tools};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::{Input, Revision, TreeLimit, deletable_tree, new_children};
-use zooscope_protocol::action::{Create, CreateMode, EffectCode, SetData};
+use zooscope_protocol::action::{Create, CreateMode, EffectCode, SetData, Warning};
 use zooscope_protocol::fact::{Fact, Statement};
 use zooscope_protocol::{Action, Bytes, Plan, RefusalCode, Step, Target};
 
@@ -136,6 +136,13 @@ fn set_data_checks_version_and_content() {
         "{}",
         watchers
     );
+
+    let risks = |revision: &Revision| {
+        let top = target(revision, "/app/config");
+        let tree = deletable_tree(revision, &top, TreeLimit::JOB).unwrap();
+        tree.warnings.contains(&Warning::WatchersMayNotRecover)
+    };
+    assert_eq!([&revision, &watched].map(risks), [false, true]);
 }
 
 #[test]
