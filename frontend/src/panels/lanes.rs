@@ -221,6 +221,10 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
         let has_long_wait = lanes.iter().any(|lane| !lane.long_waits.is_empty());
         let has_failure = lanes.iter().any(|lane| !lane.failed_attempts.is_empty())
             || !state.unrecorded_failures().is_empty();
+        let early_end = match state.may_be_shared() {
+            true => "Left before the first",
+            false => "Failed attempt",
+        };
         let entries = [
             ("key-hold", words.holding, true),
             (
@@ -238,7 +242,7 @@ fn panel_head(state: LockState, lanes: Memo<Vec<Lane>>, has_span_control: bool) 
                 "Blocked",
                 has_long_wait || (is_present && blame.are_waiters_blocked),
             ),
-            ("key-failed", "Failed attempt", has_failure),
+            ("key-failed", early_end, has_failure),
             (
                 "key-thinned",
                 "Thinned out",
@@ -424,7 +428,7 @@ fn notes(state: LockState) -> AnyView {
 }
 
 fn members_left_out(line: &LockDetail) -> Option<String> {
-    let lock = line.lock.as_deref()?;
+    let lock = line.lock.as_deref().filter(|it| it.waiters_are_known())?;
     let all = u64::from(lock.held_by) + u64::from(lock.waiter_count);
     let listed = (line.holders.len() + line.waiters.len()) as u64;
 

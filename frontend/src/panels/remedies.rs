@@ -118,19 +118,15 @@ fn holder_remedies(
         remedies.find(|remedy| remedy.kind == kind).cloned()
     };
 
-    let is_doubtful = select(line, |detail: &LockDetail| {
+    let is_guess = select(line, |detail: &LockDetail| {
         let lock = detail.lock.as_ref();
         lock.is_some_and(|lock| {
-            lock.confidence == Confidence::Likely
-                || matches!(
-                    lock.blame.doubt,
-                    Some(HoldDoubt::Guess | HoldDoubt::Sharing)
-                )
+            lock.confidence == Confidence::Likely || lock.blame.doubt == Some(HoldDoubt::Guess)
         })
     });
     let kinds = move || {
         let can_ask = remedy_of(RemedyKind::Revoke).is_some_and(|remedy| remedy.offered);
-        let is_advised = |kind: &RemedyKind| *kind != RemedyKind::Release || !is_doubtful.get();
+        let is_advised = |kind: &RemedyKind| *kind != RemedyKind::Release || !is_guess.get();
         Vec::from_iter(text::remedy_order(can_ask).into_iter().filter(is_advised))
     };
     let rows = keyed_rows(kinds, move |kind, _| {

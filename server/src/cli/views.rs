@@ -630,7 +630,12 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
         one_line(&recipe.to_string()),
         cell(confidence)
     );
-    format!("{}\n{members}", Stream::Output.wrap(&title))
+    let doubt = (lock.blame.doubt).map(|it| format!("{}\n", Stream::Output.wrap(it.sentence())));
+    format!(
+        "{}\n{members}{}",
+        Stream::Output.wrap(&title),
+        doubt.unwrap_or_default()
+    )
 }
 
 /// Empty unless a setting of the servers would give the address of a holder.

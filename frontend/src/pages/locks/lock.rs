@@ -181,6 +181,8 @@ fn kind_question(state: LockState, path: ZnodePath) -> AnyView {
             _ if blame.doubt == Some(HoldDoubt::Guess) => {
                 Some((HoldDoubt::Guess.sentence(), Some(DeclaredKind::Mutex)))
             }
+            // A setting that says mutex would overrule what the turns have shown.
+            _ if blame.doubt == Some(HoldDoubt::Sharing) => None,
             _ if lock.kind_evidence == KindEvidence::Declaration => None,
             LockKind::Election if lock.confidence == Confidence::Likely => {
                 Some((text::LIKELY_LOCK, Some(DeclaredKind::Election)))
@@ -267,6 +269,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
     };
     let has_turns = move || state.has_holds() && !is_wide.get();
     let lock = path.to_string();
+    let remedy_path = path.clone();
 
     // The holds that remain in a thinned period are only the longest.
     let is_thinned = memo(move |_| !state.recording.thinned.read().is_empty());
@@ -286,7 +289,7 @@ fn panels(state: LockState, slowness: Slowness, path: &ZnodePath, problem: Probl
             {when(move || is_wide.get(), move || profile_durations(profile))}
             {when(move || has_turns() && !is_thinned.get(), move || distribution::distributions(state))}
             {when(move || has_turns() && is_thinned.get(), of_family)}
-            {remedies::remedy_section(state.line, path)}
+            {when(move || !state.may_be_shared(), move || remedies::remedy_section(state.line, &remedy_path))}
         </div>
         {dynamic(move || unknown_watches.get().map(watches_note))}
         {when(move || has_turns() && state.recording.recorded_since.get().is_some(), move || holds::recorded_holds(state, lock.clone()))}

@@ -1,6 +1,7 @@
 //! The data of a lock's lanes: the lock from the stream, once a second, and its recorded timeline.
 
 use leptos::prelude::*;
+use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::history::LockTimeline;
 use zooscope_protocol::lock::Blame;
 use zooscope_protocol::view::LockDetail;
@@ -90,6 +91,11 @@ impl LockState {
 
     pub(crate) fn words(self) -> LockWords {
         text::lock_words(self.kind.get())
+    }
+
+    /// Whether the contenders behind the holder may be holders, too. Reactive.
+    pub(crate) fn may_be_shared(self) -> bool {
+        self.blame.read().doubt == Some(HoldDoubt::Sharing)
     }
 
     pub(crate) fn has_holds(self) -> bool {

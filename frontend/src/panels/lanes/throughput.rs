@@ -101,6 +101,10 @@ pub(super) fn line_figures(state: LockState, throughput: Memo<Throughput>) -> An
     let rewind = expect_context::<Rewind>();
 
     let rate = memo(move |_| {
+        // The turns that end out of order are not counted.
+        if state.may_be_shared() {
+            return None;
+        }
         if let Some(at) = rewind.pointed.get() {
             return throughput.read().rate_at(at);
         }
@@ -149,10 +153,8 @@ fn waiter_figure(state: LockState) -> AnyView {
 
     let count = move || {
         let lock = state.lock.read();
-        let known = lock.as_ref().filter(|lock| lock.waiters_are_known());
-        known.map_or(UNKNOWN.to_owned(), |lock| {
-            format_number(lock.waiter_count.into())
-        })
+        let known = lock.as_ref().and_then(Lock::known_waiter_count);
+        known.map_or(UNKNOWN.to_owned(), |count| format_number(count.into()))
     };
     let total = memo(move |_| {
         let is_more = |lock: &&Lock| lock.blocked_total > lock.waiter_count;
@@ -165,7 +167,7 @@ fn waiter_figure(state: LockState) -> AnyView {
 
     view! {
         <div>
-            <dt>{move || if is_election() { "Standbys" } else { "Waiting" }}</dt>
+            <dt>{move || if is_election() { "Standbys" } else if state.may_be_shared() { "In line" } else { "Waiting" }}</dt>
             <dd>
                 <b class="num" data-testid=move || (!is_election()).then_some("waiter-count")>{count}</b>
                 {dynamic(total_note)}

@@ -220,6 +220,19 @@ impl Revision {
         Some(saturating_u32(count))
     }
 
+    /// The locks with a problem, or with the beginning of an overload, whose verdict depends on the servers' watches.
+    pub fn locks_that_need_watches(&self) -> impl Iterator<Item = &ZnodePath> {
+        let causes = self.causes();
+        let troubled = causes
+            .paths()
+            .filter(|path| causes.level(path).is_problem());
+        let overloaded = self.overloaded_locks().map(|(path, _)| path);
+        let overloaded = overloaded.filter(|path| !causes.level(path).is_problem());
+        troubled
+            .chain(overloaded)
+            .filter(|path| self.needs_watches(path))
+    }
+
     /// The sessions that wait for a lock of one znode, without the hidden ones.
     pub(crate) fn visible_watchers(&self, lock: &ZnodePath) -> Vec<SessionId> {
         let mut sessions = self.lock_watchers(lock);

@@ -242,7 +242,7 @@ impl ClusterState {
     }
 
     /// Whether only the servers' watches can tell who waits at a lock.
-    pub fn needs_watches(&self, lock: &ZnodePath) -> bool {
+    pub(crate) fn needs_watches(&self, lock: &ZnodePath) -> bool {
         self.observations.locks.get(lock).is_some_and(|record| {
             let sharing = record.track.sharing.as_ref();
             record.detected.may_have_unseen_waiters()

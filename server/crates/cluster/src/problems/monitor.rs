@@ -248,22 +248,20 @@ impl Monitor {
         }
 
         self.update_incidents(Some(revision), now);
-        let locks: Vec<ZnodePath> = self
-            .incidents
-            .lock()
-            .open_locks()
-            .take(MAX_WATCHED_LOCKS)
-            .cloned()
-            .collect();
-        let is_needed = !locks.is_empty() || views::contended_locks(revision).next().is_some();
 
-        // If the watches decide whether an incident is critical, they must not wait for the next minute.
-        let mut new_locks = locks
-            .iter()
-            .filter(|it| !sampling.demanded_locks.contains(it));
-        if new_locks.any(|lock| revision.needs_watches(lock)) {
+        // If the watches decide the verdict of a lock, they come first, and wait neither for its incident nor for the next minute.
+        let urgent = revision.locks_that_need_watches().take(MAX_WATCHED_LOCKS);
+        let mut locks: Vec<ZnodePath> = urgent.cloned().collect();
+        if !locks.iter().all(|it| sampling.demanded_locks.contains(it)) {
             sampling.demanded_at = None;
         }
+
+        for lock in self.incidents.lock().open_locks() {
+            if locks.len() < MAX_WATCHED_LOCKS && !locks.contains(lock) {
+                locks.push(lock.clone());
+            }
+        }
+        let is_needed = !locks.is_empty() || views::contended_locks(revision).next().is_some();
 
         if is_needed
             && is_due(

@@ -39,8 +39,17 @@ impl<'a> JudgedLock<'a> {
         };
 
         let victims = tenure.and_then(|tenure| self.victims(tenure));
-        self.stall(tenure, victims.unwrap_or(expected))
-            .limit(&self.state.thresholds)
+        let victims = victims.unwrap_or(expected);
+        let limit_with = |victims| self.stall(tenure, victims).limit(&self.state.thresholds);
+        let mut limit = limit_with(victims);
+
+        // A lock of one znode becomes critical as soon as the servers report a watcher.
+        let are_watches_hidden = self.state.observations.are_watches_hidden == Some(true);
+        if !self.lock.rule.shows_waiters() && !are_watches_hidden {
+            let critical_ms = limit_with(Victims::Waiting(0)).critical_ms;
+            limit.critical_ms = critical_ms.map(|ms| ms.max(limit.warn_ms));
+        }
+        limit
     }
 
     pub(crate) fn tenures(self) -> &'a [Tenure] {

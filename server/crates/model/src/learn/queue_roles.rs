@@ -25,8 +25,6 @@ const MIN_ITEMS: usize = 10;
 const PENALTY: usize = 3;
 /// An item overtakes only if more older ones stay. Workers take the first items together, and finish them in any order.
 const MAX_IN_WORK: usize = 16;
-/// The number of ways to name claims that are followed in one directory. Each queue may have its own.
-const MAX_NAMINGS: usize = 8;
 
 /// A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
@@ -36,6 +34,8 @@ pub(crate) struct QueueRoles {
     /// When znodes left the known places. Some consumers delete the claim before the item.
     released: RecentMap<ZnodePath, Timestamp, 2_000>,
     places: RecentMap<ZnodePath, Place, 2_000>,
+    /// For each directory and way to name claims there: the queue of the last pair, and how many pairs in a row it had.
+    pairs: RecentMap<(ZnodePath, ClaimNames), (ZnodePath, u32), 2_000>,
     candidates: RecentMap<ZnodePath, Candidate, 2_000>,
 }
 
@@ -57,8 +57,6 @@ struct Place {
     /// The name of the last of them, and how many znodes have left since.
     last_name: Option<Name>,
     alone: u32,
-    /// For each way to name claims, the newest last: the queue of the last pair, and how many pairs in a row it had.
-    pairs: Vec<(ClaimNames, ZnodePath, u32)>,
 }
 
 /// A directory that looks like a queue.
@@ -227,7 +225,10 @@ impl QueueRoles {
 
         if let Some(item) = item
             && let Some(claim_names) = ClaimNames::between(&item.name, &claim.name)
-            && place.count_pair(&claim_names, &item.directory) >= MIN_PAIRS
+            && self
+                .count_pair(claim, &claim_names, item)
+                .min(place.matches)
+                >= MIN_PAIRS
         {
             let (.., is_confirmed) = queue_role(lessons, &item.directory);
             let role = Role::Queue {
@@ -238,6 +239,19 @@ impl QueueRoles {
             set_role(lessons, &item.directory, role, change.at);
         }
         self.places.insert(claim.directory.clone(), place);
+    }
+
+    /// Returns how many pairs in a row the queue of the item has had with these names.
+    fn count_pair(&mut self, claim: &Departure, names: &ClaimNames, item: &Departure) -> u32 {
+        let key = (claim.directory.clone(), names.clone());
+        let earlier = self
+            .pairs
+            .get(&key)
+            .filter(|(queue, _)| *queue == item.directory);
+        let count = earlier.map_or(1, |(_, count)| count.saturating_add(1));
+
+        self.pairs.insert(key, (item.directory.clone(), count));
+        count
     }
 
     /// Whether actions are possible on a hand-written queue, now that these items have left. `None` if the verdict stays.
@@ -296,22 +310,6 @@ impl QueueRoles {
 
         self.candidates.insert(path.clone(), candidate);
         (candidate.score >= MIN_ITEMS).then_some(true)
-    }
-}
-
-impl Place {
-    /// Returns how many pairs in a row the queue has had with these names.
-    fn count_pair(&mut self, names: &ClaimNames, queue: &ZnodePath) -> u32 {
-        let index = self.pairs.iter().position(|(known, ..)| known == names);
-        let earlier = index.map(|index| self.pairs.remove(index));
-        let earlier = earlier.filter(|(_, known, _)| known == queue);
-        let count = earlier.map_or(1, |(.., count)| count.saturating_add(1));
-
-        if self.pairs.len() == MAX_NAMINGS {
-            self.pairs.remove(0);
-        }
-        self.pairs.push((names.clone(), queue.clone(), count));
-        count
     }
 }
 

@@ -56,6 +56,9 @@ pub struct UnlockChain {
     /// When the last znode that is gone had been created.
     #[serde(skip)]
     previous_since: Option<Timestamp>,
+    /// By how many the clean turns have lately outnumbered the others, since the old session ended.
+    #[serde(skip)]
+    clean_turns: u8,
 }
 
 impl UnlockChain {
@@ -65,6 +68,7 @@ impl UnlockChain {
             czxid: None,
             since: None,
             previous_since: None,
+            clean_turns: 0,
         }
     }
 
@@ -73,16 +77,21 @@ impl UnlockChain {
         self.hold_ms.saturating_mul(2).div_ceil(1_000).max(1)
     }
 
+    /// Whether no znode has been deleted for so long that every client has finished. Only a very long hold counts like a free lock.
     fn has_paused(&self, now: Timestamp) -> bool {
-        let free_since = self.since.filter(|_| self.czxid.is_none());
-        free_since.is_some_and(|since| since.millis_until(now) >= self.pause_s() * 1_000)
+        const MIN_HOLD_S: u64 = 30;
+
+        let min_s = self.czxid.map_or(0, |_| MIN_HOLD_S).max(self.pause_s());
+        self.since
+            .is_some_and(|since| since.millis_until(now) / 1_000 >= min_s)
     }
 
-    /// Whether the last holder that lost its znode has had the time to finish, and no further znode was deleted meanwhile. A healthy
-    /// lock shows that at almost each turn, even if it is never free. One unusually long hold within a chain would show it, too.
-    fn has_clean_turn(&self, now: Timestamp) -> bool {
-        let since = self.previous_since;
-        since.is_some_and(|since| since.millis_until(now) > self.hold_ms.saturating_mul(5) / 4)
+    /// A turn is clean if the holder before it has had the time to finish until its end. Most turns of a healthy lock are, even if it
+    /// is never free. Within a chain, only an unusually long hold makes one.
+    fn has_clean_turns(&self) -> bool {
+        const MIN_CLEAN_TURNS: u8 = 10;
+
+        self.clean_turns >= MIN_CLEAN_TURNS
     }
 
     fn follow(&mut self, czxid: Option<Zxid>, now: Timestamp, is_complete: bool) {
@@ -91,7 +100,12 @@ impl UnlockChain {
         } else if czxid == self.czxid {
             return;
         } else if self.czxid.is_some() {
-            self.previous_since = self.since;
+            let previous = std::mem::replace(&mut self.previous_since, self.since);
+            let both_ms = previous.map_or(0, |since| since.millis_until(now));
+            self.clean_turns = match both_ms > self.hold_ms.saturating_mul(11) / 10 {
+                true => self.clean_turns.saturating_add(1),
+                false => self.clean_turns.saturating_sub(1),
+            };
         }
 
         self.czxid = czxid;
@@ -110,16 +124,18 @@ impl ReleasedHolder {
         next.has_reacquired = self.has_reacquired || self.holds_again(scene.catalog, scene.tree);
 
         // A client that took another turn has certainly unlocked. One that only ended its session was more likely stopped.
-        next.chain
-            .take_if(|chain| match (self.has_reacquired, self.has_ended) {
-                _ if !is_complete => false,
-                (true, _) => chain.has_paused(scene.at),
-                (false, true) => chain.has_clean_turn(scene.at),
-                (false, false) => false,
-            });
+        let is_over = self.possible_chain().is_some_and(|chain| {
+            is_complete && chain.has_paused(scene.at)
+                || !self.has_reacquired && chain.has_clean_turns()
+        });
+        next.chain.take_if(|_| is_over);
+
         if let Some(chain) = &mut next.chain {
             let czxid = scene.tree.get(&self.znode).map(|znode| znode.stat().czxid);
             chain.follow(czxid, scene.at, is_complete);
+            if !self.has_ended {
+                chain.clean_turns = 0;
+            }
         }
 
         (!next.has_ended || next.chain.is_some()).then_some(next)

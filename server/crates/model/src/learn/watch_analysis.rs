@@ -93,6 +93,14 @@ pub(crate) struct SilentWaiter {
     pub(crate) deleted: BTreeSet<ZnodePath>,
 }
 
+#[derive(Default)]
+pub(super) struct WaiterWatches {
+    /// The waiters that watch a contender ahead of them, each with the nearest such contender.
+    pub(super) ahead: BTreeMap<ZnodePath, ZnodePath>,
+    /// The waiters that watch nothing, although they have had the time to set a watch.
+    pub(super) silent: BTreeSet<ZnodePath>,
+}
+
 #[derive(Clone, Copy)]
 pub(crate) struct WatchedLock<'a> {
     pub(crate) directory: Directory<'a>,
@@ -178,18 +186,6 @@ impl WatchAnalysis {
                     })
                 })
             })
-    }
-
-    /// The waiters of a library that watch nothing in the latest report alone, although they have had the time to set a watch.
-    pub(super) fn waiters_without_watch(&self, lock: &WatchedLock<'_>) -> Vec<ZnodePath> {
-        let reports = self.0.get(lock.directory.path).into_iter();
-        reports
-            .flat_map(|reports| &reports.latest.silent_waiters)
-            .filter(|(_, silent)| silent.watched.is_empty())
-            .filter_map(|(path, _)| lock.member(path))
-            .filter(|waiter| waiter.created.millis_until(lock.watches.at) >= WATCH_DELAY_MS)
-            .map(|waiter| waiter.path)
-            .collect()
     }
 
     pub(crate) fn stuck_readers(&self, lock: &ZnodePath) -> impl Iterator<Item = &StuckReader> {
@@ -289,19 +285,30 @@ impl<'a> WatchedLock<'a> {
         self.lock.rule.member(&self.directory, path)
     }
 
-    /// Each of the first waiters whose session watches a contender ahead of it, with that contender.
-    pub(super) fn watches_ahead(&self, limit: usize) -> BTreeMap<ZnodePath, ZnodePath> {
+    /// Sorts the first waiters by what their sessions watch in this report alone.
+    pub(super) fn waiter_watches(&self, limit: usize) -> WaiterWatches {
         let by_session = self.watches_by_session();
-        let waiters = self.lock.rule.waiters(&self.directory, limit).into_iter();
-        waiters
-            .filter_map(|waiter| {
-                let watched = by_session.get(&waiter.session?)?.iter();
-                let ahead = watched
-                    .filter_map(|path| self.member(path))
-                    .find(|other| other.order(&waiter).is_lt())?;
-                Some((waiter.path, ahead.path))
-            })
-            .collect()
+        let mut found = WaiterWatches::default();
+
+        for waiter in self.lock.rule.waiters(&self.directory, limit) {
+            let Some(session) = waiter.session else {
+                continue;
+            };
+            let Some(watched) = by_session.get(&session) else {
+                let had_time = waiter.created.millis_until(self.watches.at) >= WATCH_DELAY_MS;
+                if had_time && self.watches.covers(session, waiter.czxid) {
+                    found.silent.insert(waiter.path);
+                }
+                continue;
+            };
+
+            let members = watched.iter().filter_map(|path| self.member(path));
+            let ahead = members.filter(|other| other.order(&waiter).is_lt());
+            if let Some(nearest) = ahead.max_by(Member::order) {
+                found.ahead.insert(waiter.path, nearest.path);
+            }
+        }
+        found
     }
 
     /// Whether a session owns a znode below the lock, or in the same directory as this one.

@@ -65,14 +65,22 @@ pub(super) fn lock_effects(
             .all(|released| released.member.path != holder.path)
     });
 
-    let mut effects = next_holders(
-        state,
-        lock,
-        &waiters,
-        released.len(),
-        &remaining,
-        named_lock.as_ref(),
-    );
+    let watchers = saturating_u32(state.lock_watchers(lock_path).len());
+    let mut effects = if watchers > 0 {
+        vec![Effect::WatchersNotified { count: watchers }]
+    } else if !lock.rule.shows_waiters() || state.observations.may_be_shared(lock_path) {
+        let lock = named_lock.clone();
+        vec![Effect::WaitersUnknown { lock }]
+    } else {
+        next_holders(
+            state,
+            lock,
+            &waiters,
+            released.len(),
+            &remaining,
+            named_lock.as_ref(),
+        )
+    };
 
     let has_session = released
         .iter()
@@ -100,11 +108,6 @@ fn next_holders(
     named_lock: Option<&NamedLock>,
 ) -> Vec<Effect> {
     const MAX_NAMED: usize = 3;
-
-    if !lock.rule.shows_waiters() {
-        let lock = named_lock.cloned();
-        return vec![Effect::WaitersUnknown { lock }];
-    }
 
     let Some(first) = waiters.first() else {
         let lock = named_lock.cloned();

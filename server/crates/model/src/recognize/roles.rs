@@ -39,7 +39,7 @@ pub enum Role {
 
 /// How the name of a claim follows from the name of its item. One ends with the other: the queue of Indoqa claims `item-7` of `queue-1`
 /// as `queue-1|item-7`.
-#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum ClaimNames {
     #[default]

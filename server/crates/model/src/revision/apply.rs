@@ -265,9 +265,8 @@ impl Revision {
         let released = released.filter_map(|holder| holder.with_report(&report));
         state.released_holders = Arc::new(released.collect());
 
-        let analysis = Arc::clone(&state.watch_analysis);
         let (observations, scene) = state.observations_in_scene();
-        observations.observe_watches(&report, &analysis, &scene);
+        observations.observe_watches(&report, &scene);
 
         state.session_report = report;
         self.add_evidence(old, evidence_of_holders(self));

@@ -66,6 +66,7 @@ pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<Q
     FAULTS.into_iter().find_map(|(code, severity, state)| {
         let finding = findings
             .iter()
+            .filter(|it| !matches!(it.statement.fact(), Some(FindingFact::StuckHead(head)) if head.may_be_unseen))
             .find(|finding| finding.code() == code && finding.severity >= severity)?;
         let is_shown = finding.paths().all(is_visible);
         Some(if is_shown {

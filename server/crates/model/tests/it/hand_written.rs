@@ -1,5 +1,6 @@
 //! Locks and queues whose clients do something else than their names suggest. Each fault has a healthy twin.
 
+use std::fmt::Display;
 use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
@@ -7,6 +8,7 @@ use zooscope_model::{Input, ReleasedHolder, Revision, SessionReport};
 use zooscope_protocol::action::Requeue;
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::problem::{Cause, CausesQuery};
+use zooscope_protocol::queue::QueueState;
 use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, SessionId, Severity, Step, Target, Timestamp, Zxid,
@@ -198,6 +200,22 @@ fn end_of_the_session_is_no_proof_amid_short_holds() {
 }
 
 #[test]
+fn single_long_holds_do_not_end_a_chain() {
+    let mut run = Run::with_single_lock(LOCK, worker);
+    run.release_hung_holder();
+    run.hand_over(&[2, 3, 4], 500);
+    run.report_sessions(&[2, 3, 4]);
+
+    for _ in 0..12 {
+        run.create(LOCK, 2, "worker-2");
+        run.wait(4_000);
+        run.delete(LOCK);
+        run.hand_over(&[3, 4, 2], 500);
+    }
+    assert_eq!(run.verdicts(), [(RELEASED, Severity::Warn)]);
+}
+
+#[test]
 fn past_holders_that_watch_are_blocked() {
     let mut run = Run::with_single_lock(LOCK, worker);
     run.create(LOCK, 1, "worker-1");
@@ -309,6 +327,40 @@ fn contenders_that_pass_are_not_blocked_unless_they_watch() {
 }
 
 #[test]
+fn watch_of_an_earlier_attempt_blocks_no_reader() {
+    let mut run = Run::new();
+    let holder = pass_long_holder(&mut run, &|_| "/l/lock-r_".to_owned(), false);
+
+    // Session 2 has once timed out as a writer, and now reads beside session 3.
+    for _ in 0..30 {
+        let readers = [2, 3].map(|session| run.join("/l/lock-r_", session, &worker(session)));
+        for reader in readers {
+            run.wait(1_000);
+            run.report("/l", &[(&holder, &[2])]);
+            run.delete(&reader);
+        }
+        assert_eq!(run.verdicts(), [UNSURE]);
+    }
+}
+
+#[test]
+fn waiter_that_watches_past_the_second_shows_two_holders() {
+    for (watched, is_asleep) in [(0, false), (1, true)] {
+        let mut run = Run::new();
+        let line = [1, 2, 3].map(|number: u32| {
+            let label = format!("/l/_c_{}-lock-", guid(number));
+            run.join(&label, number.into(), &worker(number.into()))
+        });
+
+        for _ in 0..2 {
+            run.wait(5_000);
+            run.report("/l", &[(&line[watched], &[3])]);
+        }
+        assert_eq!(find(&run.now, FindingCode::NeverWakes).is_some(), is_asleep);
+    }
+}
+
+#[test]
 fn second_holder_with_equal_holds_is_no_sleeping_waiter() {
     let mut run = Run::new();
     let join = |run: &mut Run, session| {
@@ -370,7 +422,7 @@ fn item_name(number: u32) -> String {
     format!("item-{number:010}")
 }
 
-fn with_items(queues: &[&str]) -> Run {
+fn with_items(queues: &[impl Display]) -> Run {
     let mut run = Run::new();
     for (queue, number) in queues
         .iter()
@@ -383,11 +435,11 @@ fn with_items(queues: &[&str]) -> Run {
 
 #[test]
 fn claims_that_end_with_their_items_are_paired() {
-    let queues = ["queue-1", "queue-2"];
+    let queues = Vec::from_iter((0..10).map(|number| format!("queue-{number}")));
     let mut run = with_items(&queues);
     let claim = |queue: &str, number| format!("/assigned/{queue}|{}", item_name(number));
 
-    // Both queues move in step. In each, the second worker finishes first.
+    // All queues move in step. In each, the second worker finishes first.
     for first in (0..20).step_by(2) {
         let work = queues
             .iter()
@@ -403,7 +455,7 @@ fn claims_that_end_with_their_items_are_paired() {
     }
 
     run.create(&claim("queue-1", 20), 7, "");
-    assert_eq!(all_queues(&run.now).len(), 2);
+    assert_eq!(all_queues(&run.now).len(), queues.len());
     assert_eq!(item(&run.now, "/queue-1", 0).taken_by, Some(SessionId(7)));
     assert_eq!(run.verdicts(), []);
 
@@ -464,6 +516,7 @@ fn urgent_item_is_stuck_only_once_a_newer_one_has_left() {
     }
     assert_eq!(run.verdicts(), [(FindingCode::StuckHead, Severity::Info)]);
     assert_contains(&run.sentence(), "only older items have left");
+    assert_ne!(all_queues(&run.now)[0].state, Some(QueueState::Stuck));
 
     let newer = run.join("/mail/entry-001-", 0, "mail");
     run.delete(&newer);

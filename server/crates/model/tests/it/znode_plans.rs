@@ -138,7 +138,7 @@ fn set_data_checks_version_and_content() {
     );
 
     let risks = |revision: &Revision| {
-        let top = target(revision, "/app/config");
+        let top = crate::support::target(revision, "/app/config");
         let tree = deletable_tree(revision, &top, TreeLimit::JOB).unwrap();
         tree.warnings.contains(&Warning::WatchersMayNotRecover)
     };

@@ -301,7 +301,7 @@ impl FindingType for ReleasedHolderAlive {
 
     fn summary(&self) -> impl Into<Summary> {
         let state = match self.has_reacquired {
-            _ if self.pause_s.is_some() => "and two clients may be working at once since",
+            _ if self.pause_s.is_some() => "and two clients may now be working at once",
             true => "and has acquired the lock again since",
             false => "but may still be acting as the holder",
         };

@@ -13,7 +13,7 @@ use zooscope_protocol::{Confidence, LockKind, Member, Timestamp, ZnodePath};
 use super::LockStep;
 use super::turns::{TurnEvent, TurnOutcome};
 use crate::learn::lessons::Lessons;
-use crate::learn::watch_analysis::WatchedLock;
+use crate::learn::watch_analysis::{WaiterWatches, WatchedLock};
 use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::DetectedLock;
@@ -38,11 +38,17 @@ pub(crate) struct Sharing {
     turns_ms: Vec<[u64; 2]>,
     /// The waiters that watched a contender ahead of them in the last report, each with that contender.
     watches: Arc<BTreeMap<ZnodePath, ZnodePath>>,
-    /// The waiters of a library that watched nothing in a report.
+    /// When the servers were asked for that report.
+    reported: Timestamp,
+    /// Whether its waiters are known to set watches that the servers list. Others poll, or watch the list of children.
+    has_watchers: bool,
+    /// The waiters that watched nothing in a report, although others would.
     silent: BTreeSet<ZnodePath>,
     has_had_silent: bool,
     /// Whether a waiter has left during the present hold while it watched a contender ahead. That was a time-out.
     has_timeouts: bool,
+    /// Whether a waiter has been silent during the present hold. A watch belongs to a session, so it may be left from an earlier attempt.
+    has_silent_passers: bool,
 }
 
 impl Sharing {
@@ -76,11 +82,11 @@ impl Sharing {
         let mut sharing = Self::resume(known, step.path, lessons);
         let earlier_score = sharing.score;
         if let Some((waiter, stay_ms)) = overtaker {
-            sharing.observe_overtaker(waiter, stay_ms, step);
+            sharing.observe_overtaker(waiter, stay_ms, step, lessons);
         }
         if !step.keeps_first_holder() {
-            sharing.has_timeouts = false;
-            sharing.observe_handover(lock, step);
+            (sharing.has_timeouts, sharing.has_silent_passers) = (false, false);
+            sharing.observe_handover(lock, step, lessons);
         }
 
         let tree = step.change.tree;
@@ -91,27 +97,41 @@ impl Sharing {
         Some(sharing)
     }
 
-    /// Adds the watches of a report. `silent` are the waiters that watch nothing although their library would.
+    /// Adds the watches of a report.
     pub(super) fn with_report(
         known: Option<&Self>,
         watched: &WatchedLock<'_>,
-        silent: Vec<ZnodePath>,
         lessons: &mut Lessons,
     ) -> Option<Self> {
-        let (path, lock) = (watched.directory.path, watched.lock);
-        let is_plain = known.is_none() && silent.is_empty() && is_of_library(lock);
-        if !has_one_holder(lock) || is_plain && !lessons.is_shared(path) {
-            return None;
+        let (path, lock, at) = (watched.directory.path, watched.lock, watched.watches.at);
+        if !has_one_holder(lock) || known.is_some_and(|known| known.reported == at) {
+            return known.cloned();
         }
 
+        let WaiterWatches { ahead, silent } = watched.waiter_watches(MAX_WAITERS);
         let mut sharing = Self::resume(known, path, lessons);
-        sharing.watches = Arc::new(watched.watches_ahead(MAX_WAITERS));
-        if !silent.is_empty() {
-            sharing.has_had_silent = true;
+        sharing.reported = at;
+        sharing.has_watchers |=
+            !ahead.is_empty() || is_of_library(lock) && lock.rule.watches_predecessor();
+
+        if sharing.has_watchers && !silent.is_empty() {
+            // The waiter of a mutex watches the contender right before it. The third client of kazurator watches the first.
+            let is_skipped = |(waiter, watched_path): (&ZnodePath, &ZnodePath)| {
+                let predecessor = watched.member(waiter).and_then(|waiter| waiter.waits_for);
+                predecessor.is_some_and(|it| it != *watched_path && silent.contains(&it))
+            };
+            if is_of_library(lock) && ahead.iter().any(is_skipped) {
+                sharing.raise();
+                sharing.raise();
+            }
+
+            (sharing.has_had_silent, sharing.has_silent_passers) = (true, true);
             sharing.silent.extend(silent);
         }
+        sharing.watches = Arc::new(ahead);
+
         if sharing.is_suspected() {
-            sharing.conclude(path, lock, lessons, watched.watches.at);
+            sharing.conclude(path, lock, lessons, at);
         }
         Some(sharing)
     }
@@ -138,26 +158,34 @@ impl Sharing {
         })
     }
 
-    fn observe_overtaker(&mut self, waiter: &Member, stay_ms: u64, step: &LockStep<'_>) {
+    /// What the watches have shown outranks the length of the stay.
+    fn observe_overtaker(
+        &mut self,
+        waiter: &Member,
+        stay_ms: u64,
+        step: &LockStep<'_>,
+        lessons: &Lessons,
+    ) {
         let watched = self.watches.get(&waiter.path);
-        self.has_timeouts |= watched.is_some_and(|path| step.change.tree.get(path).is_some());
+        let has_timed_out = watched.is_some_and(|path| step.change.tree.get(path).is_some());
+        self.has_timeouts |= has_timed_out;
+        let is_turn = self.is_ordinary_stay(stay_ms, step, lessons);
 
-        let is_turn = self.is_ordinary_stay(stay_ms, step);
-        if self.has_timeouts {
-            self.score = 0;
-        } else if is_turn && self.silent.contains(&waiter.path) {
-            self.raise();
+        if has_timed_out {
+            self.lower(if self.has_silent_passers { 0 } else { 2 * STEP });
         } else if stay_ms < MIN_STAY_MS {
             self.lower(STEP / 4);
+        } else if is_turn && self.has_silent_passers {
+            self.raise();
         } else if !is_turn || self.is_like_timeouts(stay_ms) {
             self.lower(STEP);
-        } else if self.overtakers_ms.len() >= 2 {
+        } else if !self.has_timeouts && self.overtakers_ms.len() >= 2 {
             self.raise();
         }
         remember(&mut self.overtakers_ms, stay_ms);
     }
 
-    fn observe_handover(&mut self, lock: &DetectedLock, step: &LockStep<'_>) {
+    fn observe_handover(&mut self, lock: &DetectedLock, step: &LockStep<'_>, lessons: &Lessons) {
         let now = step.change.at;
         let Some(ended) = step.released.first().filter(|_| step.change.is_complete) else {
             return;
@@ -165,7 +193,7 @@ impl Sharing {
         let stay_ms = ended.queued.millis_until(now);
 
         // Holders with equal holds never overtake each other. They show only by finishing without ever having watched.
-        if self.silent.contains(&ended.holder) && self.is_ordinary_stay(stay_ms, step) {
+        if self.silent.contains(&ended.holder) && self.is_ordinary_stay(stay_ms, step, lessons) {
             self.raise();
         } else if !step.after.is_empty() {
             // What the watches have shown about a library holds until they show otherwise.
@@ -178,10 +206,15 @@ impl Sharing {
     }
 
     /// A client that is restarted or times out behind a hung holder has stayed for longer than any recent turn.
-    fn is_ordinary_stay(&self, stay_ms: u64, step: &LockStep<'_>) -> bool {
+    fn is_ordinary_stay(&self, stay_ms: u64, step: &LockStep<'_>, lessons: &Lessons) -> bool {
         let longest_ms = self.turns_ms.iter().map(|[stay_ms, _]| *stay_ms).max();
-        let max_ms = longest_ms.map(|ms| ms.saturating_mul(3) / 2);
-        stay_ms <= max_ms.unwrap_or(step.change.thresholds.min_overdue_ms())
+        let max_ms = longest_ms
+            .map(|ms| ms.saturating_mul(3) / 2)
+            .unwrap_or_else(|| {
+                let usual_ms = u64::from(lessons.usual_ms(step.path).unwrap_or(0));
+                step.change.thresholds.min_overdue_ms().max(3 * usual_ms)
+            });
+        stay_ms <= max_ms
     }
 
     /// Whether other overtakers have stayed just as long, unless the holders work for exactly that time, too.

@@ -7,7 +7,7 @@ use zooscope_protocol::{SessionId, Timestamp};
 
 use super::Tenure;
 use super::sharing::Sharing;
-use crate::learn::watch_analysis::{WatchAnalysis, WatchedLock};
+use crate::learn::watch_analysis::WatchedLock;
 use crate::learn::{Observations, Scene};
 use crate::recognize::family_patterns::family_pattern;
 use crate::tree::session_report::SessionReport;
@@ -42,13 +42,8 @@ impl Watchers {
 }
 
 impl Observations {
-    /// Adds the watches of a report to the records of their locks. `analysis` must have the same report.
-    pub(crate) fn observe_watches(
-        &mut self,
-        report: &SessionReport,
-        analysis: &WatchAnalysis,
-        scene: &Scene<'_>,
-    ) {
+    /// Adds the watches of a report to the records of their locks.
+    pub(crate) fn observe_watches(&mut self, report: &SessionReport, scene: &Scene<'_>) {
         for watched in WatchedLock::all(scene.tree, scene.catalog, report) {
             let path = watched.directory.path;
             let track = self.locks.track(path);
@@ -56,10 +51,8 @@ impl Observations {
                 continue;
             };
 
-            let silent = analysis.waiters_without_watch(&watched);
             let known = track.sharing.clone();
-            let sharing =
-                Sharing::with_report(known.as_deref(), &watched, silent, &mut self.lessons);
+            let sharing = Sharing::with_report(known.as_deref(), &watched, &mut self.lessons);
             let watchers = self.past_holders_among_watchers(&watched);
 
             self.change_lock(path, scene, |record| {
