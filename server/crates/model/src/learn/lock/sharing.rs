@@ -18,11 +18,14 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::DetectedLock;
 
-/// One turn for or against sharing changes the score by this much. An ordinary handover only lowers it by 1.
+/// One turn for or against sharing changes the score by this much.
 const STEP: u8 = 8;
 /// The lock may be shared from this score on, until the score has fallen to 0.
 const MIN_SCORE: u8 = 3 * STEP;
 const MAX_SCORE: u8 = 5 * STEP;
+
+/// So many handovers in a row without an overtaker count as one turn against sharing.
+const MIN_ORDERLY: u8 = 16;
 
 /// A contender that leaves sooner has only tried the lock.
 const MIN_STAY_MS: u64 = 200;
@@ -32,6 +35,8 @@ const MAX_WAITERS: usize = 1_000;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Sharing {
     score: u8,
+    /// The handovers since the score last rose, or since they last lowered it.
+    orderly: u8,
     /// How long the last contenders that left out of order had stayed.
     overtakers_ms: Vec<u64>,
     /// How long the last holders had stayed in all, and how long as the first in line.
@@ -199,7 +204,8 @@ impl Sharing {
             // What the watches have shown about a library holds until they show otherwise.
             let is_confirmed = is_of_library(lock) && self.has_had_silent && self.is_suspected();
             if !is_confirmed || self.watches.contains_key(&ended.holder) {
-                self.lower(1);
+                self.orderly = (self.orderly + 1) % MIN_ORDERLY;
+                self.lower(if self.orderly == 0 { STEP } else { 0 });
             }
         }
         remember(&mut self.turns_ms, [stay_ms, ended.since.millis_until(now)]);
@@ -229,6 +235,7 @@ impl Sharing {
 
     fn raise(&mut self) {
         self.score = MAX_SCORE.min(self.score + STEP);
+        self.orderly = 0;
     }
 
     fn lower(&mut self, points: u8) {
