@@ -95,7 +95,8 @@ pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> B
     }
 }
 
-/// The lock is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long.
+/// The lock is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long,
+/// with its single turns and with its sums. The higher share counts.
 pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> BusyLockPage {
     const CHANGES_PER_SECOND: usize = 200;
 
@@ -106,10 +107,15 @@ pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> B
     let start = Instant::now();
     let visit = async {
         tokio::time::sleep(span).await;
-        open_screen(&browser, console, &format!("lock?path={}", lock_path(0))).await;
-        browser.find_id("timeline").await;
-        tokio::time::sleep(WARM_UP).await;
-        browser.main_thread_share(span).await
+        let mut highest = 0.0_f64;
+        for (range, chart) in [("&last=5m", "timeline"), ("", "wide-timeline")] {
+            let screen = format!("lock?path={}{range}", lock_path(0));
+            open_screen(&browser, console, &screen).await;
+            browser.find_id(chart).await;
+            tokio::time::sleep(WARM_UP).await;
+            highest = highest.max(browser.main_thread_share(span).await);
+        }
+        highest
     };
     let share = tokio::select! {
         _ = lock.hand_over_locks(CHANGES_PER_SECOND, Duration::MAX, &committed) => unreachable!("the load has no end"),

@@ -82,8 +82,9 @@ pub async fn measure(
                 let mut last = Instant::now();
                 loop {
                     tokio::select! {
-                        received = stream.next() => if !matches!(received, FrameOutcome::Changed(_)) { continue },
+                        biased;
                         _ = stopped.changed() => return (shown, last),
+                        received = stream.next() => if !matches!(received, FrameOutcome::Changed(_)) { continue },
                     }
 
                     let Some(Content::Locks(list)) = stream.content(id) else { continue };
@@ -220,9 +221,11 @@ async fn collect_frames(
     let mut received_frames: Vec<Arc<[u8]>> = Vec::new();
     let mut last = Instant::now();
     loop {
+        // The browsers that have stopped keep all threads busy, so the console may close the others as stalled meanwhile.
         let message = tokio::select! {
-            message = stream.next_message() => message,
+            biased;
             _ = stopped.changed() => break,
+            message = stream.next_message() => message,
         };
         match &message {
             // Only snapshots and deltas are stored.
