@@ -402,7 +402,10 @@ impl<'a> History<'a> {
 
         let named_ms: u64 = holders.iter().map(|(caused_ms, _)| caused_ms).sum();
         let is_host = |name| !self.range.name_sources.contains_key(name);
-        let is_one_host = sums.clients.len() == 1 && sums.clients.keys().all(is_host);
+        // Names that change with each turn are kept for the first few turns, and then become their host.
+        let mut clients = sums.clients.iter();
+        let is_one_host =
+            clients.any(|(name, own)| is_host(name) && percent(own.holds, sums.total.holds) >= 90);
         if is_one_host || percent(named_ms, sums.total.waited_ms) < 50 {
             return None;
         }
