@@ -128,7 +128,7 @@ async fn assert_numbers_are_labelled(browser: &Browser) {
     let headings = "return [...document.querySelectorAll('.o-locks th:not(.o-map)')].map(head => head.textContent)";
     assert_eq!(
         browser.script(headings).await,
-        json!(["Lock", "Held by", "Held for", "Waiting"])
+        json!(["Lock", "Share", "Main cause", "Held by", "Waiting"])
     );
 
     browser.set_width(390).await;

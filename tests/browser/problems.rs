@@ -313,7 +313,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     assert_is_copied(&browser, "report", &report).await;
 
     // kazoo does not tell the old holder, so it stays a problem of its own.
-    browser.wait_for_text(PAGE, "Stop its process.").await;
+    browser.wait_for_text(PAGE, "Stop its process,").await;
     check_appearance(&browser, "post-mortem").await;
 
     open_screen(&browser, &fixture.console, "sessions?q=my-identifier").await;

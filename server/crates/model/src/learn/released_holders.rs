@@ -43,7 +43,7 @@ pub struct ReleasedHolder {
 /// holder, and then deletes that one's znode. This ends only when an unlock finds no znode.
 ///
 /// The times are not saved, because a restarted console has missed some turns.
-#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[derive(Debug, Clone, Eq, Serialize, Deserialize)]
 pub struct UnlockChain {
     /// A long one of the lock's ordinary holds before the release, in milliseconds.
     hold_ms: u64,
@@ -59,6 +59,13 @@ pub struct UnlockChain {
     /// By how many the clean turns have lately outnumbered the others, since the old session ended.
     #[serde(skip)]
     clean_turns: u8,
+}
+
+/// Only the saved part is compared. Otherwise each turn at the lock would cause a write to the disk.
+impl PartialEq for UnlockChain {
+    fn eq(&self, other: &Self) -> bool {
+        self.hold_ms == other.hold_ms
+    }
 }
 
 impl UnlockChain {
