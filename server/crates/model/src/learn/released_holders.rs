@@ -39,8 +39,8 @@ pub struct ReleasedHolder {
     pub chain: Option<UnlockChain>,
 }
 
-/// What may follow if a released holder unlocks by name: it deletes the znode of its successor, which goes on working beside the next
-/// holder, and then deletes that one's znode. This ends only when an unlock finds no znode.
+/// A possible chain of late unlocks. A released holder that unlocks by name deletes the znode of its successor. The successor keeps
+/// working beside the next holder, and later deletes that holder's znode. The chain ends only when an unlock finds no znode.
 ///
 /// The times are not saved, because a restarted console has missed some turns.
 #[derive(Debug, Clone, Eq, Serialize, Deserialize)]

@@ -1,5 +1,5 @@
-//! Notices when the turns at a lock contradict its layout: a contender that finishes before the one ahead of it was not waiting. Some
-//! hand-written locks admit readers side by side, and kazurator 0.2.0 admits several holders under the names of Curator's mutex.
+//! Notices when the turns at a lock contradict its layout: a contender that finishes before the one ahead of it was not waiting.
+//! Some hand-written locks let readers hold together. kazurator 0.2.0 allows several holders, but names its znodes like a Curator mutex.
 //!
 //! A client that gives up leaves early, too. A try-lock stays only for a moment, time-outs are all alike, and both watch a contender
 //! ahead if they wait at all.
@@ -151,7 +151,7 @@ impl Sharing {
         &self.watches
     }
 
-    /// A lock that the console meets again goes on from its lesson.
+    /// Returns the known state, or starts from the saved verdict, for example after a restart.
     fn resume(known: Option<&Self>, path: &ZnodePath, lessons: &Lessons) -> Self {
         known.cloned().unwrap_or_else(|| {
             let is_shared = lessons.is_shared(path);
