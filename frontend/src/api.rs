@@ -7,27 +7,27 @@ use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
+use zooscope_protocol::api::settings::ReceiverTest;
 use zooscope_protocol::api::{
     CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
 };
-use zooscope_protocol::settings::ReceiverTest;
 
-use zooscope_protocol::cluster_settings::ClusterForm;
-use zooscope_protocol::compare::{TreeSource, Upload};
-use zooscope_protocol::connection_test::ConnectionTest;
+use zooscope_protocol::api::cluster_settings::ClusterForm;
+use zooscope_protocol::cluster::connection_test::ConnectionTest;
+use zooscope_protocol::tree::compare::{TreeSource, Upload};
 
-use zooscope_protocol::history::MuteRequest;
-use zooscope_protocol::invitation::{InvitationKey, InvitationLink, NewInvitation};
-use zooscope_protocol::memory::AcceptedPatterns;
-use zooscope_protocol::operation::{
+use zooscope_protocol::access::invitation::{InvitationKey, InvitationLink, NewInvitation};
+use zooscope_protocol::action::operation::{
     ApprovalDecision, Operation, OperationPlanBody, PlanOptions, PlanRequest, Requirements,
 };
-use zooscope_protocol::problem::DismissRequest;
-use zooscope_protocol::recipe::RecipeTrial;
-use zooscope_protocol::request::SelectionExport;
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::SelectionExport;
+use zooscope_protocol::api::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
 };
+use zooscope_protocol::cluster::memory::AcceptedPatterns;
+use zooscope_protocol::history::MuteRequest;
+use zooscope_protocol::history::problem::DismissRequest;
+use zooscope_protocol::tree::recipe::RecipeTrial;
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
 use crate::router::{console_url, encode_segment, redirect_to_sign_in};

@@ -19,8 +19,8 @@ mod top_bar;
 mod user_menu;
 
 use leptos::prelude::*;
-use zooscope_protocol::files::OpeningStage;
-use zooscope_protocol::request::ClusterSettingsRequest;
+use zooscope_protocol::api::request::ClusterSettingsRequest;
+use zooscope_protocol::cluster::files::OpeningStage;
 use zooscope_protocol::{Capabilities, ClusterInfo};
 
 use crate::app::first_look::FirstLookBanner;

@@ -1,7 +1,7 @@
 //! State of the connection from the browser to ZooKeeper, and the delay between connection attempts.
 
-use zooscope_protocol::files::Certainty;
-use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::fact::gap::KeptHolds;
 
 use crate::format::{format_duration, format_number};
 use crate::text;

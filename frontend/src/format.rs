@@ -10,10 +10,12 @@ mod timestamps;
 
 use std::time::{Duration, UNIX_EPOCH};
 
-pub use zooscope_protocol::diff::*;
-pub use zooscope_protocol::duration::{format_duration, format_duration_seconds, format_elapsed};
-pub use zooscope_protocol::escape::escape_invisible;
-pub use zooscope_protocol::size::format_size;
+pub use zooscope_protocol::text::diff::*;
+pub use zooscope_protocol::text::duration::{
+    format_duration, format_duration_seconds, format_elapsed,
+};
+pub use zooscope_protocol::text::escape::escape_invisible;
+pub use zooscope_protocol::text::size::format_size;
 
 pub use self::bytes::*;
 pub use self::charset::*;

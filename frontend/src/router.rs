@@ -8,8 +8,8 @@ mod navigation;
 use std::sync::OnceLock;
 
 use percent_encoding::{AsciiSet, NON_ALPHANUMERIC, percent_decode_str, utf8_percent_encode};
-use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::problem::ProblemKey;
+use zooscope_protocol::access::auth::SignInError;
+use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::{Capabilities, Event, EventKind, Timestamp};
 
 #[cfg(target_arch = "wasm32")]

@@ -19,8 +19,9 @@ mod users;
 mod waits;
 
 use zooscope_protocol::action::{CreateMode, Step};
-use zooscope_protocol::search::SearchPage;
-use zooscope_protocol::{ClusterInfo, Confidence, LockKind, LockMode, QueueKind, notice};
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::tree::search::SearchPage;
+use zooscope_protocol::{ClusterInfo, Confidence, LockKind, LockMode, QueueKind};
 
 use crate::format::{format_duration, format_number};
 

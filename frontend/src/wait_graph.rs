@@ -12,7 +12,7 @@ mod outline;
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 
 use zooscope_protocol::SessionId;
-use zooscope_protocol::view::{WaitEdge, WaitGraph};
+use zooscope_protocol::stream::view::{WaitEdge, WaitGraph};
 
 pub use self::cycle::*;
 pub use self::geometry::*;
@@ -119,7 +119,7 @@ impl Node {
 #[cfg(test)]
 fn graph_of_edges(edges: &[(i64, i64, &str)]) -> WaitGraph {
     use zooscope_protocol::finding::HarmLevel;
-    use zooscope_protocol::view::WaitNode;
+    use zooscope_protocol::stream::view::WaitNode;
     use zooscope_protocol::{Timestamp, ZnodePath};
 
     let lock = |name: &str| ZnodePath::parse(&format!("/locks/{name}")).unwrap();

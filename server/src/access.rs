@@ -6,8 +6,8 @@ use std::time::{Duration, Instant};
 use axum::http::HeaderMap;
 use axum::http::header::AsHeaderName;
 use zooscope_protocol::Refusal;
+use zooscope_protocol::access::auth::{AuthMode, Role};
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::auth::{AuthMode, Role};
 
 pub mod access_key;
 mod application_secrets;

@@ -30,11 +30,11 @@ use std::sync::Arc;
 use parking_lot::RwLock;
 use tokio::sync::watch;
 use zooscope_cluster::Mirror;
-use zooscope_protocol::action::refusal::{AccessRefusal, OperationRefusal, RequestRefusal};
-use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::operation::{
+use zooscope_protocol::action::operation::{
     self as api, ExecutionBody, OperationBody, OperationPlanBody, PlanOptions, PlanRequest,
 };
+use zooscope_protocol::action::refusal::{AccessRefusal, OperationRefusal, RequestRefusal};
+use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::{ActionKind, Plan, Refusal};
 
 use self::caller::{Caller, Clusters};

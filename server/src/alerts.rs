@@ -14,8 +14,8 @@ use tokio_util::sync::CancellationToken;
 use zooscope_cluster::{Alert, AlertListener};
 use zooscope_host::secret::{Secret, sha256_hex};
 use zooscope_host::tasks::Tasks;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, PathPattern, Role, Severity, Timestamp,
 };
@@ -304,11 +304,11 @@ impl SendError {
 mod tests {
     use serde_json::json;
     use zooscope_cluster::{AlertRecord, AlertState, IncidentRecord};
+    use zooscope_protocol::access::redact::{Masks, Unrestricted};
+    use zooscope_protocol::api::link::LinkTemplate;
     use zooscope_protocol::fact::{Client, Statement};
     use zooscope_protocol::finding::holds::{HoldStart, WaitingLong};
-    use zooscope_protocol::link::LinkTemplate;
-    use zooscope_protocol::problem::{Blocker, Cause};
-    use zooscope_protocol::redact::{Masks, Unrestricted};
+    use zooscope_protocol::history::problem::{Blocker, Cause};
     use zooscope_protocol::{FindingScope, TeamNote, ZnodePath};
 
     use super::message::Notification;

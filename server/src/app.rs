@@ -14,9 +14,9 @@ use zooscope_cluster::{ChangeReceiver, Cluster, Demand, MemoryBudget, MirrorStat
 use zooscope_host::secret::Secret;
 use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_protocol::action::ExpectedZnode;
-use zooscope_protocol::audit::AuditKind;
-use zooscope_protocol::event::EventNote;
-use zooscope_protocol::item_history::ItemAction;
+use zooscope_protocol::action::audit::AuditKind;
+use zooscope_protocol::history::event::EventNote;
+use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{Capabilities, Refusal, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::access::visibility::VisibleRevisions;

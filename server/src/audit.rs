@@ -26,15 +26,15 @@ use zooscope_host::error_chain;
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::schema::VersionError;
 use zooscope_host::storage::FileError;
+use zooscope_protocol::access::redact::{Masks, Redact as _};
 use zooscope_protocol::action::Transaction;
-use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::audit::{
+use zooscope_protocol::action::audit::{
     AuditAction, AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
-use zooscope_protocol::event::EventNote;
+use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::fact::{Client, Statement, Verbatim};
 use zooscope_protocol::finding::console::AuditLogUnwritable;
-use zooscope_protocol::redact::{Masks, Redact as _};
+use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::{
     Action, Plan, Refusal, RefusalCode, SessionId, Step, Timestamp, ZnodePath,
 };

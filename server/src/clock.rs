@@ -5,7 +5,7 @@ use std::time::{Duration, SystemTime, UNIX_EPOCH};
 use chrono::{DateTime, Local};
 use zooscope_host::clock::Clock;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::moment::{self, ParseMomentError};
+use zooscope_protocol::text::moment::{self, ParseMomentError};
 
 pub use zooscope_host::clock::ticks;
 

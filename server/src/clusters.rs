@@ -20,14 +20,14 @@ use zooscope_cluster::zookeeper::{Credentials, Server};
 use zooscope_cluster::{Services, test_connection};
 use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::error_chain;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::cluster_settings::{
+use zooscope_protocol::api::cluster_settings::{
     ClusterForm, ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
-use zooscope_protocol::connection_test::{ConnectionCheck, ConnectionTest};
+use zooscope_protocol::api::request::OversizeRequest;
+use zooscope_protocol::cluster::connection_test::{ConnectionCheck, ConnectionTest};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::OversizeRequest;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use self::known::overlap_refusal;

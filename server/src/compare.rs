@@ -15,11 +15,11 @@ use zooscope_model::views::TreeQuery;
 use zooscope_model::{EqualZnodes, ListedZnode, Subtree, Tree, Znode, compare_trees};
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::refusal::{FileRefusal, ReadRefusal, RequestRefusal};
-use zooscope_protocol::compare::{
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::tree::compare::{
     ComparedZnode, Comparison, ComparisonCounts, DifferenceKind, ShownData, TreeSource,
     ZnodeContent, ZnodeDifference,
 };
-use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Refusal, Role, ZnodePath};
 
 use crate::access::visibility::redact_acl;

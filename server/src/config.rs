@@ -29,7 +29,7 @@ use zooscope_host::desktop;
 use zooscope_host::secret::{Secret, read_private_file, sha256_hex};
 use zooscope_model::{Declarations, Thresholds};
 use zooscope_protocol::action::refusal::ClusterRefusal;
-use zooscope_protocol::link::LinkTemplate;
+use zooscope_protocol::api::link::LinkTemplate;
 use zooscope_protocol::{AuthMode, Declaration, PathPattern};
 
 use self::sources::Sources;
@@ -398,7 +398,7 @@ fn parse_duration(text: &str) -> Option<Duration> {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::cluster_settings::ClusterOrigin;
+    use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 
     use super::*;
 

@@ -7,7 +7,7 @@ use zooscope_cluster::Recordings;
 use zooscope_host::failpoint;
 use zooscope_host::schema::{DocumentSchema, UPGRADE_FAILPOINT, VersionError, check_version};
 use zooscope_host::storage::{self, list_folder, lock_data_dir, write_atomic};
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
 use crate::access::{freeze, one_time_keys, sessions, throttle};
 use crate::alerts::outbox;

@@ -39,14 +39,14 @@ use axum::{Extension, Json, Router};
 use tower_http::catch_panic::CatchPanicLayer;
 use tower_http::limit::RequestBodyLimitLayer;
 use tower_http::timeout::TimeoutLayer;
+use zooscope_protocol::action::audit::AuditEntry;
+use zooscope_protocol::action::operation::{ApprovalRequired, ExecutionBody};
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::audit::AuditEntry;
+use zooscope_protocol::api::request::{self, Request as _};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::operation::{ApprovalRequired, ExecutionBody};
-use zooscope_protocol::problem::ProblemDetail;
-use zooscope_protocol::request::{self, Request as _};
+use zooscope_protocol::history::problem::ProblemDetail;
 
 pub use error::HttpError;
 

@@ -2,10 +2,10 @@
 
 pub mod socket;
 
+use zooscope_protocol::access::invitation::{InvitationLink, KEY_FRAGMENT, NewInvitation};
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::invitation::{InvitationLink, KEY_FRAGMENT, NewInvitation};
 use zooscope_protocol::{AuthMode, Refusal};
 
 use crate::access::Principal;

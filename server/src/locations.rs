@@ -15,7 +15,7 @@ use futures::stream::FuturesUnordered;
 use tokio::sync::oneshot;
 use tokio::time::MissedTickBehavior;
 use zooscope_cluster::Cluster;
-use zooscope_protocol::location::is_dns_name;
+use zooscope_protocol::tree::location::is_dns_name;
 
 pub use self::pods::Kubernetes;
 use self::pods::{ApiServer, Failure, PodList};

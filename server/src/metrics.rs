@@ -6,7 +6,7 @@ use prometheus_client::metrics::counter::Counter;
 use prometheus_client::metrics::family::Family;
 use prometheus_client::metrics::gauge::Gauge;
 use zooscope_cluster::QueryCounts;
-use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
 
 pub type Labels = Vec<(&'static str, String)>;
 

@@ -10,8 +10,8 @@ use tokio::runtime::Handle;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Services};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint;
-use zooscope_protocol::files::{Opening, OpeningStage};
-use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::cluster::files::{Opening, OpeningStage};
+use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, Moment, Outline, check_start};
 
 use crate::app::App;

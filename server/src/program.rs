@@ -20,7 +20,7 @@ use zooscope_demo::{ClientLog, Observer, Pace, zookeeper};
 use zooscope_host::secret::Secret;
 use zooscope_host::temporary::TemporaryFolder;
 use zooscope_host::{private, process, signals, socket_owner, storage};
-use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 use zooscope_protocol::{AuthMode, ZnodePath};
 use zooscope_replay::DirectoryListing;
 

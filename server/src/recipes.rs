@@ -11,7 +11,7 @@ use zooscope_host::schema::{DocumentSchema, VersionError};
 use zooscope_host::storage::{FileError, write_atomic};
 use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
-use zooscope_protocol::settings::Author;
+use zooscope_protocol::api::settings::Author;
 
 /// The version is the key `version` of the file. Version 1 lacks only optional fields.
 const SCHEMA: DocumentSchema = DocumentSchema {
@@ -302,7 +302,7 @@ fn read_file(path: &Path) -> Result<SavedFile, Error> {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+    use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
 
     use super::*;
     use crate::config::recipe::to_toml;

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use anyhow::anyhow;
 use zooscope_host::error_chain;
 use zooscope_host::signals::ReloadRequests;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
 use crate::app::App;

@@ -11,7 +11,7 @@ use std::sync::Arc;
 use tokio::sync::OwnedSemaphorePermit;
 use zooscope_changes::LockMembers;
 use zooscope_model::{Tree, Znode};
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::{AclEntry, Timestamp, ZnodePath, Zxid};
 
 pub use format::{CountedPaths, FileWriter, Header, Omission, Trailer, ZnodeLine};

@@ -11,7 +11,7 @@ use tokio::sync::{OwnedSemaphorePermit, Semaphore};
 use zooscope_cluster::MemoryBudget;
 use zooscope_host::secret::{random_id, sha256};
 use zooscope_protocol::action::refusal::FileRefusal;
-use zooscope_protocol::compare::Upload;
+use zooscope_protocol::tree::compare::Upload;
 
 use crate::tree_file::{self, TreeFile};
 

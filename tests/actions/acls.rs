@@ -8,10 +8,10 @@ use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT, SESSION_TIMEOUT};
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, write_private_file};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Client, Error, Permission};
-use zooscope_protocol::action::{Restore, SetAcl, WarningCode};
-use zooscope_protocol::job::{
+use zooscope_protocol::action::job::{
     JobAction, JobProgress, JobRequest, JobState, SelectedJob, SelectedTree, Selection,
 };
+use zooscope_protocol::action::{Restore, SetAcl, WarningCode};
 use zooscope_protocol::{AclEntry, Action, RefusalCode};
 
 const PASSWORD: &str = "canary-sesame";

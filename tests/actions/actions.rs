@@ -8,8 +8,8 @@ use harness::user::users_config;
 use harness::{Console, Fixture, ObjectState, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::audit::{AuditOutcome, AuditPhase};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditOutcome, AuditPhase};
 use zooscope_protocol::{Lock, Outcome, RefusalCode, Role, ZnodePath, Zxid};
 
 async fn wait_for_waiters(console: &Console, path: &str, count: u32) -> Lock {

@@ -12,10 +12,10 @@ use harness::zookeeper::{
 use harness::{Console, Fixture, TIMEOUT, confirmation, encode_query, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{
+use zooscope_protocol::action::audit::{
     AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditPage, AuditPhase,
 };
+use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode};
 
 /// Declares recipes, so that plain znodes are locks and queues, and masks some data.

@@ -10,7 +10,7 @@ use harness::{Console, Fixture, ObjectState, data_directory};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::action::{EffectCode, SetData, WarningCode};
-use zooscope_protocol::files::{Certainty, FilesSummary};
+use zooscope_protocol::cluster::files::{Certainty, FilesSummary};
 use zooscope_protocol::{Action, Bytes, RefusalCode, Zxid};
 
 use crate::moves::{put_all, values};

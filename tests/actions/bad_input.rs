@@ -7,8 +7,8 @@ use proptest::strategy::ValueTree as _;
 use proptest::test_runner::TestRunner;
 use serde_json::{Value, json};
 use tokio_tungstenite::tungstenite::Message;
-use zooscope_protocol::codec::Codec;
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::codec::Codec;
+use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{ClientFrame, RefusalCode, ServerFrame, View, ZnodePath};
 
 static FIXTURE: SharedFixture = SharedFixture::new();

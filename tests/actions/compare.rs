@@ -9,7 +9,9 @@ use serde_json::{Value, json};
 use tokio::process::Command;
 use tokio::time::timeout;
 use zookeeper_client::{Acl, Acls, AuthId, Client, Permission};
-use zooscope_protocol::compare::{ComparedZnode, Comparison, DifferenceKind, ShownData, Upload};
+use zooscope_protocol::tree::compare::{
+    ComparedZnode, Comparison, DifferenceKind, ShownData, Upload,
+};
 use zooscope_protocol::{Action, RefusalCode};
 
 const RULES: &str = "[[mask]]\npath = '/*/secret-*'\nunless = 'admin'\n\

@@ -9,10 +9,10 @@ use harness::stream::StreamClient;
 use harness::user::hex_sha256;
 use harness::{ApiClient, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::action::job::JobState;
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::codec::Codec;
-use zooscope_protocol::job::JobState;
-use zooscope_protocol::view::EventFilter;
+use zooscope_protocol::stream::codec::Codec;
+use zooscope_protocol::stream::view::EventFilter;
 use zooscope_protocol::{ChildRange, Role, SubscriptionId, View, ZnodePath};
 
 fn content_json(stream: &StreamClient, id: SubscriptionId) -> String {

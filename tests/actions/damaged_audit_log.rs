@@ -9,8 +9,8 @@ use harness::history::block_lock;
 use harness::user::{USERS, users_config};
 use harness::{Console, Fixture, TIMEOUT};
 use serde_json::json;
+use zooscope_protocol::action::audit::{AuditKind, AuditPage};
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::audit::{AuditKind, AuditPage};
 use zooscope_protocol::{Action, RefusalCode};
 
 async fn audit_command(console: &Console, arguments: &[&str]) -> (Option<i32>, String) {

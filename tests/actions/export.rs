@@ -9,7 +9,7 @@ use harness::{ApiClient, Fixture, encode_query, zookeeper};
 use reqwest::header::{CONTENT_DISPOSITION, CONTENT_TYPE, ETAG, IF_NONE_MATCH};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
-use zooscope_protocol::audit::AuditKind;
+use zooscope_protocol::action::audit::AuditKind;
 use zooscope_protocol::{Bytes, Node, RefusalCode};
 
 async fn wait_for_children(user: &ApiClient, path: &str, count: u64) {

@@ -6,8 +6,8 @@ use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
 use zooscope_protocol::action::{EffectCode, GiveBack, Restore, ReturnPosition, WarningCode};
-use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{Action, QueueKind, RefusalCode, Target};
 
 #[tokio::test]

@@ -8,7 +8,7 @@ use harness::queue_fixture::{count_items, create_items};
 use harness::{Console, Fixture, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
-use zooscope_protocol::job::{
+use zooscope_protocol::action::job::{
     JobAction, JobOutcome, JobRequest, JobState, SelectedItems, Selection,
 };
 use zooscope_protocol::{RefusalCode, Target, Zxid};

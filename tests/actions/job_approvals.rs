@@ -5,10 +5,10 @@ use harness::queue_fixture::{count_items, create_items};
 use harness::stream::StreamClient;
 use harness::{ApiClient, Fixture, TIMEOUT, confirmation, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::action::job::{JobAction, JobPlan, JobProgress, JobState};
+use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::codec::Codec;
-use zooscope_protocol::job::{JobAction, JobPlan, JobProgress, JobState};
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::{Content, RefusalCode, SubscriptionId, View};
 
 const RULES: &str = "[[policy]]\npath = '/two/**'\nrequire = { approvals = 1 }\n";

@@ -9,8 +9,8 @@ use harness::{ApiClient, Fixture, TIMEOUT};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::compare::Comparison;
-use zooscope_protocol::job::{ChangeContent, PlannedChanges};
+use zooscope_protocol::action::job::{ChangeContent, PlannedChanges};
+use zooscope_protocol::tree::compare::Comparison;
 use zooscope_protocol::{Bytes, RefusalCode};
 
 use crate::moves::{put_all, start, values};

@@ -3,9 +3,9 @@
 use harness::lock_fixture::release_action;
 use harness::{ApiClient, Fixture, TIMEOUT, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::action::operation::ApprovalRequired;
 use zooscope_protocol::action::{Create, CreateMode, Requeue, Restore, SetAcl, SetData};
-use zooscope_protocol::compare::ShownData;
-use zooscope_protocol::operation::ApprovalRequired;
+use zooscope_protocol::tree::compare::ShownData;
 use zooscope_protocol::{AclEntry, Action, Bytes, RefusalCode, Target, ZnodePath};
 
 const MASK: &str = "[[mask]]\npath = '/app/secret/**'\nunless = 'admin'\n";

@@ -10,7 +10,7 @@ use serde_json::{Value, json};
 use zookeeper_client::{Acls, Client};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::job::{JobOutcome, JobProgress};
+use zooscope_protocol::action::job::{JobOutcome, JobProgress};
 
 /// Each znode below `top` that has data, as `NAME=DATA`.
 pub(crate) async fn values(client: &Client, top: &str) -> Vec<String> {

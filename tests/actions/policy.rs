@@ -8,12 +8,12 @@ use harness::user::users_config;
 use harness::{ApiClient, Console, Fixture, ObjectState, Peer, confirmation, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::Permission;
-use zooscope_protocol::action::{ExecutionResult, Restore};
-use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, UserBody};
-use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPage};
-use zooscope_protocol::operation::{
+use zooscope_protocol::action::audit::{AuditKind, AuditOutcome, AuditPage};
+use zooscope_protocol::action::operation::{
     Operation, OperationBody, OperationPlanBody, OperationState, PlanWithRequirements, Requirements,
 };
+use zooscope_protocol::action::{ExecutionResult, Restore};
+use zooscope_protocol::api::{ExecuteRequest, PermissionsBody, UserBody};
 use zooscope_protocol::{Action, Outcome, Plan, RefusalCode, Role, Target};
 
 /// Acquires a lock, and returns the action that releases it by force.

@@ -7,7 +7,7 @@ use harness::{ApiClient, Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::job::JobPlan;
+use zooscope_protocol::action::job::JobPlan;
 
 const RULES: &str = "[[policy]]\npath = '/app/**'\nallow = { operator = ['delete', 'restore'] }\n\
                      [[policy]]\npath = '/jobs/**'\nallow = { operator = ['delete', 'restore'] }\n\

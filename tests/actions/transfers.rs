@@ -9,7 +9,7 @@ use harness::{ApiClient, Fixture};
 use serde_json::{Value, json};
 use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::compare::ComparisonCounts;
+use zooscope_protocol::tree::compare::ComparisonCounts;
 use zooscope_protocol::{Bytes, RefusalCode};
 
 const SECRET: &str = "canary";

@@ -9,9 +9,9 @@ use harness::zookeeper::{self, EPHEMERAL, Options, PERSISTENT};
 use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zookeeper_client::{Acl, AuthId, Permission};
+use zooscope_protocol::action::job::JobState;
 use zooscope_protocol::action::{Create, CreateMode, ExecutionResult, Restore, SetData};
 use zooscope_protocol::action::{OperationPlan, Work};
-use zooscope_protocol::job::JobState;
 use zooscope_protocol::{Action, Bytes, Outcome, Plan, RefusalCode, Target, ZnodePath};
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);

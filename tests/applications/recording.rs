@@ -14,7 +14,7 @@ use serde_json::Value;
 use zooscope_model::{
     Input, LockWatches, Record, Revision, SessionReport, SeverityLevels, Thresholds, Tree, views,
 };
-use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid,
 };

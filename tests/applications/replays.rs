@@ -6,11 +6,11 @@ use harness::print_line;
 use serde_json::Value;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Revision, Thresholds, Tree, check_change};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::Warning;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{ApplicationDetail, ApplicationQuery, ApplicationsQuery};
+use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationQuery, ApplicationsQuery};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 use crate::recording::{Recording, Trial, live_revision};

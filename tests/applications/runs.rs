@@ -6,8 +6,8 @@ use std::path::Path;
 use harness::requirements::{binary, installed, package_file, python_packages};
 use harness::{command, print_line};
 use serde::Deserialize;
-use zooscope_protocol::problem::ProblemList;
-use zooscope_protocol::view::ApplicationDetail;
+use zooscope_protocol::history::problem::ProblemList;
+use zooscope_protocol::stream::view::ApplicationDetail;
 
 use crate::recording::Recording;
 use crate::score::{Answer, Score};

@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Display};
 
-use zooscope_protocol::view::{ApplicationDetail, Process};
+use zooscope_protocol::stream::view::{ApplicationDetail, Process};
 use zooscope_protocol::{Finding, Lock, ZnodePath};
 
 use crate::recording::{Recording, Trial};

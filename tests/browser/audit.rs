@@ -8,8 +8,8 @@ use harness::zookeeper::{self, PERSISTENT_SEQUENTIAL, create_sequential};
 use harness::{Console, Fixture, encode_query};
 use serde_json::json;
 use zookeeper_client::Client;
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditEntry, AuditKind};
 use zooscope_protocol::{Action, Outcome, Target};
 
 use crate::appearance::check_appearance;

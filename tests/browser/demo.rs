@@ -7,7 +7,7 @@ use harness::browser::Browser;
 use harness::{Console, eventually};
 use zooscope_demo::Pace;
 use zooscope_protocol::api::{LockBody, Page, QueueBody};
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::stream::view::Deadlock;
 
 use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
 

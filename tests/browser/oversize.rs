@@ -11,7 +11,7 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options, create_children};
 use harness::{Console, private};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::gap::GapCauseCode;
+use zooscope_protocol::fact::gap::GapCauseCode;
 use zooscope_protocol::history::RecordedPeriod;
 use zooscope_protocol::{ClusterStatus, RefusalCode};
 

@@ -8,7 +8,7 @@ use harness::demo::wait_for_problem;
 use harness::zookeeper::options;
 use harness::{Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::{FindingCode, LockKind, Timestamp};
 
 use crate::appearance::check_appearance;

@@ -11,7 +11,7 @@ use harness::zookeeper::put;
 use harness::{Fixture, TIMEOUT};
 use tokio::task::JoinSet;
 use zookeeper_client::{Acls, Client, LockPrefix};
-use zooscope_protocol::contention::ContentionProfile;
+use zooscope_protocol::history::contention::ContentionProfile;
 
 use crate::appearance::check_appearance;
 use crate::helpers::{open_screen, row_selector, wait_for_rows};

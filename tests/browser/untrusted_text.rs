@@ -361,7 +361,7 @@ async fn page_and_server_escape_the_same_characters() {
     let page: Vec<u32> = browser.script_as(script).await;
 
     let server: Vec<u32> = ('\0'..=char::MAX)
-        .filter(|c| zooscope_protocol::escape::is_invisible(*c))
+        .filter(|c| zooscope_protocol::text::escape::is_invisible(*c))
         .map(u32::from)
         .collect();
     assert_eq!(page, server);

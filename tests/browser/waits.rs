@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use fantoccini::key::Key;
 use harness::browser::Browser;
 use harness::{TIMEOUT, eventually};
-use zooscope_protocol::view::WaitGraph;
+use zooscope_protocol::stream::view::WaitGraph;
 
 use crate::FIXTURE;
 use crate::helpers::{open_screen, press_until_focused, tab_to};

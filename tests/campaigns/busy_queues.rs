@@ -9,7 +9,7 @@ use harness::queue_fixture::{child_names, create_items, requeue_action};
 use harness::{Fixture, Peer, TIMEOUT, confirmation, eventually, zookeeper};
 use serde_json::json;
 use zooscope_protocol::Outcome;
-use zooscope_protocol::job::JobAction;
+use zooscope_protocol::action::job::JobAction;
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(60);
 

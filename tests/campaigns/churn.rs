@@ -6,7 +6,7 @@ use harness::lock_fixture::matching_lock;
 use harness::stream::StreamClient;
 use harness::{Fixture, Peer, TIMEOUT, wait};
 use serde_json::{Value, json};
-use zooscope_protocol::lock::{Lock, LockSort};
+use zooscope_protocol::tree::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
 
 /// Name, kind and number of contenders.

@@ -18,8 +18,8 @@ use harness::{Console, Fixture, confirmation, eventually};
 use zookeeper_client::{Client, Error};
 use zooscope_protocol::Action;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
-use zooscope_protocol::job::JobAction;
+use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::action::job::JobAction;
 
 /// In the order of an execution. `in_flight` kills while the transaction is being sent.
 pub(crate) const FAILPOINTS: [&str; 9] = [

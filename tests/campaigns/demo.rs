@@ -6,7 +6,7 @@ use harness::peers::workload_options;
 use harness::{Fixture, eventually};
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::Workload;
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::stream::view::Deadlock;
 
 #[tokio::test]
 async fn demo_deadlock_recurs() {

@@ -5,7 +5,7 @@ use std::io::{ErrorKind, Write as _};
 use harness::zookeeper::{self, options};
 use harness::{Console, TIMEOUT, eventually};
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::audit::AuditOutcome;
+use zooscope_protocol::action::audit::AuditOutcome;
 use zooscope_protocol::{Action, Outcome, RefusalCode};
 
 #[tokio::test]

@@ -10,7 +10,7 @@ use harness::tree::read_tree;
 use harness::wait::env_count;
 use harness::zookeeper::{self};
 use harness::{Fixture, print_line};
-use zooscope_protocol::job::JobState;
+use zooscope_protocol::action::job::JobState;
 
 const JOB_TIMEOUT: Duration = Duration::from_secs(1_200);
 

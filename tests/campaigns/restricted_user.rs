@@ -5,7 +5,7 @@ use std::time::Duration;
 use harness::Fixture;
 use harness::zookeeper;
 use serde_json::Value;
-use zooscope_protocol::codec::Codec;
+use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::{ChildRange, Content, View, ZnodePath};
 
 /// The tree is redacted once for a user with a rule, not for each request or stream.

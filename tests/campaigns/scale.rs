@@ -9,7 +9,7 @@ use harness::scale::{caches, many_browsers, memory, rescan, scan};
 use harness::wait::{env_count, env_seconds};
 use harness::zookeeper::long_session_options;
 use harness::{Fixture, TIMEOUT, eventually, print_line};
-use zooscope_protocol::ensemble::Ensemble;
+use zooscope_protocol::cluster::ensemble::Ensemble;
 
 /// Only stops a test that hangs.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(300);

@@ -6,7 +6,7 @@ use harness::alert_receiver::AlertReceiver;
 use harness::service::{Service, unused_port};
 use harness::{Console, HTTP, TIMEOUT, eventually};
 use serde_json::{Value, json};
-use zooscope_protocol::problem::{ProblemDetail, ProblemState};
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemState};
 
 pub(crate) const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
 

@@ -7,7 +7,7 @@ use harness::waits::wait_for_finding;
 use harness::zookeeper::options;
 use harness::{Fixture, TIMEOUT, eventually};
 use serde_json::json;
-use zooscope_protocol::audit::AuditAction;
+use zooscope_protocol::action::audit::AuditAction;
 use zooscope_protocol::{FindingCode, Outcome};
 
 #[tokio::test]

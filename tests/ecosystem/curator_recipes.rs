@@ -6,7 +6,7 @@ use harness::lock_fixture::{
 };
 use harness::{ObjectState, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::json;
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::stream::view::Deadlock;
 use zooscope_protocol::{Lock, LockKind, LockMode, Member, MemberState};
 
 static FIXTURE: SharedLockFixture = SharedLockFixture::const_new();

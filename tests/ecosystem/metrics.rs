@@ -18,10 +18,10 @@ use strum::IntoEnumIterator as _;
 use zooscope_demo::ClientLog;
 use zooscope_demo::workload::Workload;
 use zooscope_protocol::Severity;
+use zooscope_protocol::api::prometheus::Metric;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::problem::{ProblemList, ProblemState};
-use zooscope_protocol::prometheus::Metric;
-use zooscope_protocol::view::Deadlock;
+use zooscope_protocol::history::problem::{ProblemList, ProblemState};
+use zooscope_protocol::stream::view::Deadlock;
 
 use crate::alertmanager::{ALERT_TIMEOUT, Alertmanager, Pager, THRESHOLDS};
 

@@ -5,9 +5,9 @@ use std::time::{Duration, Instant};
 use harness::lock_fixture::{LockFixture, clause_codes, matching_lock, release_action};
 use harness::{ObjectState, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::action::audit::AuditDetail;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::action::{EffectCode, SessionTarget};
-use zooscope_protocol::audit::AuditDetail;
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::{Action, Lock, MemberState, RefusalCode, Target};
 
 use crate::curator_recipes::{fixture, queue_for_leases, wait_for_pending_lease};

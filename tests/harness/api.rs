@@ -8,12 +8,12 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::json;
 use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::audit::AuditPage;
+use zooscope_protocol::action::job::{JobPlan, JobProgress};
+use zooscope_protocol::action::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::api::{
     CSRF_HEADER, ClusterBody, ErrorResponse, ExecuteRequest, LockBody, Page, QueueBody,
 };
-use zooscope_protocol::audit::AuditPage;
-use zooscope_protocol::job::{JobPlan, JobProgress};
-use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationBody};
 use zooscope_protocol::{
     Action, Child, ClusterStatus, Item, Lock, Member, Node, Outcome, Plan, RefusalCode, Target,
 };

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zooscope_protocol::problem::{ProblemList, ProblemRow, ProblemState};
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow, ProblemState};
 
 use crate::{ApiClient, eventually};
 

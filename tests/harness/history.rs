@@ -2,7 +2,7 @@
 
 use zookeeper_client::Client;
 use zooscope_protocol::api::LockBody;
-use zooscope_protocol::gap::GapCauseCode;
+use zooscope_protocol::fact::gap::GapCauseCode;
 use zooscope_protocol::history::RecordedPeriod;
 use zooscope_protocol::{Lock, Timestamp};
 

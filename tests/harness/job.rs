@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-use zooscope_protocol::job::{
+use zooscope_protocol::action::job::{
     JobAction, JobRequest, JobState, QueueFilter, SelectedJob, SelectedTree, Selection,
 };
 use zooscope_protocol::{Target, ZnodePath};

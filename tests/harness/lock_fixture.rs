@@ -6,9 +6,9 @@ use std::time::Duration;
 
 use serde_json::{Value, json};
 use tokio::sync::OnceCell;
+use zooscope_protocol::action::remedy::Remedy;
 use zooscope_protocol::action::{EffectCode, SessionTarget};
 use zooscope_protocol::api::QueueBody;
-use zooscope_protocol::remedy::Remedy;
 use zooscope_protocol::{Action, Lock, LockKind, Member, MemberState, Plan, SessionId};
 
 use crate::{Console, Fixture, ObjectState, Peer, TIMEOUT, eventually, zookeeper};

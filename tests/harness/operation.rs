@@ -9,13 +9,13 @@ use flate2::read::GzDecoder;
 use serde::{Deserialize, Serialize};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
+use zooscope_protocol::action::job::{JobOutcome, JobState, TransferPlan};
 use zooscope_protocol::action::{
     Confirmation, Effect, EffectCode, ExcludedZnode, Warning, WarningCode,
 };
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
-use zooscope_protocol::compare::Upload;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::job::{JobOutcome, JobState, TransferPlan};
+use zooscope_protocol::tree::compare::Upload;
 use zooscope_protocol::{Action, Outcome};
 
 use crate::console::CLUSTER;

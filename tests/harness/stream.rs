@@ -9,8 +9,8 @@ use tokio_tungstenite::tungstenite::http::HeaderValue;
 use tokio_tungstenite::tungstenite::protocol::WebSocketConfig;
 use tokio_tungstenite::tungstenite::{Error, Message};
 use tokio_tungstenite::{MaybeTlsStream, WebSocketStream, connect_async_with_config};
-use zooscope_protocol::codec::{self, Codec};
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::codec::{self, Codec};
+use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{
     ClientFrame, Content, Replica, ServerFrame, SubscriptionId, Timestamp, View,
 };

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use serde_json::Value;
-use zooscope_protocol::view::{Deadlock, FindingList, WaitGraph};
+use zooscope_protocol::stream::view::{Deadlock, FindingList, WaitGraph};
 use zooscope_protocol::{Finding, FindingCode};
 
 use crate::Console;

@@ -7,8 +7,8 @@ use harness::{Console, Fixture};
 use serde_json::json;
 use zookeeper_client::Client;
 use zooscope_protocol::action::{SetAcl, SetData};
-use zooscope_protocol::view::FindingList;
-use zooscope_protocol::znode::AclEntry;
+use zooscope_protocol::stream::view::FindingList;
+use zooscope_protocol::tree::znode::AclEntry;
 use zooscope_protocol::{Action, Bytes, FindingCode, RefusalCode, Target};
 
 const CONFIG: &str = "[thresholds]\noutage_s = [1, 3600]\nqueue_s = 1\n";

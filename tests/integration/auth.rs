@@ -7,7 +7,7 @@ use harness::console::NO_ZOOKEEPER;
 use harness::user::{PASSWORD, USERS, session_cookie, token_config, users_config};
 use serde_json::json;
 use zooscope_protocol::api::{LoginMethod, SignInSession, UserBody};
-use zooscope_protocol::codec::Codec;
+use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
 pub(crate) async fn start_without_zookeeper(config: &str) -> Console {

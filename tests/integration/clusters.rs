@@ -16,7 +16,7 @@ use harness::{Console, TIMEOUT};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, CreateMode, Permission};
 use zooscope_protocol::api::ClusterBody;
-use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck, ConnectionTest};
+use zooscope_protocol::cluster::connection_test::{ConnectCause, ConnectionCheck, ConnectionTest};
 use zooscope_protocol::{Action, ClusterStatus, Content, Outcome, RefusalCode, View};
 
 use crate::zookeeper_auth::{MIRROR_PASSWORD, certificate_server, sasl_server};

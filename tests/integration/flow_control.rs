@@ -3,7 +3,7 @@
 use harness::stream::StreamClient;
 use harness::{Fixture, TIMEOUT, zookeeper};
 use tokio::time::timeout;
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{ChildRange, ClientFrame, Content, ServerFrame, View, ZnodePath};
 
 const CHILDREN: u32 = 20;

@@ -9,8 +9,8 @@ use std::{env, fs};
 use harness::requirements::package_file;
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::FindingCode;
+use zooscope_protocol::api::prometheus::Metric;
 use zooscope_protocol::finding::Explanation;
-use zooscope_protocol::prometheus::Metric;
 
 /// The text before it is written by hand.
 const MARKER: &str = "<!-- Generated from here on: INSTA_UPDATE=always cargo test --test integration generated_pages -->\n";

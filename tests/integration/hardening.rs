@@ -10,8 +10,8 @@ use serde_json::json;
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
 use tokio_tungstenite::tungstenite::Message;
-use zooscope_protocol::codec::Codec;
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::codec::Codec;
+use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{RefusalCode, Role, ServerFrame, View};
 
 use crate::auth::start_without_zookeeper;

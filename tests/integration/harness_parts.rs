@@ -86,6 +86,6 @@ fn corpus_has_200_strings() {
     assert!(
         invisible_characters()
             .into_iter()
-            .all(zooscope_protocol::escape::is_invisible)
+            .all(zooscope_protocol::text::escape::is_invisible)
     );
 }

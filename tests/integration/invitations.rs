@@ -5,7 +5,7 @@ use harness::stream::StreamClient;
 use harness::user::{USERS, session_cookie, users_config};
 use harness::{ApiClient, Console, HTTP, TIMEOUT, eventually};
 use serde_json::{Value, json};
-use zooscope_protocol::invitation::{InvitationLink, KEY_FRAGMENT};
+use zooscope_protocol::access::invitation::{InvitationLink, KEY_FRAGMENT};
 use zooscope_protocol::{RefusalCode, Role};
 
 async fn invite(admin: &ApiClient) -> InvitationLink {

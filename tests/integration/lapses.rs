@@ -13,8 +13,8 @@ use harness::two_clusters::{OTHER_CLUSTER, start_console, wait_until_all_live};
 use harness::zookeeper::{self, options};
 use harness::{Console, TIMEOUT};
 use serde_json::json;
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::api::ClusterBody;
-use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, ClusterStatus};
 
 /// A console that does not wait has refused a request by then.

@@ -6,7 +6,7 @@ use harness::zookeeper::{self, EPHEMERAL, kazoo_contender};
 use harness::{Console, TIMEOUT, eventually};
 use zookeeper_client::Client;
 use zooscope_protocol::RefusalCode;
-use zooscope_protocol::gap::GapCauseCode;
+use zooscope_protocol::fact::gap::GapCauseCode;
 use zooscope_protocol::history::{LockTimeline, RecordingGap};
 
 const BLOCKS: &str = "/tables/a/blocks";

@@ -6,7 +6,7 @@ use std::path::Path;
 use harness::console::run_command;
 use harness::write_private_file;
 use tempfile::TempDir;
-use zooscope_protocol::startup::StartVerdict;
+use zooscope_protocol::cluster::startup::StartVerdict;
 use zooscope_replay::{DirectoryListing, check_start};
 
 /// A snapshot without sessions and ACLs, whose only data is that of `/zookeeper/config`.

@@ -8,9 +8,9 @@ use harness::idp::{
 };
 use harness::{Console, Reply, TIMEOUT, eventually};
 use serde_json::{Value, json};
+use zooscope_protocol::access::auth::SignInError;
 use zooscope_protocol::api::{LoginMethod, UserBody};
-use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::codec::Codec;
+use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::{AuthMode, RefusalCode, Role, View};
 
 const INVALID_SIGNATURES: [TokenSignature; 5] = [

@@ -4,7 +4,7 @@ use futures::future::join_all;
 use harness::console::CLUSTER;
 use harness::{ApiClient, Fixture, Reply, encode_query, zookeeper};
 use zooscope_protocol::RefusalCode;
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::tree::search::SearchPage;
 
 /// Viewers don't see `/hidden`, nor the data in `/masked`.
 const RULES: &str = "[[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\

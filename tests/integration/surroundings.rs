@@ -6,7 +6,7 @@ use harness::malicious_site::MaliciousSite;
 use harness::requirements::python_packages;
 use harness::{Console, Fixture, write_private_file, zookeeper};
 use serde_json::json;
-use zooscope_protocol::cluster_settings::ClusterList;
+use zooscope_protocol::api::cluster_settings::ClusterList;
 
 #[tokio::test]
 async fn relative_paths_start_at_the_configuration() {

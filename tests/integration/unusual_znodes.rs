@@ -10,8 +10,8 @@ use zooscope_cluster::zookeeper::{
     CommitError, ConnectOptions, ConnectString, Error, SessionHandle, TrafficCounter, Write,
 };
 use zooscope_protocol::action::CreateMode;
-use zooscope_protocol::replica::FrameOutcome;
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::stream::replica::FrameOutcome;
+use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{
     AclEntry, Action, ChildRange, Content, RefusalCode, ServerFrame, View, ZnodePath,
 };

@@ -13,7 +13,7 @@ use rusqlite::Connection;
 use serde_json::{Value, json};
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::api::LockBody;
-use zooscope_protocol::cluster_settings::ClusterList;
+use zooscope_protocol::api::cluster_settings::ClusterList;
 use zooscope_protocol::history::{
     ContentionMap, IncidentPage, LockTimeline, QueueHistory, RecordedPeriod,
 };

@@ -9,14 +9,14 @@ use harness::{ApiClient, Fixture, Peer, TIMEOUT, eventually, zookeeper};
 use serde_json::{Value, json};
 use zookeeper_client::{Acl, Acls, AuthId, Client, CreateMode, Permission};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::audit::AuditAction;
-use zooscope_protocol::codec::Codec;
-use zooscope_protocol::job::JobState;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::operation::ApprovalRequired;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::EventFilter;
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::action::audit::AuditAction;
+use zooscope_protocol::action::job::JobState;
+use zooscope_protocol::action::operation::ApprovalRequired;
+use zooscope_protocol::stream::codec::Codec;
+use zooscope_protocol::stream::view::EventFilter;
+use zooscope_protocol::stream::view::ProblemFilter;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
 /// The low threshold creates findings at all locks.

@@ -15,7 +15,7 @@ use harness::{ApiClient, Console, Fixture, TIMEOUT, eventually};
 use rustix::process::Uid;
 use serde_json::json;
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::codec::Codec;
+use zooscope_protocol::stream::codec::Codec;
 use zooscope_protocol::{Role, View};
 
 const NOBODY: u32 = 65_534;

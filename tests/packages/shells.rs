@@ -1,7 +1,7 @@
 //! The commands that the console prints mean the same in each shell.
 
 use harness::requirements::require_program;
-use zooscope_protocol::escape::quote_for_shell;
+use zooscope_protocol::text::escape::quote_for_shell;
 
 #[test]
 fn shells_read_quoted_words_unchanged() {

@@ -8,7 +8,7 @@ use harness::requirements::package_file;
 use harness::{Console, print_line};
 use zooscope_demo::Pace;
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 
 #[tokio::main]
 async fn main() {

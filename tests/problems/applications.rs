@@ -7,7 +7,7 @@ use harness::zookeeper::{self, EPHEMERAL};
 use harness::{ApiClient, Fixture, TIMEOUT, command, eventually};
 use serde_json::Value;
 use zookeeper_client::Client;
-use zooscope_protocol::view::{ApplicationDetail, ApplicationList};
+use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationList};
 
 const APPLICATIONS: &str = "/clusters/test/applications";
 const CREDENTIAL: &str = "/prod/events/config/users/alice";

@@ -10,7 +10,7 @@ use harness::service::unused_port;
 use harness::zookeeper::{self, long_session_options};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::Value;
-use zooscope_protocol::problem::ProblemList;
+use zooscope_protocol::history::problem::ProblemList;
 use zooscope_protocol::{Action, RefusalCode};
 
 const OWN_FAULTS: [&str; 4] = [

@@ -7,7 +7,7 @@ use harness::history::wait_for_recording;
 use harness::zookeeper::{EPHEMERAL_SEQUENTIAL, create_sequential, put};
 use harness::{Fixture, TIMEOUT, eventually};
 use zookeeper_client::Client;
-use zooscope_protocol::contention::ContentionProfile;
+use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::{ContentionMap, LockTimeline};
 
 use crate::problems::wait_for_report;

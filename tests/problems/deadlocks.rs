@@ -10,7 +10,7 @@ use harness::waits::{
 use harness::{Fixture, ObjectState, Peer};
 use serde_json::json;
 use zooscope_protocol::FindingCode;
-use zooscope_protocol::view::{Deadlock, FindingList};
+use zooscope_protocol::stream::view::{Deadlock, FindingList};
 
 async fn wait_for_confirmed_deadlock(fixture: &Fixture) -> Deadlock {
     let is_confirmed = |deadlocks: &Vec<Deadlock>| deadlocks.len() == 1 && deadlocks[0].confirmed;

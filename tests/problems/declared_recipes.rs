@@ -7,9 +7,9 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, PERSISTENT_SEQUENTIAL, crea
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
+use zooscope_protocol::action::audit::{AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::api::RecipesBody;
-use zooscope_protocol::audit::{AuditKind, AuditOutcome, AuditPhase};
-use zooscope_protocol::recipe::{RecipeKind, RecipeTrial};
+use zooscope_protocol::tree::recipe::{RecipeKind, RecipeTrial};
 use zooscope_protocol::{
     Confidence, Finding, FindingCode, Lock, LockKind, QueueKind, RefusalCode, Severity, Step,
 };

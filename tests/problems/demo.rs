@@ -16,13 +16,13 @@ use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_demo::workload::{self, Workload};
 use zooscope_demo::{ClientEvent, ClientLog, Observer, Pace};
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::api::{ClusterBody, LockBody, Page, QueueBody};
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::problem::{Fix, ProblemRow};
-use zooscope_protocol::remedy::RemedyKind;
-use zooscope_protocol::view::ApplicationList;
+use zooscope_protocol::history::problem::{Fix, ProblemRow};
+use zooscope_protocol::stream::view::ApplicationList;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Action, ClusterStatus, FindingCode};
 
 /// See the demo's workload.

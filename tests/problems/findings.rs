@@ -7,10 +7,10 @@ use harness::waits::wait_for_finding;
 use harness::zookeeper::{self, options};
 use harness::{Console, Fixture, ObjectState, TIMEOUT, eventually};
 use serde_json::json;
+use zooscope_protocol::action::audit::AuditAction;
 use zooscope_protocol::api::NodeBody;
-use zooscope_protocol::audit::AuditAction;
-use zooscope_protocol::view::FindingList;
-use zooscope_protocol::znode::Watchers;
+use zooscope_protocol::stream::view::FindingList;
+use zooscope_protocol::tree::znode::Watchers;
 use zooscope_protocol::{FindingCode, FindingScope, RefusalCode, Severity, ZnodePath};
 
 const THRESHOLDS: &str = "[thresholds]\ntaken_s = 2\nreturns = 3\n";

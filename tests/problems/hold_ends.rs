@@ -5,10 +5,10 @@ use std::time::Duration;
 use harness::zookeeper::{options, wait_for_children};
 use harness::{Console, Fixture, ObjectState, Peer, eventually};
 use serde_json::json;
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemList, StepKind};
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
-use zooscope_protocol::problem::{ProblemDetail, ProblemList, StepKind};
-use zooscope_protocol::view::FindingList;
+use zooscope_protocol::stream::view::FindingList;
 
 use crate::incidents::INCIDENT_TIMEOUT;
 

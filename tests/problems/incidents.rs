@@ -13,8 +13,8 @@ use ring::hmac;
 use serde_json::{Value, json};
 use zooscope_protocol::action::SessionTarget;
 use zooscope_protocol::api::JournalPage;
+use zooscope_protocol::history::problem::{ProblemList, ProblemState};
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
-use zooscope_protocol::problem::{ProblemList, ProblemState};
 use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCode, Severity};
 
 /// A wait is a warning after a second.

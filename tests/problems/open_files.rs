@@ -11,7 +11,7 @@ use harness::user::{USERS, users_config};
 use harness::{ApiClient, Console, Reply, data_directory, long_data_directory, zookeeper};
 use serde_json::{Value, json};
 use zooscope_protocol::api::{CERTAINTY_HEADER, STATUS_HEADER, ZXID_HEADER};
-use zooscope_protocol::files::{
+use zooscope_protocol::cluster::files::{
     Certainty, ChangeKind, ChangePage, FilesActivity, FilesSummary, LoggedChange, Total,
 };
 use zooscope_protocol::{Node, RefusalCode, Timestamp, Zxid};

@@ -10,14 +10,14 @@ use regex::Regex;
 use reqwest::header::ACCEPT;
 use serde_json::json;
 use zooscope_protocol::action::DeadLetter;
-use zooscope_protocol::audit::AuditPage;
-use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::ensemble::EnsembleHealth;
-use zooscope_protocol::problem::{
+use zooscope_protocol::action::audit::AuditPage;
+use zooscope_protocol::cluster::ensemble::EnsembleHealth;
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::problem::{
     ProblemDetail, ProblemKey, ProblemList, ProblemRow, ProblemState,
 };
-use zooscope_protocol::summary::Phrase;
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::stream::view::ProblemFilter;
+use zooscope_protocol::text::duration::format_duration;
 use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
 
 use crate::incidents::INCIDENT_TIMEOUT;

@@ -5,10 +5,10 @@ use harness::console::run_command;
 use harness::history::block_lock;
 use harness::{Console, Fixture, TIMEOUT, zookeeper};
 use serde_json::{Value, json};
+use zooscope_protocol::action::audit::AuditOutcome;
 use zooscope_protocol::api::LockBody;
-use zooscope_protocol::audit::AuditOutcome;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::settings::{PathActivity, PathSetting};
+use zooscope_protocol::api::settings::{PathActivity, PathSetting};
+use zooscope_protocol::tree::recipe::DeclaredKind;
 
 const RULES: &str = "[[policy]]\npath = '/locks/secret/**'\ndeny = { operator = ['view'] }\n\
                      [[policy]]\npath = '/locks/bank-9*/**'\ndeny = { operator = ['release'] }\n\

@@ -12,10 +12,10 @@ use harness::zookeeper::{
 use harness::{Console, TIMEOUT, eventually, write_private_file};
 use serde_json::{Value, json};
 use zookeeper_client::Client;
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::api::settings::{GroupRole, Settings};
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::problem::ProblemDetail;
-use zooscope_protocol::settings::{GroupRole, Settings};
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::history::problem::ProblemDetail;
 use zooscope_protocol::{LockKind, Member, Outcome};
 
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";

@@ -6,8 +6,8 @@ use harness::zookeeper::{options, wait_for_children};
 use harness::{Console, Fixture, TIMEOUT, eventually};
 use serde_json::json;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow};
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{FindingCode, Severity};
 
 use crate::problems::wait_for_report;

@@ -8,7 +8,7 @@ use harness::zookeeper::{self, Options, PrivateZooKeeper};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::{TcpListener, TcpStream};
 use zooscope_protocol::FindingCode;
-use zooscope_protocol::ensemble::{BlindSpot, Ensemble as Report, EnsembleHealth};
+use zooscope_protocol::cluster::ensemble::{BlindSpot, Ensemble as Report, EnsembleHealth};
 
 use crate::health::{ONLY_SRVR, start_console};
 use crate::sickness::{

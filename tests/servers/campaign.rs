@@ -21,8 +21,8 @@ use harness::{Console, Peer, clock, eventually, print_line};
 use serde_json::json;
 use tokio_util::sync::CancellationToken;
 use zooscope_protocol::api::{LockBody, STATUS_HEADER};
-use zooscope_protocol::ensemble::Ensemble as Report;
-use zooscope_protocol::view::FindingList;
+use zooscope_protocol::cluster::ensemble::Ensemble as Report;
+use zooscope_protocol::stream::view::FindingList;
 use zooscope_protocol::{Finding, RefusalCode, Severity, Timestamp};
 
 use self::faults::Fault;

@@ -7,8 +7,8 @@ use harness::ensemble::Ensemble;
 use harness::requirements::read_document;
 use harness::zookeeper::{self, Options, PrivateZooKeeper};
 use harness::{Console, TIMEOUT, eventually};
-use zooscope_protocol::ensemble::{Ensemble as Report, EnsembleServer};
-use zooscope_protocol::session::{SessionSource, SourceKind};
+use zooscope_protocol::cluster::ensemble::{Ensemble as Report, EnsembleServer};
+use zooscope_protocol::tree::session::{SessionSource, SourceKind};
 
 use crate::health::{REPORT, start_console};
 use crate::routes::{SOURCES_TIMEOUT, assert_releases_lock};

@@ -12,11 +12,11 @@ use harness::private::contend;
 use harness::service::unused_port;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options};
 use harness::{Console, TIMEOUT, eventually};
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     Ensemble as Report, EnsembleHealth, EnsembleServer, MarkKind, ServerRole,
 };
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::history::{ContentionMap, LockTimeline};
-use zooscope_protocol::problem::{ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::{FindingCode, FindingScope, ZnodePath};
 
 use crate::sessions::{admin_url, wait_for_admin_server};

@@ -15,7 +15,7 @@ use harness::{Console, eventually};
 use serde_json::json;
 use tokio::task::JoinSet;
 use zookeeper_client::Client;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     ClientHosts, Ensemble as Report, LoadHistory, Metric, WatchCount,
 };
 use zooscope_protocol::history::IncidentPage;

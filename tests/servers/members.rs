@@ -18,8 +18,8 @@ use tokio::sync::mpsc;
 use zookeeper_client::{Acls, Client, EnsembleUpdate};
 use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::api::ClientSessionDetail;
-use zooscope_protocol::ensemble::ServerRole;
-use zooscope_protocol::session::{SessionSource, SourceKind};
+use zooscope_protocol::cluster::ensemble::ServerRole;
+use zooscope_protocol::tree::session::{SessionSource, SourceKind};
 use zooscope_protocol::{Action, FindingCode, ZnodePath};
 
 use crate::sickness::{wait_for, wait_for_health};

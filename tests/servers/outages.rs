@@ -18,7 +18,7 @@ use serde_json::Value;
 use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::{Acl, AuthId, Client, Permission};
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::problem::{ProblemList, ProblemState};
+use zooscope_protocol::history::problem::{ProblemList, ProblemState};
 use zooscope_protocol::{ClusterInfo, ClusterStatus, FindingCode, Timestamp};
 
 use crate::sessions::{admin_url, wait_for_admin_server};

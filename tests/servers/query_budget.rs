@@ -13,10 +13,10 @@ use harness::zookeeper::{self, Options, long_session_client};
 use harness::{Console, ObjectState, eventually};
 use serde_json::json;
 use zooscope_protocol::api::LockBody;
-use zooscope_protocol::ensemble::{CheckGap, ClientHosts, ServerRole};
+use zooscope_protocol::cluster::ensemble::{CheckGap, ClientHosts, ServerRole};
 use zooscope_protocol::history::IncidentPage;
-use zooscope_protocol::problem::ProblemList;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::history::problem::ProblemList;
+use zooscope_protocol::tree::session::QueryError;
 use zooscope_protocol::{FindingCode, Role};
 
 use crate::addresses::load_balancer;

@@ -9,7 +9,7 @@ use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, with_read_only_mode};
 use serde_json::Value;
 use zooscope_protocol::ClusterStatus;
 use zooscope_protocol::api::ClusterBody;
-use zooscope_protocol::ensemble::Ensemble as Report;
+use zooscope_protocol::cluster::ensemble::Ensemble as Report;
 
 use crate::health::REPORT;
 

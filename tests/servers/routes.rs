@@ -11,8 +11,8 @@ use harness::private::contend;
 use harness::tls_server::CertificateAuthority;
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL, Options};
 use harness::{Console, TIMEOUT, eventually};
-use zooscope_protocol::ensemble::{BlindSpot, Ensemble as Report, ServerRole};
-use zooscope_protocol::session::{SessionSource, SourceKind};
+use zooscope_protocol::cluster::ensemble::{BlindSpot, Ensemble as Report, ServerRole};
+use zooscope_protocol::tree::session::{SessionSource, SourceKind};
 
 use crate::health::start_console;
 use crate::sickness::{NO_ADMIN, options, wait_for, wait_for_health};

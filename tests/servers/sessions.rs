@@ -11,7 +11,7 @@ use harness::{Console, HTTP, Peer, TIMEOUT, encode_query, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
-use zooscope_protocol::session::{SessionSource, SourceKind};
+use zooscope_protocol::tree::session::{SessionSource, SourceKind};
 
 use crate::routes::SOURCES_TIMEOUT;
 

@@ -15,13 +15,13 @@ use tokio::net::TcpStream;
 use tokio_util::task::AbortOnDropHandle;
 use zookeeper_client::{Client, CreateMode};
 use zooscope_protocol::FindingCode;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     CheckGap, CheckResult, Ensemble as Report, EnsembleHealth, HealthCheck, LoadHistory, MarkKind,
 };
 use zooscope_protocol::finding::CheckTopic;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::problem::ProblemList;
-use zooscope_protocol::view::FindingList;
+use zooscope_protocol::history::problem::ProblemList;
+use zooscope_protocol::stream::view::FindingList;
 
 use crate::health::{ONLY_SRVR, PROBLEMS, REPORT, start_console};
 

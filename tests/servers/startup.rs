@@ -12,7 +12,7 @@ use harness::random::Random;
 use harness::wait::env_count;
 use harness::{data_directory, print_line};
 use strum::IntoEnumIterator as _;
-use zooscope_protocol::startup::{
+use zooscope_protocol::cluster::startup::{
     StartCauseCode, StartCheck, StartFix, StartHeadline, StartHeadlineCode, StartVerdict,
 };
 use zooscope_replay::{DirectoryListing, check_start};

@@ -8,8 +8,8 @@ use harness::queue_fixture::requeue_action;
 use harness::tree::assert_matches_tree;
 use harness::{Console, Fixture, TIMEOUT, zookeeper};
 use serde_json::json;
-use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::LockTimeline;
+use zooscope_protocol::history::event::ContenderEnd;
 
 use crate::sessions::assert_sources_match_socket;
 

@@ -3,8 +3,8 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::DeadLetter;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::view::LockList;
+use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::{
     Action, ActionKind, Lock, Member, Permission, Target, Timestamp, ZnodePath,
 };

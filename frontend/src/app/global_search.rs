@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use leptos::html::Input;
 use leptos::prelude::*;
-use zooscope_protocol::search::{Excerpt, SearchMatch};
-use zooscope_protocol::view::{LockList, QueueList, SessionList};
+use zooscope_protocol::stream::view::{LockList, QueueList, SessionList};
+use zooscope_protocol::tree::search::{Excerpt, SearchMatch};
 use zooscope_protocol::{Session, ZnodePath};
 
 use crate::app::commands::{Command, Commands, Offer};

@@ -1,8 +1,8 @@
 //! The dialog in which an administrator invites viewers.
 
 use leptos::prelude::*;
-use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
-use zooscope_protocol::request::InvitationsRequest;
+use zooscope_protocol::access::invitation::{Invitation, InvitationLink, NewInvitation};
+use zooscope_protocol::api::request::InvitationsRequest;
 
 use crate::api;
 use crate::components::{

@@ -1,8 +1,8 @@
 //! The sidebar with the places, and the tabs of the open place.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::ProblemList;
-use zooscope_protocol::view::Overview;
+use zooscope_protocol::history::problem::ProblemList;
+use zooscope_protocol::stream::view::Overview;
 
 use super::FrameDialogs;
 use crate::components::{Icon, dynamic, icon, level_class, problem_level, sized_icon, when};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::NearbyChangesRequest;
 use zooscope_protocol::history::{LockChange, NearbyChanges, ThinnedPeriod};
-use zooscope_protocol::request::NearbyChangesRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::is_narrow;

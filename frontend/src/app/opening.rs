@@ -1,7 +1,7 @@
 //! The progress while the console reads a data directory, and what the pages lack until then.
 
 use leptos::prelude::*;
-use zooscope_protocol::files::{Opening, OpeningStage};
+use zooscope_protocol::cluster::files::{Opening, OpeningStage};
 
 use crate::components::{Icon, date_and_time, dynamic, icon, prose, sized_icon, when};
 use crate::format::format_duration;

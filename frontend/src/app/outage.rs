@@ -2,9 +2,10 @@
 //! after ZooKeeper has lost transactions, and on a standby.
 
 use leptos::prelude::*;
-use zooscope_protocol::files::Certainty;
-use zooscope_protocol::mirror_error::MirrorErrorCode;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, notice};
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::fact::mirror_error::MirrorErrorCode;
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp};
 
 use crate::components::{Icon, age, dynamic, icon, local_and_utc, local_seconds, prose, when};
 use crate::connection_status::ConnectionStatus;

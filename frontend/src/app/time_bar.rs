@@ -5,7 +5,7 @@ use std::time::Duration;
 use leptos::prelude::*;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::history::{Direction, Incident};
-use zooscope_protocol::moment::parse_moment;
+use zooscope_protocol::text::moment::parse_moment;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::browser::scoped_timeout;

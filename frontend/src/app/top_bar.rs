@@ -1,7 +1,7 @@
 //! The top bar: cluster, connection state, search and user menu.
 
 use leptos::prelude::*;
-use zooscope_protocol::notice;
+use zooscope_protocol::cluster::notice;
 
 use super::FrameDialogs;
 use crate::app::cluster_switch::ClusterSwitch;

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
+use zooscope_protocol::api::request::SignInsRequest;
 use zooscope_protocol::api::{SignInSession, UserBody};
-use zooscope_protocol::request::SignInsRequest;
 
 use super::FrameDialogs;
 use crate::app::dropdown::{Dropdown, dropdown};

@@ -1,14 +1,14 @@
 //! Buttons that open the review dialog.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::action::{ExpectedZnode, ItemState, SessionTarget};
+use zooscope_protocol::api::request::NodeRequest;
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::problem::{Fix, ProblemRow};
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::request::NodeRequest;
-use zooscope_protocol::view::{LockDetail, LockMembership};
+use zooscope_protocol::history::problem::{Fix, ProblemRow};
+use zooscope_protocol::stream::view::{LockDetail, LockMembership};
 use zooscope_protocol::{
     Action, Item, Lock, Member, MemberState, Permission, SessionId, Target, ZnodePath,
 };

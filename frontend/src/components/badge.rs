@@ -1,7 +1,7 @@
 //! Badges for findings, recipes and environments.
 
 use leptos::prelude::*;
-use zooscope_protocol::limit::TimeLimit;
+use zooscope_protocol::fact::limit::TimeLimit;
 use zooscope_protocol::{
     Confidence, Environment, Finding, FindingCode, RecipeNames, TeamNote, ZnodePath,
 };

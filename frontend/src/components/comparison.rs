@@ -1,10 +1,10 @@
 //! The differences between a source tree and a target subtree, for the Compare page and for plans.
 
 use leptos::prelude::*;
-use zooscope_protocol::compare::{
+use zooscope_protocol::api::request::CompareZnodeRequest;
+use zooscope_protocol::tree::compare::{
     ComparedZnode, Comparison, DifferenceKind, TreeSource, ZnodeContent, ZnodeDifference,
 };
-use zooscope_protocol::request::CompareZnodeRequest;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
 use crate::api::{self, ComparedTrees};

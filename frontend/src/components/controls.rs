@@ -6,8 +6,8 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::escape::quote_for_shell;
-use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::api::request::NodeRequest;
+use zooscope_protocol::text::escape::quote_for_shell;
 
 use crate::browser::{closest_target, open_dialog, set_focus};
 use crate::components::path_field::{PathCompletion, PathSyntax};

@@ -1,7 +1,7 @@
 //! Shows the differences between two texts.
 
 use leptos::prelude::*;
-use zooscope_protocol::compare::ShownData;
+use zooscope_protocol::tree::compare::ShownData;
 
 use crate::browser::is_toggled_open;
 use crate::components::{data_text, dynamic, footnote, json_text};

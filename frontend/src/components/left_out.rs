@@ -1,8 +1,8 @@
 //! Explains why the znodes of a subtree are not shown.
 
 use leptos::prelude::*;
-use zooscope_protocol::request::LockRequest;
-use zooscope_protocol::view::ChildList;
+use zooscope_protocol::api::request::LockRequest;
+use zooscope_protocol::stream::view::ChildList;
 use zooscope_protocol::{ChildRange, LeftOut, RefusalCode, ZnodePath};
 
 use super::placeholder::{empty_state_with, loading_state_of};

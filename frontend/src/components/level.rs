@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::{Figure, HarmLevel};
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::{Finding, Lock, Severity};
 
 use crate::components::{Icon, icon};

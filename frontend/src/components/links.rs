@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::link::{Link, LinkClient, Period, links};
+use zooscope_protocol::api::link::{Link, LinkClient, Period, links};
 
 use crate::components::{Icon, icon, keyed_rows, when};
 use crate::memo::memo;

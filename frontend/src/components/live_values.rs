@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::duration::{Bound, Elapsed};
+use zooscope_protocol::text::duration::{Bound, Elapsed};
 
 use crate::components::{level_class, wrapping_code};
 use crate::format::{

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 
 use crate::components::{dynamic, local_seconds};
 use crate::memo::memo;

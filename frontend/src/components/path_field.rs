@@ -2,7 +2,7 @@
 
 use leptos::html::Input;
 use leptos::prelude::*;
-use zooscope_protocol::view::{ChildList, ChildRange};
+use zooscope_protocol::stream::view::{ChildList, ChildRange};
 use zooscope_protocol::{View, ZnodePath};
 
 use crate::components::dynamic;

@@ -1,7 +1,7 @@
 //! Placeholders for missing content.
 
 use leptos::prelude::*;
-use zooscope_protocol::notice;
+use zooscope_protocol::cluster::notice;
 
 use crate::api::ApiError;
 use crate::components::{Icon, button, dynamic, prose, sized_icon};

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::ensemble::EnsembleMark;
+use zooscope_protocol::cluster::ensemble::EnsembleMark;
 
 use crate::browser::has_modifier;
 use crate::components::controls::option_control;

@@ -15,8 +15,8 @@ mod target;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::operation::{Operation, OperationPlanBody};
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::action::operation::{Operation, OperationPlanBody};
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::{ActionKind, RefusalCode};
 
 use crate::api::ApiError;

@@ -1,8 +1,8 @@
 //! Buttons that open the dialog with the setting of a path.
 
 use leptos::prelude::*;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::guarded_button;

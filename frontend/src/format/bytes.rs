@@ -6,7 +6,7 @@ mod layers;
 mod protobuf;
 mod thrift;
 
-use zooscope_protocol::protobuf::is_message;
+use zooscope_protocol::text::protobuf::is_message;
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;

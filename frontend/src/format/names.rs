@@ -1,10 +1,10 @@
 //! Short names for paths, clients, recipes and browsers.
 
-use zooscope_protocol::address::host_of;
-use zooscope_protocol::ensemble::EnsembleServer;
-use zooscope_protocol::escape::url_decoded;
+use zooscope_protocol::cluster::ensemble::EnsembleServer;
 use zooscope_protocol::history::RecordedContender;
-use zooscope_protocol::location::Location;
+use zooscope_protocol::text::escape::url_decoded;
+use zooscope_protocol::tree::location::Location;
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{LockMode, Member, RecipeNames, SessionId};
 
 use crate::format::escape_invisible;

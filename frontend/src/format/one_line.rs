@@ -2,7 +2,7 @@
 
 use std::collections::HashMap;
 
-use zooscope_protocol::diff::common_lines;
+use zooscope_protocol::text::diff::common_lines;
 
 use crate::format::bytes::json;
 

@@ -1,7 +1,7 @@
 //! Chooses the rows of the overview's contention map.
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::view::Overview;
+use zooscope_protocol::stream::view::Overview;
 
 use crate::lists::{LockLine, is_in_use};
 

@@ -4,11 +4,11 @@ use std::cmp::Reverse;
 use std::collections::HashSet;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome};
-use zooscope_protocol::ensemble::EnsembleMark;
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome};
+use zooscope_protocol::api::request::HistorySummary;
+use zooscope_protocol::cluster::ensemble::EnsembleMark;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::request::HistorySummary;
+use zooscope_protocol::history::problem::ProblemRow;
 
 /// The actions that change znodes or their settings, each with the words between its user and its path.
 pub const ACTION_VERBS: [(AuditKind, &str); 20] = [
@@ -118,9 +118,9 @@ pub fn history_entries(
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::ensemble::MarkKind;
+    use zooscope_protocol::cluster::ensemble::MarkKind;
     use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::gap::GapCauseCode;
+    use zooscope_protocol::fact::gap::GapCauseCode;
 
     use super::*;
 

@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use zooscope_protocol::lock::LockSection;
-use zooscope_protocol::view::LockList;
+use zooscope_protocol::stream::view::LockList;
+use zooscope_protocol::tree::lock::LockSection;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, ZnodePath};
 
 /// A lock with shorter holds would come and go with each of them.
@@ -229,7 +229,7 @@ fn unloaded(list: &LockList, group: LockGroup) -> u32 {
 mod tests {
     use zooscope_protocol::LockKind;
     use zooscope_protocol::finding::HarmLevel;
-    use zooscope_protocol::view::SectionCounts;
+    use zooscope_protocol::stream::view::SectionCounts;
 
     use super::LockGroup::{Attention, Elections, Other, Ranked};
     use super::*;

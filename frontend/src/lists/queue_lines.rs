@@ -2,8 +2,8 @@
 
 use std::collections::{HashMap, HashSet};
 
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::QueueList;
+use zooscope_protocol::stream::view::QueueList;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{DeadLetterOrigin, Queue, QueueKind, QueueState, ZnodePath};
 
 /// In the order of the list.

@@ -4,7 +4,7 @@
 use std::collections::{BTreeMap, BTreeSet, HashSet};
 
 use zooscope_protocol::SubscriptionId;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::tree::znode::ChildSort;
 
 const DELETED_ROW_MS: i64 = 5_000;
 /// In each directory, unless they are pinned. A busy queue would otherwise show nothing else.

@@ -6,7 +6,7 @@
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use zooscope_protocol::znode::begins_with;
+use zooscope_protocol::tree::znode::begins_with;
 
 use super::{Absence, Directory, Pinned};
 

@@ -5,7 +5,7 @@ mod application;
 use std::cmp::Reverse;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{Application, ApplicationList, Usage};
+use zooscope_protocol::stream::view::{Application, ApplicationList, Usage};
 
 use crate::components::{Icon, Lines, absence_state, dynamic, option_control, text_of};
 use crate::format::{format_size, visible_name};

@@ -5,7 +5,7 @@ mod znodes;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::OperationPlan;
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::{Action, ActionKind};
 
 use crate::api::StoredPlan;

@@ -6,7 +6,7 @@ mod load;
 mod watches;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{CheckResult, Ensemble, HealthCheck};
+use zooscope_protocol::cluster::ensemble::{CheckResult, Ensemble, HealthCheck};
 
 use crate::components::{
     Icon, config_line, dynamic, error_state, finding_list, icon, prose, skeleton, span_control,

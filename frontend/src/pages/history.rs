@@ -10,7 +10,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::request::{AuditGranularity, AuditRequest, HistorySummaryRequest};
+use zooscope_protocol::api::request::{AuditGranularity, AuditRequest, HistorySummaryRequest};
 
 use crate::api::{self, ApiError};
 use crate::components::{

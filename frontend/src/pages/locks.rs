@@ -12,8 +12,8 @@ mod waiting;
 pub(crate) mod waits;
 
 use leptos::prelude::*;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::Overview;
+use zooscope_protocol::stream::view::Overview;
+use zooscope_protocol::tree::lock::LockSort;
 
 pub(crate) use self::family::family_page;
 use self::rows::{pattern_text, table_view};

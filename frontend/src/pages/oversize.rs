@@ -1,11 +1,11 @@
 //! Replaces the pages of a cluster whose tree does not fit into the console's memory: its largest subtrees, and what to leave out.
 
 use leptos::prelude::*;
-use zooscope_protocol::memory::{
+use zooscope_protocol::api::request::OversizeRequest;
+use zooscope_protocol::cluster::memory::{
     LargeSubtree, LimitSource, MemoryLimit, Oversize, SubtreeSize, SuggestedPattern, TreeSizes,
 };
-use zooscope_protocol::request::OversizeRequest;
-use zooscope_protocol::size::format_memory;
+use zooscope_protocol::text::size::format_memory;
 
 use crate::api;
 use crate::components::{

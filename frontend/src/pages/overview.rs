@@ -27,7 +27,7 @@ use crate::panels::problem::parts::caveat_note;
 use crate::router::Router;
 use crate::state::{ClusterState, OpenProblems, capabilities, shows_files, use_view, views};
 
-use zooscope_protocol::view::Overview as Summary;
+use zooscope_protocol::stream::view::Overview as Summary;
 
 #[component]
 pub(crate) fn Overview() -> impl IntoView {

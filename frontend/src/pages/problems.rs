@@ -4,8 +4,8 @@ mod problem;
 
 use leptos::prelude::*;
 use zooscope_protocol::FindingCode;
-use zooscope_protocol::problem::{ProblemList, ProblemState};
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::history::problem::{ProblemList, ProblemState};
+use zooscope_protocol::stream::view::ProblemFilter;
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, absence_state, dynamic, error_state, footnote,

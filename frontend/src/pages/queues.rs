@@ -4,9 +4,9 @@ pub(crate) mod queue;
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::duration::{Bound, Elapsed};
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::{Overview, QueueList};
+use zooscope_protocol::stream::view::{Overview, QueueList};
+use zooscope_protocol::text::duration::{Bound, Elapsed};
+use zooscope_protocol::tree::queue::QueueSort;
 
 use crate::components::{
     FilterField, Icon, ListHandle, ListState, Tile, dynamic, latest, level_class, loading_state,

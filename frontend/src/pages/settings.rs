@@ -12,7 +12,7 @@ mod row;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::request::{RecipesRequest, SettingsRequest};
+use zooscope_protocol::api::request::{RecipesRequest, SettingsRequest};
 
 use crate::api;
 use crate::browser::{find_element, set_focus};

@@ -3,10 +3,10 @@
 use leptos::html::Input;
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
+use zooscope_protocol::access::auth::SignInError;
+use zooscope_protocol::access::invitation::{InvitationKey, KEY_FRAGMENT};
+use zooscope_protocol::api::request::{CurrentUserRequest, LoginMethodRequest};
 use zooscope_protocol::api::{LoginMethod, LoginRequest};
-use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::invitation::{InvitationKey, KEY_FRAGMENT};
-use zooscope_protocol::request::{CurrentUserRequest, LoginMethodRequest};
 
 use crate::api::ApiError;
 use crate::browser::set_focus;

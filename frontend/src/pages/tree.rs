@@ -19,7 +19,7 @@ use std::ops::Range;
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::tree::znode::ChildSort;
 
 use self::create::create_dialog;
 use self::cursor::{Cursor, row_path};

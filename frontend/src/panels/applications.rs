@@ -1,7 +1,7 @@
 //! The cells of an application, for its list and the Overview.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{Application, ApplicationList};
+use zooscope_protocol::stream::view::{Application, ApplicationList};
 
 use crate::components::{Icon, dynamic, icon, level_class, level_mark, level_of, text_of};
 use crate::format::{UNKNOWN, format_number, format_rate, or_unknown, split_address, visible_name};

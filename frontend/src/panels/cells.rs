@@ -1,10 +1,10 @@
 //! Values of locks and queues that several lists and pages show.
 
 use leptos::prelude::*;
-use zooscope_protocol::address::host_of;
-use zooscope_protocol::duration::Elapsed;
 use zooscope_protocol::finding::Figure;
-use zooscope_protocol::znode::Watcher;
+use zooscope_protocol::text::duration::Elapsed;
+use zooscope_protocol::tree::znode::Watcher;
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Lock, LockKind, Member, Queue};
 
 use crate::components::{duration, elapsed_with_level, figure_level, lock_level, sparkline};

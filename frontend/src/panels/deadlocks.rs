@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::view::{Deadlock, DeadlockMember};
+use zooscope_protocol::stream::view::{Deadlock, DeadlockMember};
 
 use crate::components::{
     dynamic, election_buttons, level_mark, path_suffix, prose, release_at, session_link, with_age,

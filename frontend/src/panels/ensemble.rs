@@ -4,7 +4,7 @@ pub(crate) mod health;
 pub(crate) mod servers;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{CheckResult, Ensemble, EnsembleHealth};
+use zooscope_protocol::cluster::ensemble::{CheckResult, Ensemble, EnsembleHealth};
 
 use crate::components::{dynamic, when};
 use crate::panels::ensemble::health::{Health, UNKNOWN_HEALTH};

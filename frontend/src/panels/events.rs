@@ -5,8 +5,8 @@ mod row;
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::view::{EventFilter, Journal};
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::stream::view::{EventFilter, Journal};
 use zooscope_protocol::{Event, Timestamp, ZnodePath};
 
 pub(crate) use self::row::action_line;

@@ -5,10 +5,10 @@ pub(crate) mod deletions;
 pub(crate) mod start;
 
 use leptos::prelude::*;
-use zooscope_protocol::files::{ChangeKind, LoggedChange};
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     ExportRequest, FilesSentences, FilesSentencesRequest, LoggedChangesRequest,
 };
+use zooscope_protocol::cluster::files::{ChangeKind, LoggedChange};
 use zooscope_protocol::{Bytes, SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::api;

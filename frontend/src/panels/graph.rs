@@ -6,7 +6,7 @@ use leptos::html::Div;
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::view::{WaitGraph, WaitNode};
+use zooscope_protocol::stream::view::{WaitGraph, WaitNode};
 
 use crate::browser::has_modifier;
 use crate::components::{

@@ -4,8 +4,8 @@
 use std::sync::Arc;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::LockTimelineRequest;
 use zooscope_protocol::history::{ContentionBy, ContentionMap};
-use zooscope_protocol::request::LockTimelineRequest;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::components::{

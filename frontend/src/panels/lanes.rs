@@ -11,8 +11,8 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::problem::Blocker;
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::history::problem::Blocker;
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{LockKind, Severity, Timestamp, ZnodePath};
 
 use self::row::{LaneRow, client_details, lane_row};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::contention::{ContentionProfile, RankedLock, WaitingChart};
-use zooscope_protocol::request::ContentionProfileRequest;
+use zooscope_protocol::api::request::ContentionProfileRequest;
+use zooscope_protocol::history::contention::{ContentionProfile, RankedLock, WaitingChart};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api;

@@ -4,9 +4,9 @@ use std::hash::Hash;
 
 use leptos::prelude::*;
 use zooscope_protocol::finding::FindingScope;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::QueueList;
+use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::stream::view::QueueList;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{Queue, QueueState, ZnodePath};
 
 use crate::components::{

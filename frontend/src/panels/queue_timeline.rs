@@ -7,7 +7,7 @@ mod state;
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::item_history::ItemWaits;
+use zooscope_protocol::history::item_history::ItemWaits;
 use zooscope_protocol::{ActionKind, ZnodePath};
 
 use self::consumers::{consumer_rows, use_consumers};

@@ -1,9 +1,9 @@
 //! The parts of a ranked lock's row that the list of locks and the Overview share.
 
 use leptos::prelude::*;
-use zooscope_protocol::contention::ContentionProfile;
-use zooscope_protocol::view::LockList;
-use zooscope_protocol::wait_cause::WaitCauseCode;
+use zooscope_protocol::fact::wait_cause::WaitCauseCode;
+use zooscope_protocol::history::contention::ContentionProfile;
+use zooscope_protocol::stream::view::LockList;
 use zooscope_protocol::{Lock, LockFamily, Timestamp, View, ZnodePath};
 
 use crate::components::dynamic;

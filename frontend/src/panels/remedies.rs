@@ -1,10 +1,10 @@
 //! Remedies for the holders that block a lock, safest first, and fixes for its findings.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::cluster::notice::ADDRESSES_NEED_WHITELIST;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{Confidence, Finding, Member, ZnodePath};
 
 use crate::components::{

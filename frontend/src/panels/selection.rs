@@ -5,8 +5,10 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use wasm_bindgen::{JsCast, JsValue};
-use zooscope_protocol::job::{JobAction, JobRequest, LeftOverFilter, SelectedTrees, Selection};
-use zooscope_protocol::request::SelectionExport;
+use zooscope_protocol::action::job::{
+    JobAction, JobRequest, LeftOverFilter, SelectedTrees, Selection,
+};
+use zooscope_protocol::api::request::SelectionExport;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api::{self, DownloadedFile};

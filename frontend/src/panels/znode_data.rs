@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Node;
-use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::api::request::NodeRequest;
 
 use crate::components::{CopyButton, dynamic, live_data_text, segmented_control, when};
 use crate::format::{Charset, DataFormat, ZnodeData};

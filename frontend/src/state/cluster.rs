@@ -1,9 +1,10 @@
 //! The cluster of the current page.
 
 use leptos::prelude::*;
-use zooscope_protocol::files::{Certainty, OpeningStage};
-use zooscope_protocol::gap::KeptHolds;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission, notice};
+use zooscope_protocol::cluster::files::{Certainty, OpeningStage};
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::fact::gap::KeptHolds;
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Permission};
 
 use crate::connection_status::ConnectionStatus;
 use crate::memo::memo;

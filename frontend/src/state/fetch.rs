@@ -8,7 +8,7 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use serde::de::DeserializeOwned;
-use zooscope_protocol::request::Request;
+use zooscope_protocol::api::request::Request;
 
 use crate::api::{self, ApiError};
 use crate::browser::scoped_interval;

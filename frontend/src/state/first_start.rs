@@ -1,8 +1,8 @@
 //! Whether the console still waits for its first cluster.
 
 use leptos::prelude::*;
-use zooscope_protocol::cluster_settings::{ClusterList, ClusterOrigin};
-use zooscope_protocol::request::ClusterSettingsRequest;
+use zooscope_protocol::api::cluster_settings::{ClusterList, ClusterOrigin};
+use zooscope_protocol::api::request::ClusterSettingsRequest;
 
 use crate::api;
 use crate::memo::memo;

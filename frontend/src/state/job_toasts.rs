@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::job::{JobAction, JobProgress, JobState};
+use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::action::{OperationPlan, Transfer};
-use zooscope_protocol::compare::TreeSource;
-use zooscope_protocol::job::{JobAction, JobProgress, JobState};
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::tree::compare::TreeSource;
 use zooscope_protocol::{RefusalCode, ZnodePath};
 
 use crate::format::Level;

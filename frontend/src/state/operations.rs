@@ -1,7 +1,7 @@
 //! Requests for approval and jobs of all clusters, from the stream.
 
 use leptos::prelude::*;
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::action::operation::{Operation, OperationState};
 
 use crate::memo::memo;
 use crate::state::{Clock, CurrentUser, ViewHandle, use_view, views};

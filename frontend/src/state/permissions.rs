@@ -4,7 +4,7 @@ use std::collections::{HashMap, VecDeque};
 
 use leptos::prelude::*;
 use zooscope_protocol::api::PermissionsBody;
-use zooscope_protocol::request::PermissionsRequest;
+use zooscope_protocol::api::request::PermissionsRequest;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api;

@@ -1,7 +1,7 @@
 //! The open problems, for the navigation, the Overview and the time bar.
 
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow};
+use zooscope_protocol::stream::view::ProblemFilter;
 
 use crate::router::Router;
 use crate::state::{ViewHandle, use_view, views};

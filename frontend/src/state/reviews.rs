@@ -5,14 +5,16 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
+use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::action::operation::{
+    Operation, OperationPlanBody, PlanOptions, PlanRequest,
+};
 use zooscope_protocol::action::{
     ExecutionResult, ExpectedZnode, OperationPlan, Restore, SetData, Transaction,
 };
+use zooscope_protocol::api::request::NodeRequest;
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::fact::NameSources;
-use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
-use zooscope_protocol::operation::{Operation, OperationPlanBody, PlanOptions, PlanRequest};
-use zooscope_protocol::request::NodeRequest;
 use zooscope_protocol::{
     Action, ActionKind, Bytes, Item, Member, Node, Outcome, RefusalCode, RevisionId, SessionId,
     Step, ZnodePath,

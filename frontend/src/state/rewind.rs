@@ -1,13 +1,13 @@
 //! Moves the page through the recorded past, and loads the chart of the time around the shown moment.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::{
+    ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
+};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::gap::GapCauseCode;
+use zooscope_protocol::fact::gap::GapCauseCode;
 use zooscope_protocol::history::{
     ContentionBy, ContentionMap, Direction, Incident, RecordingGap, ThinnedPeriod,
-};
-use zooscope_protocol::request::{
-    ContentionRequest, HistoryStepRequest, IncidentsRequest, RecordedPeriodRequest,
 };
 use zooscope_protocol::{Timestamp, ZnodePath};
 

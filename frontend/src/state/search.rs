@@ -3,9 +3,9 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::files::Deletion;
-use zooscope_protocol::request::{DeletionsRequest, SearchRequest};
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::api::request::{DeletionsRequest, SearchRequest};
+use zooscope_protocol::cluster::files::Deletion;
+use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{RefusalCode, Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};

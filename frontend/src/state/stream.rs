@@ -14,8 +14,8 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
-use zooscope_protocol::frame::ClusterHeartbeat;
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::frame::ClusterHeartbeat;
+use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{
     Capabilities, ClientFrame, ClusterInfo, Content, Replica, RevisionId, ServerFrame,
     SubscriptionId, Timestamp, View,

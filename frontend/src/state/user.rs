@@ -4,7 +4,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use zooscope_protocol::Role;
 use zooscope_protocol::api::UserBody;
-use zooscope_protocol::request::CurrentUserRequest;
+use zooscope_protocol::api::request::CurrentUserRequest;
 
 use crate::api;
 use crate::memo::memo;

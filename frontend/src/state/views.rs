@@ -1,16 +1,16 @@
 //! The variants of [`View`] as types of their own. Each names its content, so that reading the wrong content does not compile.
 
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::problem::{ProblemKey, ProblemList, ProblemRow};
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::view::{
+use zooscope_protocol::action::operation::Operation;
+use zooscope_protocol::cluster::ensemble;
+use zooscope_protocol::history::problem::{ProblemKey, ProblemList, ProblemRow};
+use zooscope_protocol::stream::view::{
     self, ApplicationDetail, ApplicationList, ChildList, LockDetail, LockList, ProblemFilter,
     QueueDetail, QueueList, SessionDetail, SessionList, WaitGraph,
 };
-use zooscope_protocol::{
-    ChildRange, ClusterInfo, Content, SessionId, View, ZnodePath, ensemble, znode,
-};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
+use zooscope_protocol::tree::znode;
+use zooscope_protocol::{ChildRange, ClusterInfo, Content, SessionId, View, ZnodePath};
 
 pub(crate) trait TypedView {
     type Content: ViewContent;

@@ -1,11 +1,11 @@
 //! Actions on locks and items, and the audit log.
 
 use zooscope_protocol::ActionKind;
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::action::job::{JobAction, JobOutcome, JobProgress, JobState};
+use zooscope_protocol::action::operation::Operation;
+use zooscope_protocol::action::remedy::{AdviceCode, ClientPod, PodEvidence, Remedy, RemedyKind};
 use zooscope_protocol::action::{Due, ExecutionResult, ReturnPosition, WarningCode};
-use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome, AuditPhase};
-use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobState};
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::remedy::{AdviceCode, ClientPod, PodEvidence, Remedy, RemedyKind};
 
 use crate::format::{format_duration_seconds, format_number};
 use crate::text::{many, plain, split_first_sentence};

@@ -1,6 +1,6 @@
 //! Texts about the applications that use a cluster.
 
-use zooscope_protocol::view::{Application, ApplicationList, Process};
+use zooscope_protocol::stream::view::{Application, ApplicationList, Process};
 
 use crate::format::{identity_name, short_session, split_address, visible_name};
 use crate::text::many;

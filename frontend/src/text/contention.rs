@@ -1,8 +1,8 @@
 //! The words of the ranking of locks, and of a slow lock's page.
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::contention::{TurnFigures, WaitChange, WaitExplanation};
-use zooscope_protocol::wait_cause::{WaitCauseCode, format_factor};
+use zooscope_protocol::fact::wait_cause::{WaitCauseCode, format_factor};
+use zooscope_protocol::history::contention::{TurnFigures, WaitChange, WaitExplanation};
 
 use super::{capitalized, chart_span};
 use crate::format::{format_average, format_timestamp};

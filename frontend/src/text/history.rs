@@ -1,6 +1,6 @@
 //! The past: the time bar, timelines and incidents.
 
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{Direction, FamilyStatistics, ThinnedPeriod};
 use zooscope_protocol::{Timestamp, ZnodePath};
 

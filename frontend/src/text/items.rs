@@ -1,7 +1,7 @@
 //! The sentences on the page of a queue, and the story of an item.
 
 use zooscope_protocol::history::TimeBounds;
-use zooscope_protocol::item_history::{ItemAction, LeftItem};
+use zooscope_protocol::history::item_history::{ItemAction, LeftItem};
 use zooscope_protocol::{ActionKind, Queue, QueueKind, QueueState, Timestamp};
 
 use crate::format::{format_duration, identity_name, short_session};

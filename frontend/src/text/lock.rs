@@ -1,9 +1,9 @@
 //! The words of a lock's page.
 
-use zooscope_protocol::duration::format_usual_hold;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::lock::Blame;
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::text::duration::format_usual_hold;
+use zooscope_protocol::tree::lock::Blame;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Timestamp};
 
 use crate::format::{format_number, member_name};

@@ -1,6 +1,6 @@
 //! The texts of the list of locks and of families.
 
-use zooscope_protocol::view::Overview;
+use zooscope_protocol::stream::view::Overview;
 use zooscope_protocol::{Finding, FindingCode, Lock, LockFamily, LockKind, LockMode, Severity};
 
 use super::{lock_kind, many, waiters};

@@ -1,9 +1,9 @@
 //! The texts of the list of queues.
 
-use zooscope_protocol::duration::{Bound, Elapsed, format_usual_claim};
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::summary::Phrase;
-use zooscope_protocol::view::QueueTotals;
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::stream::view::QueueTotals;
+use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
 use zooscope_protocol::{FindingCode, Queue, QueueKind, QueueState};
 
 use super::{capitalized, many, queue_kind, queue_state};

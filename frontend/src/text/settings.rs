@@ -1,11 +1,11 @@
 //! The limits of a path, and the receivers of alerts.
 
 use zooscope_protocol::Severity;
-use zooscope_protocol::duration::format_duration_seconds;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::settings::{
+use zooscope_protocol::api::settings::{
     DefaultLimits, ListedReceiver, ListedSetting, PastIncident, SeenValue,
 };
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::text::duration::format_duration_seconds;
 
 use super::many;
 

@@ -1,6 +1,6 @@
 //! Comparisons, imports, copies and moves.
 
-use zooscope_protocol::compare::{ShownData, TreeSource, Upload};
+use zooscope_protocol::tree::compare::{ShownData, TreeSource, Upload};
 
 use crate::format::{format_size, visible_name};
 use crate::text::many;

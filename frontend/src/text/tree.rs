@@ -1,7 +1,7 @@
 //! Texts of the tree of znodes.
 
 use zooscope_protocol::LockKind;
-use zooscope_protocol::znode::{ChildMark, ChildRole, RecipeState};
+use zooscope_protocol::tree::znode::{ChildMark, ChildRole, RecipeState};
 
 use crate::format::{format_number, identity_name, short_session};
 use crate::text::lock_kind;

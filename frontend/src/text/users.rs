@@ -1,7 +1,7 @@
 //! Users, permissions and approvals.
 
-use zooscope_protocol::auth::SignInError;
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::access::auth::SignInError;
+use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::{AuthMode, Environment, Role};
 
 // Sign-in.

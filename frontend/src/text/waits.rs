@@ -1,8 +1,8 @@
 //! Sessions, waits, findings and recipes.
 
 use zooscope_protocol::FindingCode;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
-use zooscope_protocol::view::WaitEdge;
+use zooscope_protocol::stream::view::WaitEdge;
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 
 use crate::format::format_number;
 use crate::text::{lock_kind, many, queue_kind};

@@ -2,10 +2,10 @@
 
 use std::collections::HashMap;
 
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::stream::view::LockDetail;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Lock, LockKind, Member, MemberState, SessionId, Timestamp};
 
 use crate::format::{contender_name, member_name};

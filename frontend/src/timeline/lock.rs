@@ -3,9 +3,9 @@
 use std::cmp::Reverse;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::duration::Bound;
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, TimeBounds};
+use zooscope_protocol::text::duration::Bound;
 
 use crate::format::contender_name;
 use crate::timeline::{Span, TimeRange};
@@ -215,7 +215,7 @@ pub fn busiest_moment(timeline: &LockTimeline, now: Timestamp) -> Option<Timesta
 #[cfg(test)]
 pub(super) mod tests {
     use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::gap::GapCauseCode;
+    use zooscope_protocol::fact::gap::GapCauseCode;
     use zooscope_protocol::history::{LockDurations, LockThroughput, RecordingGap};
     use zooscope_protocol::{LockMode, ZnodePath};
 
@@ -289,7 +289,7 @@ pub(super) mod tests {
 
     #[test]
     fn thinned_moment_is_partial() {
-        use zooscope_protocol::gap::KeptHolds;
+        use zooscope_protocol::fact::gap::KeptHolds;
         use zooscope_protocol::history::ThinnedPeriod;
 
         let mut timeline = timeline();

@@ -1,6 +1,6 @@
 //! Events on a time axis, such as elections and outages of ZooKeeper.
 
-use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
+use zooscope_protocol::cluster::ensemble::{EnsembleMark, MarkKind};
 
 use crate::timeline::{Shape, TimeRange, frame};
 

@@ -2,10 +2,10 @@
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::history::item_history::ItemDot;
 use zooscope_protocol::history::{LockTimeline, RecordedContender, TimeBounds};
-use zooscope_protocol::item_history::ItemDot;
-use zooscope_protocol::queue::Claim;
+use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{SessionId, Timestamp};
 
 use crate::format::{contender_name, member_name};

@@ -142,7 +142,7 @@ pub fn without_gaps(span: Span, gaps: &[RecordingGap]) -> Vec<Span> {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::gap::GapCauseCode;
+    use zooscope_protocol::fact::gap::GapCauseCode;
 
     use super::*;
 

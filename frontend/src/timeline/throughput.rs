@@ -163,7 +163,7 @@ pub fn unrecorded_failures(counts: &LockThroughput) -> Vec<Span> {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::fact::Statement;
-    use zooscope_protocol::gap::GapCauseCode;
+    use zooscope_protocol::fact::gap::GapCauseCode;
 
     use super::*;
 

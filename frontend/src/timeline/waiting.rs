@@ -3,7 +3,7 @@
 use std::ops::Range;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::contention::WaitingChart;
+use zooscope_protocol::history::contention::WaitingChart;
 
 use crate::timeline::shapes::{HEIGHT, add_rectangle};
 use crate::timeline::{CHART_WIDTH, Shape, Steps, TimeRange, scale_top};

@@ -2,8 +2,8 @@
 
 use zooscope_protocol::Timestamp;
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::problem::CycleWait;
-use zooscope_protocol::view::{WaitEdge, WaitGraph, WaitNode};
+use zooscope_protocol::history::problem::CycleWait;
+use zooscope_protocol::stream::view::{WaitEdge, WaitGraph, WaitNode};
 
 /// The cycle does not tell how many clients each session blocks, so `blocked_total` is 0.
 pub fn cycle_graph(cycle: &[CycleWait], since: Timestamp) -> WaitGraph {

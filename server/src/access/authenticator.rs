@@ -17,9 +17,9 @@ use zooscope_host::socket_owner::own_account;
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::tasks::run_blocking;
 use zooscope_protocol::Refusal;
+use zooscope_protocol::access::auth::{AuthMode, Role};
+use zooscope_protocol::access::invitation::Invitation;
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_protocol::invitation::Invitation;
 
 use super::oidc::Provider;
 use super::one_time_keys::{OneTimeKeys, guest_id};

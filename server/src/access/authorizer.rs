@@ -10,7 +10,7 @@ use tokio_util::sync::CancellationToken;
 use zooscope_cluster::Mirror;
 use zooscope_protocol::action::refusal::{AccessRefusal, ClusterRefusal, RequestRefusal};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 use zooscope_protocol::{Capabilities, Plan, Refusal, Role, Step, ZnodePath};
 
 use super::application_secrets::ApplicationSecrets;

@@ -24,7 +24,7 @@ use serde::{Deserialize, Serialize};
 use serde_json::{Map, Value};
 use zooscope_host::error_chain;
 use zooscope_host::secret::{random_id, sha256};
-use zooscope_protocol::auth::AuthMode;
+use zooscope_protocol::access::auth::AuthMode;
 
 use super::Principal;
 use super::settings::{Oidc, Roles};

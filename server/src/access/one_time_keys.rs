@@ -11,8 +11,8 @@ use zooscope_host::error_chain;
 use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::{Secret, random_id, sha256_hex};
 use zooscope_host::storage::{FileError, write_atomic};
+use zooscope_protocol::access::invitation::{Invitation, NewInvitation};
 use zooscope_protocol::action::refusal::{RequestRefusal, SignInRefusal};
-use zooscope_protocol::invitation::{Invitation, NewInvitation};
 use zooscope_protocol::{Refusal, Timestamp};
 
 use super::Principal;

@@ -9,10 +9,11 @@ use std::time::Duration;
 
 use strum::IntoEnumIterator as _;
 use zooscope_model::ClusterState;
+use zooscope_protocol::action::operation;
 use zooscope_protocol::action::refusal::AccessRefusal;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::path_pattern::glob_matches;
-use zooscope_protocol::{PathPattern, Role, ZnodePath, operation};
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
+use zooscope_protocol::{PathPattern, Role, ZnodePath};
 
 use super::permission::Permission;
 use super::visibility::Visibility;

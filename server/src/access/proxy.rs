@@ -5,8 +5,8 @@ use std::net::IpAddr;
 
 use axum::http::HeaderMap;
 use zooscope_protocol::Refusal;
+use zooscope_protocol::access::auth::AuthMode;
 use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
-use zooscope_protocol::auth::AuthMode;
 
 use super::settings::{Proxy, contains_address};
 use super::{Principal, single_header};

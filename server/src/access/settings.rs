@@ -7,7 +7,7 @@ use std::time::Duration;
 use ipnet::IpNet;
 use zooscope_host::secret::Secret;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_protocol::access::auth::{AuthMode, Role};
 
 use super::password::Phc;
 

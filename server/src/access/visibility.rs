@@ -7,11 +7,11 @@ use std::time::{Duration, Instant};
 use parking_lot::Mutex;
 use zooscope_model::views::Query;
 use zooscope_model::{Revision, TreeRules};
+use zooscope_protocol::access::redact::{Reader, Redact};
 use zooscope_protocol::action::refusal::AccessRefusal;
-use zooscope_protocol::path_pattern::PatternProgress;
-use zooscope_protocol::recipe::Declaration;
-use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::view::NodeQuery;
+use zooscope_protocol::stream::view::NodeQuery;
+use zooscope_protocol::tree::recipe::Declaration;
+use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{AclEntry, Node, PathPattern, Refusal, RevisionId, Role, ZnodePath};
 
 /// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share revisions.
@@ -276,12 +276,12 @@ mod tests {
     use proptest::prelude::*;
     use zooscope_model::views::ContentSource;
     use zooscope_model::{Coverage, Record, Tree};
-    use zooscope_protocol::lock::LockSort;
-    use zooscope_protocol::queue::QueueSort;
-    use zooscope_protocol::view::{
+    use zooscope_protocol::stream::view::{
         ChildPageQuery, FindingsQuery, ListQuery, LockScope, LocksQuery,
     };
-    use zooscope_protocol::znode::ChildSort;
+    use zooscope_protocol::tree::lock::LockSort;
+    use zooscope_protocol::tree::queue::QueueSort;
+    use zooscope_protocol::tree::znode::ChildSort;
     use zooscope_protocol::{
         ChildRange, ClusterInfo, ClusterStatus, Content, SessionId, Stat, Timestamp, View, Zxid,
     };

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::RwLock;
 use zooscope_cluster::Mirror;
+use zooscope_protocol::action::audit::AuditKind;
 use zooscope_protocol::action::refusal::{ClusterRefusal, OperationRefusal, ReadRefusal};
-use zooscope_protocol::audit::AuditKind;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Refusal, ZnodePath};
 

@@ -21,12 +21,12 @@ use std::sync::Arc;
 use zooscope_changes::Payloads;
 use zooscope_cluster::Reread;
 use zooscope_model::{Revision, plan_following};
-use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::action::{Batch, Confirmation, SetData};
-use zooscope_protocol::job::{
+use zooscope_protocol::action::job::{
     JobAction, JobRequest, LeftOverFilter, SelectedJob, SelectedTree, SelectedTrees, Selection,
 };
-use zooscope_protocol::operation::Requirements;
+use zooscope_protocol::action::operation::Requirements;
+use zooscope_protocol::action::refusal::OperationRefusal;
+use zooscope_protocol::action::{Batch, Confirmation, SetData};
 use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, Target, ZnodePath, Zxid};
 
 use self::defaults::{resolve_defaults, resolve_job_defaults};

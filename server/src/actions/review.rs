@@ -14,12 +14,12 @@ use std::cmp::Reverse;
 use std::sync::Arc;
 
 use zooscope_protocol::action::Prompt;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::action::job::{ChangeContent, PlannedChanges};
+use zooscope_protocol::action::operation::{self as api, ApprovalDecision, OperationBody};
 use zooscope_protocol::action::refusal::{OperationRefusal, RequestRefusal};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::job::{ChangeContent, PlannedChanges};
-use zooscope_protocol::operation::{self as api, ApprovalDecision, OperationBody};
 use zooscope_protocol::{Refusal, RefusalCode, Role};
 
 use self::approvals::{

@@ -14,11 +14,11 @@ use std::sync::Arc;
 
 use tokio::sync::Mutex;
 use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::audit::{AuditDetail, AuditOutcome};
+use zooscope_protocol::action::operation::{self as api, ExecutionBody};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditDetail, AuditOutcome};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::operation::{self as api, ExecutionBody};
 use zooscope_protocol::{Outcome, Plan, Refusal};
 
 use self::executor::Execution;

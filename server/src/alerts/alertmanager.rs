@@ -8,10 +8,10 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use serde::Serialize;
 use zooscope_cluster::{Alert, AlertState};
-use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::link::Link;
-use zooscope_protocol::problem::ProblemKey;
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::api::link::Link;
+use zooscope_protocol::history::problem::ProblemKey;
+use zooscope_protocol::text::escape::escape_invisible;
 use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp, ZnodePath};
 
 use super::message::{Addresses, Message, Notification};
@@ -263,9 +263,9 @@ fn add_link(annotations: &mut Annotations, link: &Link) {
 mod tests {
     use zooscope_cluster::IncidentRecord;
     use zooscope_protocol::PathPattern;
+    use zooscope_protocol::access::redact::{Masks, Unrestricted};
     use zooscope_protocol::finding::holds::HoldStart;
-    use zooscope_protocol::problem::{Blocker, ProblemClient};
-    use zooscope_protocol::redact::{Masks, Unrestricted};
+    use zooscope_protocol::history::problem::{Blocker, ProblemClient};
     use zooscope_protocol::{FindingCode, Zxid};
 
     use super::super::tests::{addresses, alert, holder_in_pod, incident, receiver};

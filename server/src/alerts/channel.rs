@@ -12,10 +12,10 @@ use zooscope_cluster::Alert;
 use zooscope_host::error_chain;
 use zooscope_host::storage::write_atomic_unsynced;
 use zooscope_host::tasks::run_blocking;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::api::settings::{ListedReceiver, NamedIncident, ReceiverTest};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::console::ReceiverFailing;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::settings::{ListedReceiver, NamedIncident, ReceiverTest};
 use zooscope_protocol::{Finding, FindingScope, Severity, Timestamp};
 
 use super::alertmanager::{self, BATCH_SIZE, Labels, PostableAlert, Wording};

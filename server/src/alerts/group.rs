@@ -17,7 +17,7 @@ use zooscope_cluster::Cluster;
 use zooscope_cluster::zookeeper::{ConnectOptions, Error, SessionHandle};
 use zooscope_host::clock::ticks;
 use zooscope_host::secret::{Secret, random_id};
-use zooscope_protocol::settings::{GroupRole, ListedGroup};
+use zooscope_protocol::api::settings::{GroupRole, ListedGroup};
 use zooscope_protocol::{ClusterStatus, FindingCode, SessionId, Stat, ZnodePath, Zxid};
 
 use super::{Alerts, MAX_DELAY};

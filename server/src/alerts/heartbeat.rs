@@ -6,7 +6,7 @@ use parking_lot::Mutex;
 use tokio::time::sleep;
 use zooscope_host::error_chain;
 use zooscope_host::secret::Secret;
-use zooscope_protocol::settings::ListedHeartbeat;
+use zooscope_protocol::api::settings::ListedHeartbeat;
 
 use super::{SendError, check_answer};
 use crate::clock;

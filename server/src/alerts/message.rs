@@ -2,12 +2,12 @@
 
 use serde::{Deserialize, Serialize};
 use zooscope_cluster::Alert;
-use zooscope_protocol::escape::escape_invisible;
+use zooscope_protocol::access::redact::{Reader, Redact as _};
+use zooscope_protocol::api::link::{Link, LinkClient, LinkTemplate, Period, links};
+use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::finding::Explanation;
-use zooscope_protocol::limit::Lesson;
-use zooscope_protocol::link::{Link, LinkClient, LinkTemplate, Period, links};
-use zooscope_protocol::problem::{Blocker, ENDED_BY_SETTING, ProblemClient, ProblemKey};
-use zooscope_protocol::redact::{Reader, Redact as _};
+use zooscope_protocol::history::problem::{Blocker, ENDED_BY_SETTING, ProblemClient, ProblemKey};
+use zooscope_protocol::text::escape::escape_invisible;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, TeamNote, Timestamp, ZnodePath,
 };

@@ -7,7 +7,7 @@ use serde_json::{Value, json};
 use zooscope_cluster::{Alert, upgrade_findings};
 use zooscope_host::schema::DocumentSchema;
 use zooscope_host::secret::sha256;
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::{Severity, Timestamp};
 
 use super::message::{Event, Notification};
@@ -279,7 +279,7 @@ pub(super) fn file_name(receiver: &Receiver) -> String {
 mod tests {
     use std::sync::Arc;
 
-    use zooscope_protocol::redact::Unrestricted;
+    use zooscope_protocol::access::redact::Unrestricted;
 
     use super::super::tests::{alert, incident, receiver};
     use super::*;

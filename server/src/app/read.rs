@@ -1,4 +1,4 @@
-//! Answers the [requests](zooscope_protocol::request) of the API, one file for each topic. Each answer is redacted before it leaves.
+//! Answers the [requests](zooscope_protocol::api::request) of the API, one file for each topic. Each answer is redacted before it leaves.
 
 mod applications;
 pub mod audit;
@@ -20,12 +20,12 @@ use std::sync::Arc;
 use zooscope_cluster::Cluster;
 use zooscope_host::error_chain;
 use zooscope_model::views::StoredQuery;
+use zooscope_protocol::access::redact::Redact;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::Page;
+use zooscope_protocol::api::request::Request;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::redact::Redact;
-use zooscope_protocol::request::Request;
-use zooscope_protocol::view::ListPage;
+use zooscope_protocol::stream::view::ListPage;
 use zooscope_protocol::{PathError, Refusal, RevisionId, Timestamp, View, ZnodePath};
 
 use super::{App, ClusterContext, VisibleCluster};

@@ -1,10 +1,10 @@
 //! Who may see and change the setting of a path.
 
 use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
+use zooscope_protocol::api::settings::ActivityQuery;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::settings::ActivityQuery;
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Declaration, PathPattern, Refusal, ZnodePath};
 
 use super::AppState;

@@ -7,15 +7,15 @@ use zooscope_cluster::{
     zookeeper,
 };
 use zooscope_host::error_chain;
+use zooscope_protocol::access::redact::Reader as _;
+use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::ensemble::Ensemble;
+use zooscope_protocol::cluster::ensemble::Ensemble;
+use zooscope_protocol::cluster::files::{Certainty, LogMoment};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::files::{Certainty, LogMoment};
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::problem::{CausesQuery, Caveats, CaveatsQuery};
-use zooscope_protocol::redact::Reader as _;
-use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
+use zooscope_protocol::history::problem::{CausesQuery, Caveats, CaveatsQuery};
+use zooscope_protocol::stream::view::{EventFilter, Journal, LeftOutQuery, NodeQuery, StatusQuery};
 use zooscope_protocol::{
     AclEntry, ClusterStatus, Fallback, LeftOut, Node, Refusal, RevisionId, Role, Stat, Timestamp,
     ZnodePath, Zxid,

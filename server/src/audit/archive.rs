@@ -5,7 +5,9 @@ use std::path::{Path, PathBuf};
 
 use rusqlite::{Connection, TransactionBehavior, params};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
+use zooscope_protocol::action::audit::{
+    AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase,
+};
 use zooscope_protocol::fact::Verbatim;
 
 use super::AuditError;

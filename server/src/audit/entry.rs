@@ -9,7 +9,7 @@ use rusqlite::types::{Value, ValueRef};
 use rusqlite::{Connection, OptionalExtension as _, Params, Row, Transaction};
 use sha2::{Digest as _, Sha256};
 use zooscope_host::secret::random_id;
-use zooscope_protocol::audit::{
+use zooscope_protocol::action::audit::{
     AuditDetail, AuditDetailCode, AuditEntry, AuditIdentity, AuditKind, AuditOutcome, AuditPhase,
 };
 use zooscope_protocol::fact::{Fact as _, Statement};

@@ -1,7 +1,7 @@
 //! Translates filters of the audit log to SQL.
 
 use rusqlite::types::Value;
-use zooscope_protocol::audit::{AuditKind, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditKind, AuditOutcome};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// Takes the parameters of [`subtree_range`].

@@ -7,7 +7,7 @@ use std::time::{Duration, Instant};
 use tokio_util::sync::CancellationToken;
 use zooscope_host::{error_chain, failpoint, tasks};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditOutcome};
 use zooscope_protocol::fact::Statement;
 
 use super::snapshot::load_snapshots;

@@ -1,8 +1,8 @@
 //! Masks or truncates znode data in the log, according to `[audit]` in the configuration.
 
 use zooscope_changes::ZnodeSnapshot;
-use zooscope_protocol::audit::AuditSnapshot;
-use zooscope_protocol::redact::{Masks, Redact as _};
+use zooscope_protocol::access::redact::{Masks, Redact as _};
+use zooscope_protocol::action::audit::AuditSnapshot;
 use zooscope_protocol::{AclEntry, Bytes, Plan};
 
 use crate::config::Audit;

@@ -21,7 +21,7 @@ use zooscope_host::slow_disk::WriteTimer;
 use zooscope_host::storage::{FileError, open_read_only, sync_folder, write_atomic_unsynced};
 use zooscope_host::{error_chain, private};
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::audit::AuditEntry;
+use zooscope_protocol::action::audit::AuditEntry;
 
 use super::AuditError;
 use super::entry::{Link, entry_from_row, insert_entry, last_entry, parse_link};

@@ -1,7 +1,7 @@
 use zooscope_changes::SavedChange;
 use zooscope_protocol::action::Restore;
+use zooscope_protocol::action::audit::AuditIdentity;
 use zooscope_protocol::action::refusal::SignInRefusal;
-use zooscope_protocol::audit::AuditIdentity;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{AclEntry, Action, Stat, Zxid};
 

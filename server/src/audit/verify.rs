@@ -9,7 +9,7 @@ use rusqlite::types::ValueRef;
 use rusqlite::{Connection, Row};
 use zooscope_host::schema::{VersionError, database_version};
 use zooscope_host::storage::open_read_only;
-use zooscope_protocol::audit::{AuditEntry, AuditKind};
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind};
 
 use super::entry::{
     COLUMNS, Hash, Link, ZERO_HASH, entry_from_row, entry_hash, last_anchor, parse_link,

@@ -8,13 +8,15 @@ use clap::Args;
 use serde_json::json;
 use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
+use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::action::operation::{
+    ApprovalRequired, Operation, OperationPlanBody, PlanRequest,
+};
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
+use zooscope_protocol::api::request::{LockRequest, NodeRequest};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
-use zooscope_protocol::escape::quote_for_shell;
-use zooscope_protocol::job::{JobAction, JobRequest, SelectedJob, Selection};
-use zooscope_protocol::operation::{ApprovalRequired, Operation, OperationPlanBody, PlanRequest};
-use zooscope_protocol::request::{LockRequest, NodeRequest};
+use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{
     Action, Member, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
 };

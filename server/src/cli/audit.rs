@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::{Duration, Instant};
 
 use zooscope_host::private;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry};
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry};
 
 use super::{Failure, say};
 use crate::audit::{self, AuditLog, ExpectedEntry, VerifiedLog, VerifyError};

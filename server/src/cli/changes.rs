@@ -1,8 +1,8 @@
 //! The changed lines of data and ACLs, for plans and for `diff`.
 
 use zooscope_protocol::AclEntry;
-use zooscope_protocol::compare::{ComparedZnode, DifferenceKind, ShownData};
-use zooscope_protocol::diff::{DiffKind, DiffLine, diff_lines, folded_range, line_end_note};
+use zooscope_protocol::text::diff::{DiffKind, DiffLine, diff_lines, folded_range, line_end_note};
+use zooscope_protocol::tree::compare::{ComparedZnode, DifferenceKind, ShownData};
 
 use super::terminal::{STANDARD_WIDTH, Tone, break_data, one_line};
 
@@ -151,7 +151,7 @@ fn fold_line(kind: DiffKind, count: usize) -> String {
 #[cfg(test)]
 mod tests {
     use zooscope_protocol::ZnodePath;
-    use zooscope_protocol::compare::ZnodeContent;
+    use zooscope_protocol::tree::compare::ZnodeContent;
 
     use super::*;
     use crate::cli::terminal::unpainted;

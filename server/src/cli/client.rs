@@ -19,11 +19,11 @@ use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
 use zooscope_host::shell_word;
 use zooscope_host::temporary::TemporaryFolder;
+use zooscope_protocol::api::request::{self, ClustersRequest, Download};
 use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
 };
-use zooscope_protocol::files::FilesInfo;
-use zooscope_protocol::request::{self, ClustersRequest, Download};
+use zooscope_protocol::cluster::files::FilesInfo;
 use zooscope_protocol::{ClusterStatus, Role, Timestamp, ZnodePath};
 
 use super::source::{FilesMoment, Source};

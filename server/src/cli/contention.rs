@@ -1,10 +1,10 @@
 //! The text of `zooscope contention`.
 
-use zooscope_protocol::contention::{
+use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::history::contention::{
     ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange, WaitExplanation,
 };
-use zooscope_protocol::duration::{format_duration, format_short_duration};
-use zooscope_protocol::history::Percentiles;
+use zooscope_protocol::text::duration::{format_duration, format_short_duration};
 
 use super::table::{cell, table};
 use super::terminal::{Tone, one_line, paragraph};

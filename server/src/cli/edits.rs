@@ -6,9 +6,9 @@ use std::io::Read;
 use std::path::{Path, PathBuf};
 
 use clap::Args;
+use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::refusal::{Reason, ZnodeRefusal};
 use zooscope_protocol::action::{Create, CreateMode, SetData};
-use zooscope_protocol::operation::PlanRequest;
 use zooscope_protocol::{Action, Bytes, RefusalCode, ZnodePath};
 
 use super::actions::{

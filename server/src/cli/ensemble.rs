@@ -4,12 +4,12 @@ use std::time::{Duration, Instant};
 
 use clap::Args;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::api::request::{ClientHostsRequest, EnsembleRequest};
+use zooscope_protocol::cluster::ensemble::{
     ClientHost, ClientHosts, Ensemble, EnsembleServer, HostSort, WatchCount, WatchedDirectory,
     WatchingSession,
 };
-use zooscope_protocol::notice::FORCED_COUNT;
-use zooscope_protocol::request::{ClientHostsRequest, EnsembleRequest};
+use zooscope_protocol::cluster::notice::FORCED_COUNT;
 
 use super::client::{Client, ConnectionFlags, Json};
 use super::table::{cell, table};

@@ -6,9 +6,9 @@ use anyhow::Context as _;
 use clap::Args;
 use zooscope_cluster::Files;
 use zooscope_protocol::Role;
-use zooscope_protocol::files::{Certainty, LogMoment};
-use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::access::redact::Redact as _;
+use zooscope_protocol::cluster::files::{Certainty, LogMoment};
+use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_replay::{
     self as replay, DataDirectory, DirectoryListing, LoadOptions, Outline, Position,
 };

@@ -3,7 +3,7 @@
 use std::path::Path;
 
 use anyhow::{Context as _, bail, ensure};
-use zooscope_protocol::compare::FolderUpload;
+use zooscope_protocol::tree::compare::FolderUpload;
 use zooscope_protocol::{Bytes, ZnodePath};
 
 use crate::tree_file::MAX_FILE_BYTES;

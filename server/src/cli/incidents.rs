@@ -4,9 +4,9 @@ use std::time::Duration;
 
 use clap::Args;
 use serde_json::json;
+use zooscope_protocol::api::request::ProblemsRequest;
+use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
 use zooscope_protocol::history::{Incident, MuteRequest};
-use zooscope_protocol::problem::{ProblemRow, ProblemState};
-use zooscope_protocol::request::ProblemsRequest;
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
 use super::terminal::visible_json;

@@ -4,7 +4,7 @@ use std::path::Path;
 use std::time::Duration;
 
 use clap::Args;
-use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
+use zooscope_protocol::access::invitation::{Invitation, InvitationLink, NewInvitation};
 
 use super::table::table;
 use super::{Failure, one_line, print};

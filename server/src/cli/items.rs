@@ -4,9 +4,9 @@ use std::collections::BTreeMap;
 
 use zooscope_protocol::action::{DeadLetter, ItemState, RequeuePlace};
 use zooscope_protocol::api::QueueBody;
-use zooscope_protocol::escape::quote_for_shell;
+use zooscope_protocol::api::request::{ProblemsRequest, QueueItemsRequest, QueueRequest};
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::request::{ProblemsRequest, QueueItemsRequest, QueueRequest};
+use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{Action, FindingCode, QueueKind, RefusalCode, Target, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute_action, read_live_node, target_of};

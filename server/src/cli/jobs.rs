@@ -8,9 +8,9 @@ use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
 use serde_json::{Value, json};
 use zooscope_host::signals;
-use zooscope_protocol::job::{JobOutcome, JobProgress, JobState};
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::request::OperationRequest;
+use zooscope_protocol::action::job::{JobOutcome, JobProgress, JobState};
+use zooscope_protocol::action::operation::Operation;
+use zooscope_protocol::api::request::OperationRequest;
 
 use super::client::{Client, from_json};
 use super::completeness::{CompletenessFlag, Omissions, with_reference};

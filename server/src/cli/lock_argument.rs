@@ -1,7 +1,7 @@
 //! A lock on the command line. For a name instead of a path, the error suggests the paths that contain it.
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::request::LocksRequest;
+use zooscope_protocol::api::request::LocksRequest;
 
 use super::client::Client;
 use super::{Failure, one_line};

@@ -1,13 +1,13 @@
 //! Plans and comparisons as text.
 
+use zooscope_protocol::action::job::{Job, JobRequest, SelectedJob, Selection};
+use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::{
     ExcludedZnode, OperationPlan, Preview, Restore, Transaction, Work,
 };
-use zooscope_protocol::compare::{
+use zooscope_protocol::tree::compare::{
     Comparison, ComparisonCounts, DifferenceKind, ShownData, TreeSource, ZnodeDifference,
 };
-use zooscope_protocol::job::{Job, JobRequest, SelectedJob, Selection};
-use zooscope_protocol::operation::PlanRequest;
 use zooscope_protocol::{Action, Bytes, Step};
 
 use super::changes::{DATA_WIDTH, data_changes, data_size, new_data};

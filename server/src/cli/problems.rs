@@ -2,10 +2,10 @@
 
 use std::collections::BTreeSet;
 
+use zooscope_protocol::cluster::startup::StartCheck;
+use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::finding::FindingRole;
-use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
-use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::history::problem::{ProblemClient, ProblemList, ProblemRow, ProblemState};
 use zooscope_protocol::{Finding, Severity, Timestamp, ZnodePath};
 
 use super::terminal::{Stream, Tone, hang, pad, width};

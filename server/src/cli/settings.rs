@@ -3,10 +3,10 @@
 use axum::http::Method;
 use clap::{Args, ValueEnum};
 use serde_json::json;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::request::{PathSettingRequest, SettingsRequest};
-use zooscope_protocol::settings::{Clause, ListedSetting, PathSetting};
+use zooscope_protocol::api::request::{PathSettingRequest, SettingsRequest};
+use zooscope_protocol::api::settings::{Clause, ListedSetting, PathSetting};
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Declaration, ZnodePath};
 
 use super::client::{Client, ConnectionFlags, hide_direct_flags};

@@ -3,9 +3,10 @@
 use serde::Serialize;
 use serde_json::{Value, json};
 use zooscope_protocol::api::{DataStatus, Freshness};
-use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::files::Certainty;
-use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, Zxid, notice};
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::text::duration::format_duration;
+use zooscope_protocol::{ClusterInfo, ClusterStatus, Timestamp, Zxid};
 
 use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};

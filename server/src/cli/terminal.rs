@@ -11,7 +11,7 @@ use anstyle::{AnsiColor, Style};
 use console::{Term, measure_text_width};
 use tracing::Level;
 use zooscope_protocol::Severity;
-use zooscope_protocol::escape::{escape_invisible, is_invisible};
+use zooscope_protocol::text::escape::{escape_invisible, is_invisible};
 
 /// The columns of a pipe or a file, and the most for sentences.
 pub(crate) const STANDARD_WIDTH: usize = 100;

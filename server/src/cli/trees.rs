@@ -8,10 +8,10 @@ use axum::body::Bytes;
 use clap::Args;
 use serde_json::json;
 use zooscope_host::private;
+use zooscope_protocol::action::operation::PlanRequest;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::{Comparison, DifferenceKind, TreeSource, Upload};
-use zooscope_protocol::operation::PlanRequest;
-use zooscope_protocol::request::{CompareRequest, CompareZnodeRequest, ExportRequest};
+use zooscope_protocol::api::request::{CompareRequest, CompareZnodeRequest, ExportRequest};
+use zooscope_protocol::tree::compare::{Comparison, DifferenceKind, TreeSource, Upload};
 use zooscope_protocol::{Action, View, ZnodePath};
 
 use super::actions::{ActionFlags, connect_for_action, execute};

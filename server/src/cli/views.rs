@@ -5,21 +5,21 @@ use std::io::IsTerminal as _;
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
-use zooscope_protocol::api::{LockBody, Page, QueueBody};
-use zooscope_protocol::duration::{Bound, Elapsed, format_duration, format_usual_hold};
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::history::{
-    LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
-};
-use zooscope_protocol::lock::{KindEvidence, LockSort};
-use zooscope_protocol::notice::ADDRESSES_NEED_WHITELIST;
-use zooscope_protocol::queue::{Claim, QueueSort};
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     ApplicationsRequest, ContentionProfileRequest, FamiliesRequest, LockRequest,
     LockTimelineRequest, LocksRequest, NodeDataRequest, ProblemsRequest, QueueRequest,
     QueuesRequest, RecordedPeriodRequest, StartChecksRequest,
 };
-use zooscope_protocol::view::{Application, ApplicationList, Process};
+use zooscope_protocol::api::{LockBody, Page, QueueBody};
+use zooscope_protocol::cluster::notice::ADDRESSES_NEED_WHITELIST;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::history::{
+    LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
+};
+use zooscope_protocol::stream::view::{Application, ApplicationList, Process};
+use zooscope_protocol::text::duration::{Bound, Elapsed, format_duration, format_usual_hold};
+use zooscope_protocol::tree::lock::{KindEvidence, LockSort};
+use zooscope_protocol::tree::queue::{Claim, QueueSort};
 use zooscope_protocol::{
     Child, Lock, LockFamily, LockKind, Member, MemberState, Queue, Severity, Timestamp, View,
     ZnodePath,

@@ -9,11 +9,12 @@ use clap::Args;
 use serde_json::{Value, json};
 use zooscope_host::signals;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::event::Description;
-use zooscope_protocol::request::{ChildrenRequest, EventsRequest};
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::api::request::{ChildrenRequest, EventsRequest};
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::history::event::Description;
+use zooscope_protocol::tree::znode::ChildSort;
 use zooscope_protocol::{
-    ClusterInfo, ClusterStatus, Event, EventKind, RefusalCode, Timestamp, ZnodePath, notice,
+    ClusterInfo, ClusterStatus, Event, EventKind, RefusalCode, Timestamp, ZnodePath,
 };
 
 use super::client::{Client, ConnectionFlags, Json};

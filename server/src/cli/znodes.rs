@@ -1,10 +1,10 @@
 //! The output of `tree` and `stat`.
 
 use anyhow::Context as _;
+use zooscope_protocol::api::request::{ChildrenRequest, NodeRequest};
 use zooscope_protocol::api::{ChildrenBody, NodeBody};
-use zooscope_protocol::request::{ChildrenRequest, NodeRequest};
-use zooscope_protocol::size::format_size;
-use zooscope_protocol::znode::{ChildSort, RecipeState};
+use zooscope_protocol::text::size::format_size;
+use zooscope_protocol::tree::znode::{ChildSort, RecipeState};
 use zooscope_protocol::{
     AclEntry, Child, LeftOut, LockKind, Node, RefusalCode, Timestamp, View, ZnodePath, Zxid,
 };

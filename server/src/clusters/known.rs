@@ -4,9 +4,9 @@ use std::collections::BTreeSet;
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::{ClusterRefusal, ReadRefusal};
-use zooscope_protocol::cluster_settings::{ClusterForm, ClusterOrigin};
+use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterOrigin};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
 use super::accepted::AcceptedPatterns;
 use super::saved::{self, LoadError, SavedCluster};

@@ -9,7 +9,7 @@ use tokio::time::timeout;
 use zooscope_cluster::{Mirror, NoAnswer, find_ensemble};
 use zooscope_model::application_warning;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 
 use super::known::overlaps_by_address;
 use crate::config;

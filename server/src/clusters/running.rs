@@ -7,8 +7,8 @@ use std::time::Instant;
 use zooscope_cluster::{Cluster, Files, OpenFilesError, Options, Services};
 use zooscope_host::tasks::Tasks;
 use zooscope_protocol::Refusal;
-use zooscope_protocol::cluster_settings::ClusterOrigin;
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::api::cluster_settings::ClusterOrigin;
+use zooscope_protocol::fact::gap::GapCause;
 
 use super::overlap::Candidate;
 use super::restarts::Restart;

@@ -9,8 +9,8 @@ use zooscope_host::schema::{DocumentError, DocumentSchema};
 use zooscope_host::secret::Secret;
 use zooscope_host::storage::{FileError, sync_folder, write_atomic};
 use zooscope_protocol::Refusal;
-use zooscope_protocol::audit::AuditedCluster;
-use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings};
+use zooscope_protocol::action::audit::AuditedCluster;
+use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterSettings};
 use zooscope_protocol::fact::Verbatim;
 
 use crate::config;

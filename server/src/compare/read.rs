@@ -1,8 +1,8 @@
 //! Answers the requests for comparisons.
 
 use zooscope_protocol::action::refusal::FileRefusal;
-use zooscope_protocol::compare::{ComparedZnode, Comparison, TreeSource};
-use zooscope_protocol::request::{CompareRequest, CompareZnodeRequest};
+use zooscope_protocol::api::request::{CompareRequest, CompareZnodeRequest};
+use zooscope_protocol::tree::compare::{ComparedZnode, Comparison, TreeSource};
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{Kept, compare, compare_znode};

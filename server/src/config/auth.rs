@@ -8,7 +8,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use zooscope_host::secret::read_private_file;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::auth::{AuthMode, Role};
+use zooscope_protocol::access::auth::{AuthMode, Role};
 
 use super::sources::without_value;
 use super::{Error, invalid, parse_duration, read_secret};

@@ -19,8 +19,8 @@ use zooscope_cluster::{AdminUrl, HistoryLimits, Options, ReadRate};
 use zooscope_host::certificates::{Store, is_store};
 use zooscope_host::secret::Secret;
 use zooscope_model::{Declarations, LeaveOut, Thresholds};
-use zooscope_protocol::cluster_settings::ClusterOrigin;
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::api::cluster_settings::ClusterOrigin;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::{Colour, Environment};
 
 use self::kubernetes::{KubernetesTable, parse_directories};

@@ -3,7 +3,7 @@
 use std::mem::take;
 use std::path::PathBuf;
 
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 use zooscope_protocol::{AuthMode, PathPattern};
 
 use super::cluster::{ClusterTable, parse_clusters};

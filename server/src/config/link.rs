@@ -1,7 +1,7 @@
 //! Reads `[[link]]`: the templates of links to logs and dashboards.
 
 use serde::Deserialize;
-use zooscope_protocol::link::{LinkTemplate, TemplateError};
+use zooscope_protocol::api::link::{LinkTemplate, TemplateError};
 
 use super::{Error, invalid};
 
@@ -50,7 +50,7 @@ fn parse_link(LinkTable { name, url, cluster }: &LinkTable) -> Result<LinkTempla
 mod tests {
     use proptest::prelude::*;
     use reqwest::Url;
-    use zooscope_protocol::link::{Link, LinkClient, Period, links};
+    use zooscope_protocol::api::link::{Link, LinkClient, Period, links};
     use zooscope_protocol::{SessionId, Timestamp};
 
     use super::*;

@@ -9,7 +9,7 @@ use ipnet::IpNet;
 use serde::Deserialize;
 use tokio_rustls::rustls::ServerConfig;
 use zooscope_host::certificates::{read_certificates, read_private_key};
-use zooscope_protocol::auth::AuthMode;
+use zooscope_protocol::access::auth::AuthMode;
 
 use super::auth::parse_networks;
 use super::{Error, File, invalid};

@@ -5,8 +5,8 @@ use std::time::Duration;
 
 use serde::Deserialize;
 use strum::IntoEnumIterator as _;
-use zooscope_protocol::auth::{AuthMode, Role};
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::access::auth::{AuthMode, Role};
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
 use super::{Cluster, Error, invalid, parse_duration, parse_pattern};
 use crate::access::permission::Permission;

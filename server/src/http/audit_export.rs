@@ -5,9 +5,9 @@ use axum::extract::State;
 use axum::response::{IntoResponse, Response};
 use futures::{Stream, StreamExt as _, TryStreamExt as _, stream};
 use zooscope_host::error_chain;
+use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::audit::AuditEntry;
-use zooscope_protocol::request::{AuditFormat, AuditRequest};
+use zooscope_protocol::api::request::{AuditFormat, AuditRequest};
 
 use super::HttpError;
 use super::download::file_headers;

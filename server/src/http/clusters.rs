@@ -5,9 +5,9 @@ use std::sync::Arc;
 use axum::extract::Path;
 use axum::http::StatusCode;
 use axum::{Extension, Json};
-use zooscope_protocol::cluster_settings::{ClusterForm, ClusterList};
-use zooscope_protocol::connection_test::ConnectionTest;
-use zooscope_protocol::memory::AcceptedPatterns;
+use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterList};
+use zooscope_protocol::cluster::connection_test::ConnectionTest;
+use zooscope_protocol::cluster::memory::AcceptedPatterns;
 
 use super::HttpError;
 use super::extractors::Body;

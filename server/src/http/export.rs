@@ -13,10 +13,10 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_host::error_chain;
 use zooscope_model::views::{NextStoredQuery, StoredQuery, StoredZnode, TreeQuery};
 use zooscope_model::{Coverage, Znode};
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::action::job::SelectedTrees;
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::job::SelectedTrees;
-use zooscope_protocol::request::{ExportRequest, SelectionExport};
+use zooscope_protocol::api::request::{ExportRequest, SelectionExport};
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::HttpError;

@@ -3,9 +3,9 @@
 use axum::Json;
 use axum::extract::State;
 use zooscope_host::error_chain;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::{FreezeBody, UserBody};
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::Verbatim;
 
 use super::extractors::Body;

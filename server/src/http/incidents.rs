@@ -5,12 +5,12 @@ use axum::http::HeaderMap;
 use axum::response::{IntoResponse, Response};
 use zooscope_cluster::IncidentRecord;
 use zooscope_protocol::Timestamp;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::api::request::{IncidentRequest, ProblemRequest};
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::history::{Incident, MuteRequest};
-use zooscope_protocol::problem::ProblemKey;
-use zooscope_protocol::request::{IncidentRequest, ProblemRequest};
 
 use super::extractors::{Body, Query, accepts};
 use super::{HttpError, report};

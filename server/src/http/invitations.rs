@@ -3,7 +3,7 @@
 use axum::Json;
 use axum::extract::{Path, State};
 use axum::http::{HeaderMap, StatusCode, header};
-use zooscope_protocol::invitation::{InvitationLink, NewInvitation};
+use zooscope_protocol::access::invitation::{InvitationLink, NewInvitation};
 
 use super::HttpError;
 use super::extractors::Body;

@@ -11,12 +11,12 @@ use serde::Deserialize;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
 use zooscope_protocol::Refusal;
+use zooscope_protocol::access::auth::{AuthMode, SignInError};
+use zooscope_protocol::access::invitation::InvitationKey;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::SignInRefusal;
 use zooscope_protocol::api::{LoginMethod, LoginRequest, SignInSession, StepUpRequest};
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
-use zooscope_protocol::auth::{AuthMode, SignInError};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::invitation::InvitationKey;
 
 use super::extractors::{Body, Query};
 use super::middleware::RequestIdentity;

@@ -18,13 +18,13 @@ use zooscope_cluster::{ContentionCounters, IncidentRecord, LockCounters, MirrorS
 use zooscope_host::process;
 use zooscope_host::resources::resident_memory;
 use zooscope_model::views::{Statistics, StatisticsQuery};
-use zooscope_protocol::lock::{Lock, LockSort};
-use zooscope_protocol::mirror_error::MirrorError;
-use zooscope_protocol::prometheus::Metric;
-use zooscope_protocol::queue::{Queue, QueueSort};
-use zooscope_protocol::view::{
+use zooscope_protocol::api::prometheus::Metric;
+use zooscope_protocol::fact::mirror_error::MirrorError;
+use zooscope_protocol::stream::view::{
     DeadlocksQuery, ListQuery, LockQuery, LockScope, LocksQuery, SeveritiesQuery, StatusQuery,
 };
+use zooscope_protocol::tree::lock::{Lock, LockSort};
+use zooscope_protocol::tree::queue::{Queue, QueueSort};
 use zooscope_protocol::{ClusterStatus, Finding, PathPattern, Role, Timestamp};
 
 use super::HttpError;

@@ -9,7 +9,7 @@ use axum::http::header::{self, HeaderName, HeaderValue};
 use axum::middleware::Next;
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::action::refusal::{OriginRefusal, SignInRefusal};
-use zooscope_protocol::address::host_of;
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{AuthMode, Refusal, api};
 
 use super::server::Peer;

@@ -4,8 +4,8 @@ use axum::http::{HeaderMap, StatusCode, header};
 use axum::response::{IntoResponse, Response};
 use zooscope_protocol::Bytes;
 use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::api::request::NodeDataRequest;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::NodeDataRequest;
 
 use super::HttpError;
 use super::download::file_headers;

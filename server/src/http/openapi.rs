@@ -1,5 +1,5 @@
 //! Builds the routes of the API together with their OpenAPI document. Parameters and bodies come from the types of the handlers,
-//! and their schemas from a [generated file](zooscope_protocol::schema).
+//! and their schemas from a [generated file](zooscope_protocol::api::schema).
 
 use std::sync::Arc;
 use std::time::Duration;
@@ -16,8 +16,8 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
-use zooscope_protocol::files::Certainty;
-use zooscope_protocol::schema::{BodySchema, QuerySchema};
+use zooscope_protocol::api::schema::{BodySchema, QuerySchema};
+use zooscope_protocol::cluster::files::Certainty;
 
 use super::HttpError;
 use super::extractors::{Body, Parameters, Query};

@@ -5,11 +5,11 @@ use axum::extract::{Path, State};
 use axum::http::StatusCode;
 use axum::response::{IntoResponse, Response};
 use serde::Deserialize;
-use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::operation::{
+use zooscope_protocol::action::operation::{
     ApprovalDecision, ApprovalRequired, Operation, OperationPlanBody, PlanOptions, PlanRequest,
 };
-use zooscope_protocol::request::{
+use zooscope_protocol::api::ExecuteRequest;
+use zooscope_protocol::api::request::{
     ChangeContentRequest, OperationRequest, OperationsRequest, PlannedChangesRequest, Request,
 };
 

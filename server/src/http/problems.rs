@@ -3,11 +3,11 @@
 use axum::Json;
 use axum::http::{HeaderMap, StatusCode};
 use axum::response::{IntoResponse, Response};
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::problem::{Cause, CausesQuery, DismissRequest};
-use zooscope_protocol::request::ProblemRequest;
+use zooscope_protocol::history::problem::{Cause, CausesQuery, DismissRequest};
 
 use super::extractors::{Body, Query, accepts};
 use super::{HttpError, report};

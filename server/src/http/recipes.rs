@@ -5,13 +5,13 @@ use axum::extract::{Path, State};
 use tokio::sync::MutexGuard;
 use zooscope_model::views::TrialQuery;
 use zooscope_model::{DeclarationError, DeclaredRecipe};
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
 use zooscope_protocol::api::RecipesBody;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::api::request::RecipesRequest;
+use zooscope_protocol::api::settings::{Author, ReceiverTest};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::recipe::RecipeTrial;
-use zooscope_protocol::request::RecipesRequest;
-use zooscope_protocol::settings::{Author, ReceiverTest};
+use zooscope_protocol::tree::recipe::RecipeTrial;
 use zooscope_protocol::{Declaration, Refusal, ZnodePath};
 
 use super::HttpError;

@@ -2,12 +2,12 @@
 
 use axum::http::header;
 use axum::response::{IntoResponse, Response};
-use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::problem::{
+use zooscope_protocol::api::request::{ContentionProfileRequest, ProblemRequest};
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::problem::{
     ProblemClient, ProblemDetail, ProblemItem, ProblemRow, ProblemState, ProblemStep,
 };
-use zooscope_protocol::request::{ContentionProfileRequest, ProblemRequest};
-use zooscope_protocol::summary::Phrase;
+use zooscope_protocol::text::escape::escape_invisible;
 use zooscope_protocol::{FindingScope, Timestamp};
 
 use super::HttpError;

@@ -5,9 +5,9 @@ use std::io;
 
 use axum::response::Response;
 use zooscope_changes::{SavedChange, ZnodeSnapshot};
+use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::refusal::FileRefusal;
-use zooscope_protocol::audit::AuditEntry;
-use zooscope_protocol::request::SavedZnodesRequest;
+use zooscope_protocol::api::request::SavedZnodesRequest;
 use zooscope_protocol::{Role, ZnodePath};
 
 use super::HttpError;

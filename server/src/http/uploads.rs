@@ -11,7 +11,7 @@ use tokio::sync::mpsc;
 use tokio::time::timeout;
 use zooscope_protocol::Role;
 use zooscope_protocol::action::refusal::{FileRefusal, RequestRefusal};
-use zooscope_protocol::compare::Upload;
+use zooscope_protocol::tree::compare::Upload;
 
 use super::HttpError;
 use crate::access::Permission;

@@ -13,7 +13,7 @@ use tokio::io::{
 };
 use tokio::time::timeout;
 use zooscope_host::local_socket::{Listener, connect};
-use zooscope_protocol::invitation::{Invitation, InvitationLink, NewInvitation};
+use zooscope_protocol::access::invitation::{Invitation, InvitationLink, NewInvitation};
 use zooscope_protocol::{Refusal, Role};
 
 use crate::access::Principal;

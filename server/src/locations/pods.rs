@@ -13,7 +13,7 @@ use tokio_rustls::rustls::pki_types::CertificateDer;
 use zeroize::Zeroizing;
 use zooscope_host::error_chain;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::location::{Pod, is_dns_name};
+use zooscope_protocol::tree::location::{Pod, is_dns_name};
 
 use crate::http_client;
 

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use std::time::{Duration, Instant};
 
 use zooscope_model::{ClientAddress, Revision};
-use zooscope_protocol::location::{AddressSource, Location};
+use zooscope_protocol::tree::location::{AddressSource, Location};
 use zooscope_protocol::{ClusterStatus, SessionId, Timestamp};
 
 use super::pods::{Owner, PodList, ROUNDING_MS};
@@ -424,7 +424,7 @@ mod tests {
     use serde_json::{Value, json};
     use zooscope_model::Input;
     use zooscope_model::{Record, SessionReport, Tree, views};
-    use zooscope_protocol::remedy::{PodEvidence, Remedy, RemedyKind};
+    use zooscope_protocol::action::remedy::{PodEvidence, Remedy, RemedyKind};
     use zooscope_protocol::{ClientInfo, ClusterInfo, Stat, ZnodePath};
 
     use super::super::pods::tests::{list, running};

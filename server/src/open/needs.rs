@@ -6,7 +6,7 @@ use std::path::PathBuf;
 use zooscope_host::resources::{available_memory, free_bytes, is_in_memory};
 use zooscope_host::temporary;
 use zooscope_model::Tree;
-use zooscope_protocol::size::format_size;
+use zooscope_protocol::text::size::format_size;
 use zooscope_replay::{DataFile, Detail, DirectoryListing, LoadOptions, Snapshot};
 
 const MEMORY_PER_ZNODE: u64 = 600;

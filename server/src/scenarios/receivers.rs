@@ -10,7 +10,7 @@ use futures::FutureExt as _;
 use reqwest::StatusCode;
 use serde_json::Value;
 use zooscope_host::secret::Secret;
-use zooscope_protocol::limit::Lesson;
+use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::{PathPattern, Role, Severity, Timestamp};
 
 use super::server::timestamp;

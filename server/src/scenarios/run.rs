@@ -10,11 +10,11 @@ use zooscope_host::clock::Clock;
 use zooscope_model::contention::ProfileQuery;
 use zooscope_model::views::{self, Query as _};
 use zooscope_model::{Declarations, DeclaredRecipe};
-use zooscope_protocol::contention::ContentionProfile;
-use zooscope_protocol::limit::{Lesson, LessonState, TimeLimit};
-use zooscope_protocol::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::fact::limit::{Lesson, LessonState, TimeLimit};
+use zooscope_protocol::history::contention::ContentionProfile;
+use zooscope_protocol::history::problem::{CausesQuery, Caveats, ProblemRow, ProblemState};
+use zooscope_protocol::stream::view::ProblemFilter;
 use zooscope_protocol::{FindingCode, FindingFact, Severity, Timestamp, ZnodePath};
 
 use super::clients::Clients;

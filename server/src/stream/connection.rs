@@ -25,8 +25,8 @@ use tokio_tungstenite::tungstenite::protocol::{Role, WebSocketConfig};
 use tokio_tungstenite::{WebSocketStream, tungstenite};
 use zooscope_cluster::{ChangeReceiver, MirrorStats};
 use zooscope_host::error_chain;
-use zooscope_protocol::codec::{Codec, EncodeError, Message};
-use zooscope_protocol::frame::{CloseReason, ClusterHeartbeat};
+use zooscope_protocol::stream::codec::{Codec, EncodeError, Message};
+use zooscope_protocol::stream::frame::{CloseReason, ClusterHeartbeat};
 use zooscope_protocol::{Refusal, ServerFrame, SubscriptionId, View};
 
 use super::flow_control::FlowControl;

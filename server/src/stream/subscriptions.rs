@@ -9,9 +9,9 @@ use serde::Serialize;
 use tokio::time::{Duration, Instant};
 use zooscope_host::error_chain;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal, StreamRefusal};
-use zooscope_protocol::codec::{Codec, EncodeError, Message};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::view::{EventFilter, ProblemFilter};
+use zooscope_protocol::stream::codec::{Codec, EncodeError, Message};
+use zooscope_protocol::stream::view::{EventFilter, ProblemFilter};
 use zooscope_protocol::{
     Capabilities, ChildRange, ClientFrame, Content, Delta, Refusal, RevisionId, SubscriptionId,
     Timestamp, View, ZnodePath,
@@ -505,7 +505,7 @@ fn validate(view: &View, at: Option<Timestamp>, capabilities: Capabilities) -> R
 mod tests {
     use std::cell::RefCell;
 
-    use zooscope_protocol::view::ChildList;
+    use zooscope_protocol::stream::view::ChildList;
     use zooscope_protocol::{RefusalCode, Replica};
 
     use super::*;

@@ -7,7 +7,7 @@ use std::time::Duration;
 use zooscope_cluster::Problems;
 use zooscope_model::views::ContentSource;
 use zooscope_protocol::action::refusal::StreamRefusal;
-use zooscope_protocol::problem::ProblemKey;
+use zooscope_protocol::history::problem::ProblemKey;
 use zooscope_protocol::{Capabilities, Content, Refusal, RevisionId, Timestamp, View};
 
 use super::subscriptions::{SharedView, ViewCache, ViewSource};

@@ -8,7 +8,7 @@ use flate2::write::GzEncoder;
 use serde::{Deserialize, Serialize};
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) const FORMAT: &str = "zooscope.tree.1";

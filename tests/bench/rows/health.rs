@@ -4,8 +4,8 @@ use std::time::{Duration, Instant};
 
 use harness::ensemble::Ensemble;
 use harness::{Console, TIMEOUT, eventually};
-use zooscope_protocol::ensemble::{Ensemble as Report, EnsembleHealth};
-use zooscope_protocol::problem::ProblemList;
+use zooscope_protocol::cluster::ensemble::{Ensemble as Report, EnsembleHealth};
+use zooscope_protocol::history::problem::ProblemList;
 
 use super::format_seconds;
 use crate::table::Row;

@@ -15,7 +15,7 @@ use harness::wait::env_count;
 use harness::zookeeper::{Options, PrivateZooKeeper};
 use serde_json::Value;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::files::FilesSummary;
+use zooscope_protocol::cluster::files::FilesSummary;
 
 use super::tree::duration_row;
 use super::{NO_MEMORY_REPORT, format_count, format_mebibytes, format_seconds, znode_count};

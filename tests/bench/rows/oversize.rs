@@ -10,8 +10,8 @@ use harness::scale::{SeededZooKeeper, TreeSize};
 use harness::zookeeper::{self, EPHEMERAL_SEQUENTIAL};
 use harness::{Console, eventually, private};
 use zooscope_protocol::ClusterStatus;
-use zooscope_protocol::memory::{AcceptedPatterns, Oversize};
-use zooscope_protocol::problem::ProblemList;
+use zooscope_protocol::cluster::memory::{AcceptedPatterns, Oversize};
+use zooscope_protocol::history::problem::ProblemList;
 
 use super::{NO_MEMORY_REPORT, format_count, format_mebibytes, format_seconds, znode_count};
 use crate::table::Row;

@@ -9,7 +9,7 @@ use harness::scale::quantiles::format_millis;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{Quantiles, caches, memory, rescan, scan, scan_impact};
 use harness::{Console, encode_query};
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::tree::search::SearchPage;
 
 use super::tree_writes::comparison_row;
 use super::{

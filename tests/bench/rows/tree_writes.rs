@@ -7,7 +7,7 @@ use harness::console::CLUSTER;
 use harness::scale::seeded_zookeeper::{Budget, ROOT, SeededZooKeeper, TreeSize};
 use harness::scale::{scan, tree_writes};
 use harness::two_clusters::{self, OTHER_CLUSTER};
-use zooscope_protocol::compare::{Comparison, ComparisonCounts};
+use zooscope_protocol::tree::compare::{Comparison, ComparisonCounts};
 
 use super::tree::{BYTES_PER_ZNODE, SCAN_TIMEOUT, SCANS, duration_row};
 use super::{format_count, format_seconds, znode_count};

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use zookeeper_client::Client;
-use zooscope_protocol::item_history::{LeftItem, LeftItems};
+use zooscope_protocol::history::item_history::{LeftItem, LeftItems};
 
 use super::browser_speed::open_screen;
 use super::busy_pages::WARM_UP;

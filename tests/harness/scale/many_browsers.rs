@@ -10,9 +10,9 @@ use tokio::sync::{oneshot, watch};
 use tokio::task::JoinSet;
 use tokio::time::{MissedTickBehavior, interval};
 use zookeeper_client::Client;
-use zooscope_protocol::codec::{Codec, Message};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::replica::FrameOutcome;
+use zooscope_protocol::stream::codec::{Codec, Message};
+use zooscope_protocol::stream::replica::FrameOutcome;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Content, Replica, ServerFrame, View};
 
 use super::Quantiles;
@@ -284,7 +284,7 @@ fn view() -> View {
     }
 }
 
-fn holders(list: &zooscope_protocol::view::LockList) -> Holders {
+fn holders(list: &zooscope_protocol::stream::view::LockList) -> Holders {
     let held = list
         .rows
         .iter()

@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use tokio::time::timeout;
 use zookeeper_client::Client;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::event::EventNote;
+use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::{
     ChildRange, ClusterStatus, Content, EventKind, SubscriptionId, View, ZnodePath,
 };
@@ -156,7 +156,7 @@ fn children_view(directory: usize) -> View {
 
 async fn next_changed_screen(stream: &mut StreamClient, views: &[SubscriptionId]) -> usize {
     loop {
-        if let zooscope_protocol::replica::FrameOutcome::Changed(id) = stream.next().await
+        if let zooscope_protocol::stream::replica::FrameOutcome::Changed(id) = stream.next().await
             && let Some(index) = views.iter().position(|view| *view == id)
         {
             return index;

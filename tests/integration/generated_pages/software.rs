@@ -8,7 +8,7 @@ use harness::requirements::package_file;
 use serde_json::Value;
 use zooscope_model::{Capability, Evidence, RecipeAction, Software, Subject, known_software};
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::recipe::RecipeKind;
+use zooscope_protocol::tree::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
 const LIBRARIES: &str = "## Libraries\n\n| library | version | recipe | evidence | advice | actions |\n|---|---|---|---|---|---|\n";

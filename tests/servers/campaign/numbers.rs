@@ -7,7 +7,7 @@ use futures::future::join_all;
 use harness::{Console, HTTP, clock};
 use tokio::io::{AsyncReadExt as _, AsyncWriteExt as _};
 use tokio::net::TcpStream;
-use zooscope_protocol::ensemble::{Ensemble as Report, EnsembleHealth, ServerCount};
+use zooscope_protocol::cluster::ensemble::{Ensemble as Report, EnsembleHealth, ServerCount};
 use zooscope_protocol::{FindingFact, Timestamp};
 
 use crate::health::REPORT;

@@ -4,7 +4,7 @@ use std::fs;
 use std::path::{Path, PathBuf};
 
 use tempfile::TempDir;
-use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_replay::{DirectoryListing, check_start};
 
 pub(super) struct Directory {

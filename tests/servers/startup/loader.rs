@@ -7,7 +7,7 @@ use std::process::{Child, Command, Stdio};
 use harness::requirements::{installed, package_file, require_program};
 use tempfile::TempDir;
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::CHECKED_VERSION;
+use zooscope_protocol::cluster::startup::CHECKED_VERSION;
 
 use super::directory::Directory;
 

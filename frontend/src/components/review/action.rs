@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::ExecutionResult;
-use zooscope_protocol::operation::OperationPlanBody;
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::action::operation::OperationPlanBody;
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{Action, Outcome};
 
 use super::handover::handover;

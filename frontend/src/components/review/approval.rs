@@ -1,7 +1,7 @@
 //! The user's own request for approval, in the review dialog.
 
 use leptos::prelude::*;
-use zooscope_protocol::operation::{Operation, OperationState};
+use zooscope_protocol::action::operation::{Operation, OperationState};
 
 use super::form::ConfirmFields;
 use crate::components::{CopyButton, countdown, level_class, level_mark, prose};

@@ -1,8 +1,8 @@
 //! The changes of a job on trees, each with the data that the job will write. The source may have other data by now.
 
 use leptos::prelude::*;
-use zooscope_protocol::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
-use zooscope_protocol::request::{ChangeContentRequest, PlannedChangesRequest};
+use zooscope_protocol::action::job::{ChangeContent, PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::api::request::{ChangeContentRequest, PlannedChangesRequest};
 
 use crate::api;
 use crate::components::{button, dynamic, loaded, znode_diff, znode_row};

@@ -1,10 +1,10 @@
 //! The form that executes a plan, or requests its approval.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::operation::{OperationPlanBody, OperationState};
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::action::{Confirmation, Work};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::operation::{OperationPlanBody, OperationState};
-use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, ActionKind};
 
 use super::Dialog;

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::action::{EffectCode, ExpectedZnode};
 use zooscope_protocol::finding::holds::HoldStart;
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{Action, Member, Plan};
 
 use super::Dialog;

@@ -9,7 +9,7 @@ use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
 use zooscope_protocol::Outcome;
 use zooscope_protocol::action::EffectCode;
-use zooscope_protocol::operation::{OperationPlanBody, PlanOptions};
+use zooscope_protocol::action::operation::{OperationPlanBody, PlanOptions};
 
 use super::Dialog;
 use crate::api;

@@ -2,11 +2,11 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::AclEntry;
+use zooscope_protocol::action::job::{JobAction, JobOutcome, JobProgress, JobResult, JobState};
+use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
-use zooscope_protocol::job::{JobAction, JobOutcome, JobProgress, JobResult, JobState};
-use zooscope_protocol::operation::Operation;
 
 use super::changes::change_list;
 use super::plan_view::is_folded;

@@ -3,8 +3,8 @@
 use leptos::prelude::*;
 use zooscope_protocol::Plan;
 use zooscope_protocol::action::WarningCode;
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::stream::view::LockDetail;
 
 use super::Dialog;
 use crate::browser::{find_element, is_touch_screen, set_focus};

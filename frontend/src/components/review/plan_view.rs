@@ -1,9 +1,9 @@
 //! The plan in the review dialog: a summary, and the technical details.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::operation::OperationPlanBody;
 use zooscope_protocol::action::{self, EffectCode, ExpectedZnode};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::operation::OperationPlanBody;
 use zooscope_protocol::{Action, Plan};
 
 use crate::browser::is_toggled_open;

@@ -3,10 +3,10 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::action::{Due, EffectCode, ItemState, RequeuePlace, WarningCode};
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
-use zooscope_protocol::request::LeftItemsRequest;
-use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::api::request::LeftItemsRequest;
+use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::{Member, Plan, QueueKind, RefusalCode, Zxid};
 
 use super::action::result_view;

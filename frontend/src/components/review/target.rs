@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::{LockDetail, QueueDetail, SessionDetail};
+use zooscope_protocol::stream::view::{LockDetail, QueueDetail, SessionDetail};
 use zooscope_protocol::{Action, Node};
 
 use crate::browser::{scoped_interval, throttled};

@@ -9,8 +9,8 @@ use miniz_oxide::inflate::core::inflate_flags::{
 };
 use miniz_oxide::inflate::core::{DecompressorOxide, decompress};
 use zooscope_protocol::Item;
-use zooscope_protocol::protobuf;
-use zooscope_protocol::queue::MessageCount;
+use zooscope_protocol::text::protobuf;
+use zooscope_protocol::tree::queue::MessageCount;
 
 use super::{ZnodeData, java};
 

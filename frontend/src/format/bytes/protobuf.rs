@@ -2,7 +2,7 @@
 
 use std::fmt::{self, Write as _};
 
-use zooscope_protocol::protobuf::{Value, is_message, read_field};
+use zooscope_protocol::text::protobuf::{Value, is_message, read_field};
 
 use super::quoted_or_hex;
 

@@ -1,8 +1,8 @@
 //! One application with its problems, elections, members, locks and queues.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::ProblemKey;
-use zooscope_protocol::view::{Application, ApplicationDetail, Process};
+use zooscope_protocol::history::problem::ProblemKey;
+use zooscope_protocol::stream::view::{Application, ApplicationDetail, Process};
 use zooscope_protocol::{Finding, Lock, Member, Queue, SessionId, ZnodePath};
 
 use crate::components::{

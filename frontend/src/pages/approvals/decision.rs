@@ -1,7 +1,7 @@
 //! The form with which a second person approves or rejects a request.
 
 use leptos::prelude::*;
-use zooscope_protocol::operation::ApprovalDecision;
+use zooscope_protocol::action::operation::ApprovalDecision;
 
 use super::Card;
 use crate::api::Verdict;

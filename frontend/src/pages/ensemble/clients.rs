@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{ClientHost, ClientHosts, HostSort, WatchLimit};
-use zooscope_protocol::request::ClientHostsRequest;
+use zooscope_protocol::api::request::ClientHostsRequest;
+use zooscope_protocol::cluster::ensemble::{ClientHost, ClientHosts, HostSort, WatchLimit};
 
 use super::watches::watches_panel;
 use crate::api;

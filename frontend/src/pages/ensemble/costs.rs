@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::CostFigure;
-use zooscope_protocol::request::RecordedPeriodRequest;
+use zooscope_protocol::api::request::RecordedPeriodRequest;
+use zooscope_protocol::cluster::ensemble::CostFigure;
 
 use crate::components::dynamic;
 use crate::format::or_unknown;

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::ensemble::{LoadHistory, Metric};
-use zooscope_protocol::request::LoadHistoryRequest;
+use zooscope_protocol::api::request::LoadHistoryRequest;
+use zooscope_protocol::cluster::ensemble::{LoadHistory, Metric};
 
 use crate::components::{
     ChartData, Panel, Series, Unit, chart, dynamic, legend_entry, option_control, short_time,

@@ -1,10 +1,10 @@
 //! The sessions and directories with the most watches. They are counted only on a click, because that is costly for a server.
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     ClientHosts, WatchCount, WatchLimit, WatchedDirectory, WatchingSession,
 };
-use zooscope_protocol::notice::FORCED_COUNT;
+use zooscope_protocol::cluster::notice::FORCED_COUNT;
 use zooscope_protocol::{Role, SessionId};
 
 use crate::browser::set_focus;

@@ -6,8 +6,10 @@ use std::time::Duration;
 use leptos::prelude::*;
 use strum::IntoEnumIterator as _;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome, AuditPage};
-use zooscope_protocol::request::{AuditFormat, AuditGranularity, AuditRequest};
+use zooscope_protocol::action::audit::{
+    AuditDetailCode, AuditEntry, AuditKind, AuditOutcome, AuditPage,
+};
+use zooscope_protocol::api::request::{AuditFormat, AuditGranularity, AuditRequest};
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, dynamic, empty_state, error_state, icon, local_and_utc,

@@ -4,8 +4,10 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::Restore;
-use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot};
-use zooscope_protocol::request::{AuditActionRequest, SavedZnodesRequest};
+use zooscope_protocol::action::audit::{
+    AuditAction, AuditEntry, AuditKind, AuditOutcome, AuditSnapshot,
+};
+use zooscope_protocol::api::request::{AuditActionRequest, SavedZnodesRequest};
 use zooscope_protocol::{Action, Permission, Plan, Role, ZnodePath};
 
 use crate::components::{

@@ -2,9 +2,9 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome};
+use zooscope_protocol::action::audit::{AuditDetailCode, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
 
 use super::HistoryMemo;
 use crate::components::{

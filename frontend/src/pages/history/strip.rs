@@ -3,7 +3,7 @@
 use leptos::html::Div;
 use leptos::prelude::*;
 use zooscope_protocol::FindingScope;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 
 use super::HistoryMemo;
 use super::rows::{action_title, incident_page};

@@ -1,7 +1,7 @@
 //! The headline of a slow lock or family.
 
 use leptos::prelude::*;
-use zooscope_protocol::contention::WaitExplanation;
+use zooscope_protocol::history::contention::WaitExplanation;
 
 use crate::components::dynamic;
 use crate::format::escape_invisible;

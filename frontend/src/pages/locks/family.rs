@@ -1,8 +1,8 @@
 //! The page of a family of locks: why it is slow, its waiting by key, and its members.
 
 use leptos::prelude::*;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::LockList;
+use zooscope_protocol::stream::view::LockList;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{LockFamily, ZnodePath};
 
 use super::explanation::{SlowStory, slow_answer};

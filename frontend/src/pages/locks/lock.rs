@@ -6,11 +6,11 @@ mod head;
 mod holds;
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::UnknownWatches;
+use zooscope_protocol::cluster::ensemble::UnknownWatches;
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, Finding, FindingScope, Lock, LockKind, ZnodePath};
 
 use crate::components::{

@@ -1,8 +1,8 @@
 //! The rows of the table of locks.
 
 use leptos::prelude::*;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::LockList;
+use zooscope_protocol::stream::view::LockList;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Lock, LockFamily, ZnodePath};
 
 use super::table::{LockTable, OPEN_FAMILY, SORTS, TableScope, group_key};

@@ -3,11 +3,10 @@
 mod waiting;
 
 use leptos::prelude::*;
-use zooscope_protocol::duration::{Bound, Elapsed};
-use zooscope_protocol::view::{LockMembership, SessionDetail};
-use zooscope_protocol::{
-    ClientInfo, Session, SessionId, SessionSource, SourceKind, ZnodePath, notice,
-};
+use zooscope_protocol::cluster::notice;
+use zooscope_protocol::stream::view::{LockMembership, SessionDetail};
+use zooscope_protocol::text::duration::{Bound, Elapsed};
+use zooscope_protocol::{ClientInfo, Session, SessionId, SessionSource, SourceKind, ZnodePath};
 
 use crate::components::{
     CopyButton, DetailState, Icon, LinkSubject, absence_note, absence_state, blind_spots,

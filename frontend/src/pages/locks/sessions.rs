@@ -1,7 +1,7 @@
 //! The list of sessions.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::SessionList;
+use zooscope_protocol::stream::view::SessionList;
 use zooscope_protocol::{Session, ZnodePath};
 
 use crate::components::{

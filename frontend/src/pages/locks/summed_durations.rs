@@ -2,9 +2,9 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::contention::TurnFigures;
+use zooscope_protocol::api::request::FamilyStatisticsRequest;
 use zooscope_protocol::history::Percentiles;
-use zooscope_protocol::request::FamilyStatisticsRequest;
+use zooscope_protocol::history::contention::TurnFigures;
 
 use super::waiting::change_of;
 use crate::components::{dynamic, footnote, time_shapes};

@@ -1,9 +1,9 @@
 //! The state of a table of locks. It joins the ranking from the history with the live rows.
 
 use leptos::prelude::*;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::{LockList, Overview};
-use zooscope_protocol::wait_cause::WaitCauseCode;
+use zooscope_protocol::fact::wait_cause::WaitCauseCode;
+use zooscope_protocol::stream::view::{LockList, Overview};
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
 use crate::components::ListHandle;

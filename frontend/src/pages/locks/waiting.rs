@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::contention::{Bars, TurnFigures, WaitChange, WaitingChart};
 use zooscope_protocol::history::ContentionBy;
+use zooscope_protocol::history::contention::{Bars, TurnFigures, WaitChange, WaitingChart};
 
 use crate::components::{
     ChartMark, Plot, dynamic, gap_legend, legend_entry, mark_labels, percent, short_time,

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::view::{WaitEdge, WaitGraph};
+use zooscope_protocol::stream::view::{WaitEdge, WaitGraph};
 
 use crate::components::{
     Icon, Lines, ListHandle, ListState, absence_state, dynamic, elapsed, latest, loading_state,

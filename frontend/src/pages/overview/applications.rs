@@ -1,7 +1,7 @@
 //! The first applications of their list.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::ApplicationList;
+use zooscope_protocol::stream::view::ApplicationList;
 
 use crate::components::{keyed_rows, latest, text_of, when};
 use crate::panels::applications::{

@@ -22,7 +22,7 @@ use crate::router::{Page, Router};
 use crate::state::{CONTENTION_ROWS, OpenProblems, Rewind, Stream};
 use crate::text;
 
-use zooscope_protocol::view::Overview as Summary;
+use zooscope_protocol::stream::view::Overview as Summary;
 
 /// With these limits, the queues and the servers fit on a screen that is 900 pixels high.
 const MAX_ROWS: usize = 10;

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::ensemble::{Ensemble, LoadHistory, Metric};
-use zooscope_protocol::request::LoadHistoryRequest;
+use zooscope_protocol::api::request::LoadHistoryRequest;
+use zooscope_protocol::cluster::ensemble::{Ensemble, LoadHistory, Metric};
 
 use crate::components::{Quantity, Tile, Trend, lock_level, tiles};
 use crate::format::{Level, format_average, format_number, or_unknown};
@@ -13,7 +13,7 @@ use crate::panels::heat::{map_trend, rate_tile, waiter_trend};
 use crate::state::{ClusterState, Rewind, Stream, capabilities, use_view, views};
 use crate::text;
 use crate::timeline::Steps;
-use zooscope_protocol::view::Overview as Summary;
+use zooscope_protocol::stream::view::Overview as Summary;
 
 /// Older figures of the servers say nothing about the present.
 const MAX_LATENCY_AGE_MS: u64 = 10_000;

@@ -1,7 +1,7 @@
 //! The overview of a cluster without locks and queues: what the console is connected to, and what to do next.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::Overview as Summary;
+use zooscope_protocol::stream::view::Overview as Summary;
 
 use crate::components::{dynamic, figure, section, when};
 use crate::connection_status::ConnectionStatus;

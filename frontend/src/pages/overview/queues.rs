@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::view::Overview;
+use zooscope_protocol::stream::view::Overview;
 
 use crate::components::{ListHandle, absence_note, dynamic, latest, when};
 use crate::lists::{dead_letter_count, queues_with_own_row};

@@ -6,15 +6,15 @@ mod lesson;
 mod redirect;
 
 use leptos::prelude::*;
-use zooscope_protocol::duration::Bound;
+use zooscope_protocol::api::link::LinkClient;
+use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::FixKind;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::link::LinkClient;
-use zooscope_protocol::problem::{
+use zooscope_protocol::history::problem::{
     ENDED_BY_SETTING, ProblemClient, ProblemDetail, ProblemItem, ProblemKey, ProblemRow,
     ProblemState, ProblemStep, StepKind,
 };
-use zooscope_protocol::request::ProblemRequest;
+use zooscope_protocol::text::duration::Bound;
 use zooscope_protocol::{FindingCode, Timestamp};
 
 use self::cycle::cycle_panel;

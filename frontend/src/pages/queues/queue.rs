@@ -12,7 +12,7 @@ mod selection_bar;
 mod times;
 
 use leptos::prelude::*;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Confidence, DeadLetterOrigin, Finding, FindingCode, FindingScope, Severity, ZnodePath,
 };

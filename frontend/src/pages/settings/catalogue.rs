@@ -1,7 +1,7 @@
 //! The recipes that the console recognises by itself.
 
 use leptos::prelude::*;
-use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
+use zooscope_protocol::tree::recipe::{BuiltInRecipe, RecipeKind};
 
 use crate::components::prose;
 use crate::text;

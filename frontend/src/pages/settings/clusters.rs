@@ -7,10 +7,10 @@ mod test_result;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::cluster_settings::{
+use zooscope_protocol::api::cluster_settings::{
     ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
-use zooscope_protocol::request::ClusterSettingsRequest;
+use zooscope_protocol::api::request::ClusterSettingsRequest;
 use zooscope_protocol::{ClusterInfo, ClusterStatus};
 
 use self::form::cluster_form;

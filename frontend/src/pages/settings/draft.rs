@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Declaration;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
 
 use crate::text;
 

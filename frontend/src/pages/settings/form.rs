@@ -4,9 +4,9 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::request::PathSettingRequest;
-use zooscope_protocol::settings::PathSetting;
+use zooscope_protocol::api::request::PathSettingRequest;
+use zooscope_protocol::api::settings::PathSetting;
+use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::{Declaration, PathPattern};
 
 use super::draft::Draft;

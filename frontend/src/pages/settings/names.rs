@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 
 use super::draft::Draft;
 use crate::browser::sleep;

@@ -1,9 +1,9 @@
 //! The settings of paths, and the mutes.
 
 use leptos::prelude::*;
-use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::settings::{Author, Clause, ListedMute, Settings};
+use zooscope_protocol::api::settings::{Author, Clause, ListedMute, Settings};
+use zooscope_protocol::text::escape::escape_invisible;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Declaration, Permission};
 
 use super::form::setting_form;

@@ -1,10 +1,10 @@
 //! The receivers of alerts, each with its last delivery, the heartbeat and the group.
 
 use leptos::prelude::*;
-use zooscope_protocol::escape::escape_invisible;
-use zooscope_protocol::settings::{
+use zooscope_protocol::api::settings::{
     GroupRole, ListedGroup, ListedHeartbeat, ListedReceiver, NamedIncident, Settings,
 };
+use zooscope_protocol::text::escape::escape_invisible;
 
 use super::row::{Cells, headings, moment, second_line};
 use crate::components::{

@@ -3,8 +3,8 @@
 mod znode;
 
 use leptos::prelude::*;
-use zooscope_protocol::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
-use zooscope_protocol::request::CompareRequest;
+use zooscope_protocol::api::request::CompareRequest;
+use zooscope_protocol::tree::compare::{Comparison, ComparisonCounts, TreeSource, Upload};
 use zooscope_protocol::{ActionKind, Permission};
 
 pub(crate) use self::znode::compare_button;

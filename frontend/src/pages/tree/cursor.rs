@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use leptos::prelude::*;
 use wasm_bindgen::JsCast;
-use zooscope_protocol::view::ChildList;
-use zooscope_protocol::znode::begins_with;
+use zooscope_protocol::stream::view::ChildList;
+use zooscope_protocol::tree::znode::begins_with;
 use zooscope_protocol::{ChildRange, View};
 
 use super::directories::OpenDirectories;

@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::ops::Range;
 
 use leptos::prelude::*;
-use zooscope_protocol::view::ChildList;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::stream::view::ChildList;
+use zooscope_protocol::tree::znode::ChildSort;
 use zooscope_protocol::{Child, ChildRange, SubscriptionId, Timestamp, View, ZnodePath};
 
 use crate::components::is_too_long;

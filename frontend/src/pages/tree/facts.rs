@@ -1,9 +1,9 @@
 //! The icon of a row, and the one fact at its end.
 
 use leptos::prelude::*;
-use zooscope_protocol::duration::format_duration_seconds;
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
-use zooscope_protocol::znode::{ChildMark, ChildRole, ChildSort, RecipeState};
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow};
+use zooscope_protocol::text::duration::format_duration_seconds;
+use zooscope_protocol::tree::znode::{ChildMark, ChildRole, ChildSort, RecipeState};
 use zooscope_protocol::{Child, LockKind, ZnodePath};
 
 use crate::components::{Icon, icon, level_class, level_mark, problem_level};

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ActionKind;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::tree::znode::ChildSort;
 
 use super::directories::{Listing, OpenDirectories};
 use super::{ORDERS, TreeDialog, TreeDialogs, TreeState, sort_order};

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use wasm_bindgen_futures::spawn_local;
-use zooscope_protocol::compare::TreeSource;
+use zooscope_protocol::tree::compare::TreeSource;
 use zooscope_protocol::{Action, ActionKind, Node, Permission, Target, ZnodePath};
 
 use super::{TreeDialog, TreeDialogs};

@@ -11,8 +11,8 @@ mod watchers;
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::escape::{quote_for_shell, url_decoded};
-use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::api::request::NodeRequest;
+use zooscope_protocol::text::escape::{quote_for_shell, url_decoded};
 use zooscope_protocol::{Node, Stat, Timestamp, ZnodePath, Zxid};
 
 pub(crate) use self::export::export_dialog;

@@ -4,7 +4,7 @@ use std::ops::Range;
 use std::sync::Arc;
 
 use leptos::prelude::*;
-use zooscope_protocol::search::{Excerpt, SearchMatch};
+use zooscope_protocol::tree::search::{Excerpt, SearchMatch};
 
 use crate::components::{
     FilterField, Icon, Lines, ListHandle, ListKind, absence_note, absence_state, age, button,

@@ -1,7 +1,7 @@
 //! The children of a directory with their values.
 
 use leptos::prelude::*;
-use zooscope_protocol::view::ChildList;
+use zooscope_protocol::stream::view::ChildList;
 use zooscope_protocol::{Child, ChildRange, ZnodePath};
 
 use super::{name_filter, sort_order};

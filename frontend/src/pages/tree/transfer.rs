@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use wasm_bindgen_futures::JsFuture;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::{FolderUpload, TreeSource, Upload};
+use zooscope_protocol::tree::compare::{FolderUpload, TreeSource, Upload};
 use zooscope_protocol::{Action, ActionKind, Bytes, ZnodePath};
 
 use crate::api::ApiError;

@@ -1,7 +1,7 @@
 //! The newest sample of the servers, and the verdict about it.
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{Ensemble, EnsembleHealth, EnsembleServer, ServerRole};
+use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleHealth, EnsembleServer, ServerRole};
 use zooscope_protocol::finding::CheckTopic;
 use zooscope_protocol::{FindingCode, Timestamp};
 

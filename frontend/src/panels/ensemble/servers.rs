@@ -1,7 +1,7 @@
 //! The servers as cards, as the rows of the overview, and with all their figures.
 
 use leptos::prelude::*;
-use zooscope_protocol::ensemble::{Ensemble, EnsembleServer, ServerRole};
+use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleServer, ServerRole};
 
 use super::health::{Health, ServerKey, server_keys, server_status};
 use crate::components::{dynamic, figure, icon, prose};

@@ -3,7 +3,7 @@
 use std::rc::Rc;
 
 use leptos::prelude::*;
-use zooscope_protocol::event::{Description, Emphasis};
+use zooscope_protocol::history::event::{Description, Emphasis};
 use zooscope_protocol::{Event, EventKind, ZnodePath};
 
 use crate::components::{

@@ -1,9 +1,9 @@
 //! The overview of all logged changes: their rate, deleted subtrees, growth and the busiest sessions.
 
 use leptos::prelude::*;
-use zooscope_protocol::files::{FilesActivity, Growth, Total};
-use zooscope_protocol::gap::GapCauseCode;
-use zooscope_protocol::request::ActivityRequest;
+use zooscope_protocol::api::request::ActivityRequest;
+use zooscope_protocol::cluster::files::{FilesActivity, Growth, Total};
+use zooscope_protocol::fact::gap::GapCauseCode;
 use zooscope_protocol::{SessionId, Timestamp};
 
 use super::deletions::deletion_table;

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::duration::format_duration;
-use zooscope_protocol::files::{Certainty, Deletion};
+use zooscope_protocol::cluster::files::{Certainty, Deletion};
+use zooscope_protocol::text::duration::format_duration;
 
 use super::{export_link, moment_link, panel, session_link, short_table};
 use crate::components::{date_and_time, dynamic, error_note, path_text};

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::request::StartChecksRequest;
-use zooscope_protocol::startup::{StartCheck, StartObstacle, StartVerdict};
+use zooscope_protocol::api::request::StartChecksRequest;
+use zooscope_protocol::cluster::startup::{StartCheck, StartObstacle, StartVerdict};
 
 use super::export_link;
 use crate::components::{Icon, dynamic, error_note, icon, prose};

@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::{LockTimelineRequest, RecordedPeriodRequest};
 use zooscope_protocol::history::{LockTimeline, ThinnedPeriod};
-use zooscope_protocol::request::{LockTimelineRequest, RecordedPeriodRequest};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::api::{self, ApiError};

@@ -1,9 +1,9 @@
 //! One lane: a client's past holds and waits, its present bar, and its place in the line.
 
 use leptos::prelude::*;
-use zooscope_protocol::address::host_of;
-use zooscope_protocol::duration::{Bound, Elapsed};
 use zooscope_protocol::finding::holds::HoldStart;
+use zooscope_protocol::text::duration::{Bound, Elapsed};
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Finding, Lock, LockKind, MemberState, SessionId, Severity};
 
 use crate::components::{

@@ -3,8 +3,8 @@
 use leptos::prelude::*;
 use zooscope_protocol::finding::holds::HoldDoubt;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::lock::Blame;
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::stream::view::LockDetail;
+use zooscope_protocol::tree::lock::Blame;
 use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::memo::memo;

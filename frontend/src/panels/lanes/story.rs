@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::problem::Blocker;
+use zooscope_protocol::history::problem::Blocker;
 
 use crate::components::{ChartMark, dynamic, mark_labels, percent};
 use crate::memo::memo;

@@ -1,7 +1,7 @@
 //! The top of the Overview: the worst problem with its fix, and links to the next ones.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::{ProblemList, ProblemRow};
+use zooscope_protocol::history::problem::{ProblemList, ProblemRow};
 
 use crate::components::{
     dynamic, finding_note, icon, keyed_rows, latest, level_class, level_icon, level_mark,

@@ -3,9 +3,9 @@
 use leptos::prelude::*;
 use zooscope_protocol::FindingCode;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::duration::Elapsed;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::summary::Phrase;
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::text::duration::Elapsed;
 
 use crate::components::{
     duration, level_mark, mute_pill, problem_level, prose, when, wrapping_code,

@@ -1,10 +1,12 @@
 //! The parts of a problem that its page, the list and the Overview share.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
-use zooscope_protocol::problem::{ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState};
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::request::ProblemRequest;
+use zooscope_protocol::history::problem::{
+    ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState,
+};
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{FindingCode, FindingScope, Permission, ZnodePath};
 
 use crate::components::{

@@ -1,8 +1,8 @@
 //! An open problem of exactly one lock or queue is shown on the page of that lock or queue, its subject.
 
 use zooscope_protocol::FindingScope;
-use zooscope_protocol::problem::{ProblemRow, ProblemState};
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
+use zooscope_protocol::stream::view::ProblemFilter;
 
 use crate::panels::problem::parts::{ProblemMemo, page_of, permalink_page};
 use crate::router::Page;

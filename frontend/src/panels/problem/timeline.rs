@@ -1,7 +1,7 @@
 //! The lanes of a problem's lock or the timeline of its queue, with its steps as marks.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKind};
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemRow, ProblemStep, StepKind};
 use zooscope_protocol::{FindingCode, FindingScope, Timestamp};
 
 use crate::components::ChartMark;

@@ -1,9 +1,9 @@
 //! One lane for each consumer: its past claims, and the item that it has now.
 
 use leptos::prelude::*;
-use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::Incident;
-use zooscope_protocol::problem::Blocker;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::history::problem::Blocker;
 use zooscope_protocol::{FindingCode, Timestamp, ZnodePath};
 
 use crate::components::{

@@ -1,12 +1,12 @@
 //! The data of a queue's picture: the queue from the stream, once a second, and its recorded past.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::request::{ItemWaitsRequest, QueueHistoryRequest};
 use zooscope_protocol::history::QueueHistory;
-use zooscope_protocol::item_history::ItemWaits;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::queue::Claim;
-use zooscope_protocol::request::{ItemWaitsRequest, QueueHistoryRequest};
-use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::history::item_history::ItemWaits;
+use zooscope_protocol::history::problem::ProblemRow;
+use zooscope_protocol::stream::view::QueueDetail;
+use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{FindingCode, Queue, Timestamp, ZnodePath};
 
 use crate::api;

@@ -10,7 +10,7 @@ use zooscope_model::{
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TreeRefusal, ZnodeRefusal};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::protection::Protection;
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::acl::{Acl, CREATE, DELETE, is_complete};

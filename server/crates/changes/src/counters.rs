@@ -6,7 +6,7 @@ use std::collections::HashMap;
 use zooscope_model::{ClusterState, recipe_directory};
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::{Effect, Warning};
-use zooscope_protocol::protection::{DirectoryKind, RecipeDirectory};
+use zooscope_protocol::fact::protection::{DirectoryKind, RecipeDirectory};
 
 use crate::to_u32;
 

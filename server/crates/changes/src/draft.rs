@@ -1,9 +1,9 @@
 //! The result of a planner: the changes, the znodes that are left out, and the statements for the reviewer.
 
 use zooscope_model::size_warning;
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::action::{Effect, ExcludedZnode, Warning};
 use zooscope_protocol::fact::Fact as _;
-use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::change::Change;

@@ -3,7 +3,7 @@
 use sha2::{Digest as _, Sha256};
 use zooscope_model::RequestLimit;
 use zooscope_protocol::action::Transaction;
-use zooscope_protocol::job::{PlannedChange, PlannedChanges, WriteKind};
+use zooscope_protocol::action::job::{PlannedChange, PlannedChanges, WriteKind};
 use zooscope_protocol::{Action, Permission, Plan, ZnodePath};
 
 use crate::change::{Change, ChangeKind, Data, Saving, Steps, batches, hash_part};

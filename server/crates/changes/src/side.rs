@@ -4,7 +4,7 @@ use std::fmt::Debug;
 
 use zooscope_model::{CheckedTree, Revision};
 use zooscope_protocol::action::Warning;
-use zooscope_protocol::protection::Protection;
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::{AclEntry, Permission, Refusal, ZnodePath};
 
 /// A cluster that a plan reads or changes.

@@ -1,9 +1,9 @@
 //! Plans the jobs that delete a subtree or replace its ACLs.
 
 use zooscope_model::{CheckedTree, RequestLimit, Tree, TreeLimit, Znode};
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Batch, Effect, SavedContent};
-use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, Refusal, ZnodePath};
 
 use crate::acl::Acl;

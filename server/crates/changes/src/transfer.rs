@@ -15,9 +15,9 @@ use zooscope_protocol::action::{
     AclSource, DifferentZnodes, Effect, IrreversibleChange, SavedContent, SurplusZnodes, Transfer,
     Warning,
 };
-use zooscope_protocol::compare::{DifferenceKind, ZnodeDifference};
+use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::tree::compare::{DifferenceKind, ZnodeDifference};
 use zooscope_protocol::{ClusterInfo, Permission, Refusal, RefusalCode, Timestamp, ZnodePath};
 
 pub use self::input::{

@@ -9,9 +9,9 @@ mod last_copies;
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_model::{Revision, TreeLimit, deletable_tree, target};
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::action::refusal::RestoreRefusal;
 use zooscope_protocol::action::{Effect, Warning};
-use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 pub use self::last_copies::{LiveTree, UndoneTransfer};

@@ -10,8 +10,8 @@ use zooscope_host::clock::{Clock, ticks};
 use zooscope_host::retention::RetentionClock;
 use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{Revision, SessionReport};
-use zooscope_protocol::files::OpeningStage;
-use zooscope_protocol::problem::HoldEnd;
+use zooscope_protocol::cluster::files::OpeningStage;
+use zooscope_protocol::history::problem::HoldEnd;
 use zooscope_protocol::{Capabilities, Timestamp, ZnodePath};
 
 use crate::demand::Demand;

@@ -11,10 +11,10 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::Clock;
 use zooscope_model::Revision;
 use zooscope_model::views::Query as _;
-use zooscope_protocol::connection_test::{ConnectCause, ConnectionCheck};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::cluster::connection_test::{ConnectCause, ConnectionCheck};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{ApplicationsQuery, OverviewQuery};
+use zooscope_protocol::stream::view::{ApplicationsQuery, OverviewQuery};
 use zooscope_protocol::{AclEntry, ClusterStatus, ZnodePath};
 
 use crate::demand::Demand;

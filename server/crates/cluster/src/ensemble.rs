@@ -32,8 +32,8 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use tokio::time::{sleep, timeout};
 use zooscope_host::clock::{self, ClockReading};
-use zooscope_protocol::ensemble::{CheckGap, Ensemble, EnsembleMark, WatchLimit};
-use zooscope_protocol::mirror_error::MirrorErrorCode;
+use zooscope_protocol::cluster::ensemble::{CheckGap, Ensemble, EnsembleMark, WatchLimit};
+use zooscope_protocol::fact::mirror_error::MirrorErrorCode;
 use zooscope_protocol::{ClusterStatus, Finding, ZnodePath};
 
 use self::disk::DiskWatch;

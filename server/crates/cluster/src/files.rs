@@ -16,10 +16,10 @@ use parking_lot::Mutex;
 use zooscope_host::clock::Clock;
 use zooscope_model::{Record, Revision};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::files::{FilesActivity, OpeningStage};
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::cluster::files::{FilesActivity, OpeningStage};
+use zooscope_protocol::cluster::startup::StartCheck;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::startup::StartCheck;
 use zooscope_protocol::{Bytes, ClusterStatus, Node, PathPattern, Refusal, Timestamp, ZnodePath};
 use zooscope_replay::{DataDirectory, IndexError, Position};
 

@@ -9,7 +9,7 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use zooscope_host::resources::{container_memory, machine_memory, resident_memory};
-use zooscope_protocol::memory::{LimitSource, MemoryLimit, MemoryUse};
+use zooscope_protocol::cluster::memory::{LimitSource, MemoryLimit, MemoryUse};
 
 /// A first scan leaves room for the journal, the earlier values and the browsers, which come later.
 const SCAN_PERCENT: u64 = 75;

@@ -7,7 +7,7 @@ use std::time::Duration;
 
 use http::Uri;
 use zooscope_model::{Declarations, LeaveOut, Thresholds};
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::{Environment, PathPattern};
 
 use crate::zookeeper::{ConnectOptions, Server, TlsOptions};

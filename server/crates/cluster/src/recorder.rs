@@ -52,10 +52,10 @@ use zooscope_host::tasks::{Tasks, run_blocking};
 use zooscope_model::{RecordedMoment, Revision};
 use zooscope_protocol::action::ActionKind;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::gap::{GapCause, KeptHolds};
+use zooscope_protocol::fact::gap::{GapCause, KeptHolds};
+use zooscope_protocol::fact::mirror_error::MirrorError;
+use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::history::{Direction, RecordedPeriod, RecordingGap, ThinnedPeriod};
-use zooscope_protocol::item_history::ItemAction;
-use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, Refusal, Timestamp, ZnodePath, Zxid};
 
 use self::budget::Growth;

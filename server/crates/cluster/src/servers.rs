@@ -36,9 +36,9 @@ use tokio::sync::watch;
 use tokio::time::{sleep_until, timeout};
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{LockWatches, SessionReport, ZnodeWatches};
-use zooscope_protocol::ensemble::UnknownWatches;
+use zooscope_protocol::cluster::ensemble::UnknownWatches;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::session::{QueryError, SourceProblem};
+use zooscope_protocol::tree::session::{QueryError, SourceProblem};
 use zooscope_protocol::{ClientInfo, SessionId, SessionSource, Timestamp, ZnodePath};
 
 use crate::demand::{Demand, RequestedInfo};

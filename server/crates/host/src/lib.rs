@@ -22,7 +22,7 @@ pub mod temporary;
 
 use std::borrow::Cow;
 
-use zooscope_protocol::escape::quote_for_shell;
+use zooscope_protocol::text::escape::quote_for_shell;
 
 /// The configuration of MIT Kerberos, unless `KRB5_CONFIG` names other files.
 pub const KRB5_CONFIG_FILE: &str = if cfg!(windows) {

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::wait_cause::WaitCause;
+use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::{Confidence, LockKind, Timestamp, ZnodePath};
 
 use crate::learn::families::Families;

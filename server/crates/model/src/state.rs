@@ -7,10 +7,10 @@ use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
-use zooscope_protocol::location::Location;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::wait_cause::WaitCause;
+use zooscope_protocol::fact::protection::Protection;
+use zooscope_protocol::fact::wait_cause::WaitCause;
+use zooscope_protocol::tree::location::Location;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, LockKind, Member, MemberState, PathPattern, Queue, RevisionId,
     SessionId, Timestamp, ZnodePath, Zxid,

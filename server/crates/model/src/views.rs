@@ -1,11 +1,11 @@
-//! Answers queries from a revision. Their parameters, answers and redaction are in [`zooscope_protocol::view`].
+//! Answers queries from a revision. Their parameters, answers and redaction are in [`zooscope_protocol::stream::view`].
 //!
 //! The plain functions of this module are for the actions and the recorder. Their results are not redacted.
 
+use zooscope_protocol::access::redact::{Reader, Redact};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
+use zooscope_protocol::fact::protection::Protection;
+use zooscope_protocol::stream::view::{Deadlock, DeadlocksQuery, WaitGraph, WaitsQuery};
 use zooscope_protocol::{Finding, ZnodePath};
 
 use crate::recognize::recipes::DetectedRecipe;
@@ -53,7 +53,7 @@ pub use znodes::{children, children_after, node, part_of};
 ///
 /// ```
 /// # use zooscope_model::{Revision, views::Query};
-/// # use zooscope_protocol::redact::Reader;
+/// # use zooscope_protocol::access::redact::Reader;
 /// struct Size;
 ///
 /// impl Query for Size {
@@ -69,7 +69,7 @@ pub use znodes::{children, children_after, node, part_of};
 ///
 /// ```compile_fail,E0277
 /// # use zooscope_model::{Revision, views::Query};
-/// # use zooscope_protocol::redact::Reader;
+/// # use zooscope_protocol::access::redact::Reader;
 /// struct Size;
 ///
 /// impl Query for Size {

@@ -1,10 +1,14 @@
 //! Actions, their plans and their results.
 
+pub mod audit;
 mod confirmation;
 mod items;
-mod job;
+pub mod job;
+mod job_request;
+pub mod operation;
 mod plan;
 pub mod refusal;
+pub mod remedy;
 mod requeue;
 mod transfer;
 mod warning;
@@ -14,14 +18,14 @@ use std::collections::BTreeSet;
 
 use serde::{Deserialize, Serialize};
 
-use crate::redact::nothing_to_redact;
+use crate::access::redact::nothing_to_redact;
 use crate::{AclEntry, Permission, RevisionId, SessionId, Target, ZnodePath};
 
 pub use confirmation::{Confirmation, Prompt, PromptCode};
 pub use items::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, Restore, ReturnPosition,
 };
-pub use job::{
+pub use job_request::{
     JobAction, JobRequest, LeftOverFilter, QueueFilter, SelectedItems, SelectedJob, SelectedTree,
     SelectedTrees, Selection,
 };

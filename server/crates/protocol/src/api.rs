@@ -1,21 +1,28 @@
 //! The bodies of the HTTP API, version 1. Errors are `application/problem+json` (RFC 9457).
 
+pub mod cluster_settings;
+pub mod link;
+pub mod prometheus;
+pub mod request;
+pub mod schema;
+pub mod settings;
+
 use std::net::IpAddr;
 
 use serde::{Deserialize, Serialize};
 
-use crate::ensemble::UnknownWatches;
+use crate::access::redact::{Reader, Redact};
+use crate::action::operation::Requirements;
+use crate::action::remedy::{HolderRemedies, Remedy};
+use crate::api::link::LinkTemplate;
+use crate::cluster::ensemble::UnknownWatches;
 use crate::fact::{Statement, Verbatim, fact};
-use crate::link::LinkTemplate;
-use crate::location::Location;
-use crate::operation::Requirements;
-use crate::queue::Claim;
-use crate::recipe::{BuiltInRecipe, DetectionReason};
-use crate::redact::{Reader, Redact};
-use crate::remedy::{HolderRemedies, Remedy};
-use crate::session::Session;
-use crate::view::{LockDetail, QueueDetail, SessionDetail};
-use crate::znode::{ChildSort, Watchers};
+use crate::stream::view::{LockDetail, QueueDetail, SessionDetail};
+use crate::tree::location::Location;
+use crate::tree::queue::Claim;
+use crate::tree::recipe::{BuiltInRecipe, DetectionReason};
+use crate::tree::session::Session;
+use crate::tree::znode::{ChildSort, Watchers};
 use crate::{
     AuthMode, Bytes, Child, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Event, Lock, Node,
     Permission, Plan, Queue, Refusal, RefusalCode, RevisionId, Role, SessionId, Timestamp,
@@ -31,7 +38,7 @@ pub const STATUS_HEADER: &str = "x-zooscope-status";
 pub const AGE_HEADER: &str = "x-zooscope-age-ms";
 /// The header with the age of the last scan in milliseconds. Only a mirror with a [`Fallback`](crate::Fallback) has it.
 pub const SCAN_AGE_HEADER: &str = "x-zooscope-scan-age-ms";
-/// The header with the [`Certainty`](crate::files::Certainty) of the shown moment. Only a data directory has it.
+/// The header with the [`Certainty`](crate::cluster::files::Certainty) of the shown moment. Only a data directory has it.
 pub const CERTAINTY_HEADER: &str = "x-zooscope-certainty";
 /// The header with the last transaction of the shown moment, in decimal. Only a data directory has it.
 pub const ZXID_HEADER: &str = "x-zooscope-zxid";

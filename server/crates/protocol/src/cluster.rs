@@ -1,11 +1,18 @@
 //! The state of a cluster's mirror.
 
+pub mod connection_test;
+pub mod ensemble;
+pub mod files;
+pub mod memory;
+pub mod notice;
+pub mod startup;
+
 use serde::{Deserialize, Serialize};
 
+use crate::cluster::files::{FilesInfo, Opening};
 use crate::fact::Statement;
-use crate::files::{FilesInfo, Opening};
-use crate::gap::KeptHolds;
-use crate::mirror_error::MirrorError;
+use crate::fact::gap::KeptHolds;
+use crate::fact::mirror_error::MirrorError;
 use crate::{RevisionId, SessionId, Timestamp, Zxid};
 
 /// One cluster, as the top bar shows it. The age of the mirror (`stale_ms`) comes with each heartbeat instead.

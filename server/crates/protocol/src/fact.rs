@@ -6,11 +6,17 @@ use std::hash::Hash;
 use serde::Serialize;
 use serde::de::DeserializeOwned;
 
-use crate::redact::Redact;
+use crate::access::redact::Redact;
 
+pub mod gap;
 mod guidance;
+pub mod limit;
+pub mod mirror_error;
+pub mod protection;
 mod statement;
+pub mod team_note;
 mod values;
+pub mod wait_cause;
 
 pub use guidance::Guidance;
 pub use statement::Statement;
@@ -117,11 +123,11 @@ macro_rules! fact {
             $($(#[$variant_meta])* $variant $({ $($(#[$field_meta])* $field: $type),* })?),*
         }
 
-        impl $crate::redact::Redact for $name {
-            fn redact(&mut self, _reader: &dyn $crate::redact::Reader) {
+        impl $crate::access::redact::Redact for $name {
+            fn redact(&mut self, _reader: &dyn $crate::access::redact::Reader) {
                 match self {
                     $(Self::$variant $({ $($field),* })? => {
-                        $($($crate::redact::Redact::redact($field, _reader);)*)?
+                        $($($crate::access::redact::Redact::redact($field, _reader);)*)?
                     })*
                 }
             }
@@ -138,9 +144,9 @@ macro_rules! fact {
         $(#[$meta])*
         pub struct $name { $($(#[$field_meta])* pub $field: $type),* }
 
-        impl $crate::redact::Redact for $name {
-            fn redact(&mut self, reader: &dyn $crate::redact::Reader) {
-                $($crate::redact::Redact::redact(&mut self.$field, reader);)*
+        impl $crate::access::redact::Redact for $name {
+            fn redact(&mut self, reader: &dyn $crate::access::redact::Reader) {
+                $($crate::access::redact::Redact::redact(&mut self.$field, reader);)*
             }
         }
     };

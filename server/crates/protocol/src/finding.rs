@@ -6,9 +6,9 @@ use std::fmt;
 
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
+use crate::access::redact::{Reader, Redact, nothing_to_redact};
 use crate::fact::Statement;
-use crate::redact::{Reader, Redact, nothing_to_redact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 use crate::{SessionId, TeamNote, Timestamp, ZnodePath};
 
 pub mod application_members;
@@ -24,6 +24,7 @@ pub mod leases;
 pub mod load;
 pub mod overload;
 pub mod queues;
+pub mod summary;
 pub mod watches;
 
 mod definition;

@@ -1,15 +1,20 @@
 //! The recorded past: holders, waiters and incidents.
 
+pub mod contention;
+pub mod event;
+pub mod item_history;
+pub mod problem;
+
 use serde::{Deserialize, Serialize};
 
-use crate::duration::Bound;
-use crate::ensemble::EnsembleMark;
-use crate::event::{ContenderEnd, EventNote};
+use crate::access::redact::{Reader, Redact};
+use crate::cluster::ensemble::EnsembleMark;
 use crate::fact::Statement;
-use crate::gap::{GapCause, KeptHolds};
-use crate::limit::Lesson;
-use crate::location::Location;
-use crate::redact::{Reader, Redact};
+use crate::fact::gap::{GapCause, KeptHolds};
+use crate::fact::limit::Lesson;
+use crate::history::event::{ContenderEnd, EventNote};
+use crate::text::duration::Bound;
+use crate::tree::location::Location;
 use crate::{Event, Finding, LockMode, SessionId, Timestamp, ZnodePath};
 
 /// In which direction the nearest change is searched.

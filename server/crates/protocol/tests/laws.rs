@@ -4,18 +4,18 @@ use proptest::collection::vec;
 use proptest::option;
 use proptest::prelude::*;
 use proptest::sample::select;
+use zooscope_protocol::action::operation::{Operation, OperationState};
 use zooscope_protocol::action::refusal::LockRefusal;
-use zooscope_protocol::codec::{Codec, Envelope, Message};
-use zooscope_protocol::delta::Row;
+use zooscope_protocol::action::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::operation::{Operation, OperationState};
-use zooscope_protocol::queue::{Claim, QueueSort};
-use zooscope_protocol::remedy::{Advice, HolderRemedies, Remedy, RemedyKind};
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::codec::{Codec, Envelope, Message};
+use zooscope_protocol::stream::delta::Row;
+use zooscope_protocol::stream::view::{
     ChildList, Journal, LockDetail, LockList, QueueDetail, QueueList, SectionCounts, SessionList,
 };
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::{Claim, QueueSort};
+use zooscope_protocol::tree::znode::ChildSort;
 use zooscope_protocol::*;
 
 /// Few names, so that two contents share many rows.

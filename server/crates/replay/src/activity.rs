@@ -4,7 +4,7 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use foldhash::fast::RandomState;
-use zooscope_protocol::files::{Deletion, FilesActivity, Growth, Total};
+use zooscope_protocol::cluster::files::{Deletion, FilesActivity, Growth, Total};
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::query::{DeletionFinder, prefix};

@@ -3,8 +3,8 @@
 use std::io;
 use std::path::{Path, PathBuf};
 
+use zooscope_protocol::cluster::files;
 use zooscope_protocol::fact::Wording;
-use zooscope_protocol::files;
 
 /// A place at which a file cannot be read.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -6,7 +6,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::{io, iter};
 
-use zooscope_protocol::files::{Certainty, FilesSummary};
+use zooscope_protocol::cluster::files::{Certainty, FilesSummary};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::index::{ChangeRow, Index, VersionRow};

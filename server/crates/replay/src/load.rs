@@ -4,7 +4,7 @@ use std::io;
 use std::ops::{ControlFlow, Range};
 use std::path::PathBuf;
 
-use zooscope_protocol::files::{Certainty, ClockStep, FilesSummary, UncommittedRange};
+use zooscope_protocol::cluster::files::{Certainty, ClockStep, FilesSummary, UncommittedRange};
 use zooscope_protocol::{SessionId, Timestamp, Zxid};
 
 use crate::apply::{Applier, Fit, SnapshotTree, step_kind};

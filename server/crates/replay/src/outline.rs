@@ -2,7 +2,7 @@
 
 use std::ops::ControlFlow;
 
-use zooscope_protocol::files::{Certainty, LogMoment};
+use zooscope_protocol::cluster::files::{Certainty, LogMoment};
 use zooscope_protocol::{Timestamp, Zxid};
 
 use crate::stream::{counter, epoch};

@@ -3,7 +3,7 @@
 
 use std::ops::RangeInclusive;
 
-use zooscope_protocol::files::{Certainty, SubtreePeak};
+use zooscope_protocol::cluster::files::{Certainty, SubtreePeak};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::{Change, DataDirectory, Effect, Position, SubtreeDeletion};

@@ -12,7 +12,7 @@ mod snapshot_file;
 mod snapshots;
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartCheck, StartFix, StartHeadline};
+use zooscope_protocol::cluster::startup::{StartCause, StartCheck, StartFix, StartHeadline};
 
 use crate::listing::DirectoryListing;
 use epochs::{EpochFiles, epoch_of};

@@ -6,7 +6,7 @@ use std::ops::Range;
 use std::path::Path;
 
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::files::{Certainty, LogMoment, UncertainRange};
+use zooscope_protocol::cluster::files::{Certainty, LogMoment, UncertainRange};
 use zooscope_protocol::{SessionId, Timestamp, Zxid};
 
 use crate::table::{Cursor, Position, Table};

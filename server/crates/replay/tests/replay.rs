@@ -12,7 +12,7 @@ use std::time::{Duration, Instant};
 use base64::prelude::{BASE64_STANDARD, Engine};
 use serde_json::{Value, json};
 use tempfile::TempDir;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
     ChangeFilter, DataDirectory, DeleteCause, DirectoryListing, Effect, GroupBy, LoadError,

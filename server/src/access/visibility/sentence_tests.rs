@@ -7,8 +7,8 @@ use proptest::sample::{select, subsequence};
 use serde_json::{Value, json};
 use zooscope_model::views::ContentSource;
 use zooscope_model::{Coverage, Record, Revision, Tree, plan};
+use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{
     Action, ClusterInfo, ClusterStatus, PathPattern, SessionId, Stat, Target, Timestamp, View,
     ZnodePath, Zxid,
@@ -203,7 +203,7 @@ fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
     let mut answers: Vec<Value> = actions(revision).iter().map(answer).collect();
 
     let visible = VisibleRevisions::default().get(revision.clone(), reader);
-    let findings = zooscope_protocol::view::FindingsQuery {
+    let findings = zooscope_protocol::stream::view::FindingsQuery {
         code: None,
         limit: usize::MAX,
     };

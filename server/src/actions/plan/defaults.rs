@@ -1,9 +1,9 @@
 //! Completes the action of a request, so that planning it again gives the same plan.
 
 use zooscope_model::{Revision, views};
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::action::{Batch, DeadLetter, Due, Put, Requeue, SetAcl};
-use zooscope_protocol::job::JobAction;
 use zooscope_protocol::{Action, QueueKind, Refusal, ZnodePath};
 
 use super::passwords::hash_passwords;

@@ -6,14 +6,14 @@ use std::sync::Arc;
 use zooscope_changes::{common_ancestor, to_u32};
 use zooscope_host::secret::sha256_hex;
 use zooscope_model::{Revision, messages_warning, plan, views};
+use zooscope_protocol::action::job::{
+    Job, JobAction, JobPlan, JobRequest, QueueFilter, SelectedItems, Selection,
+};
 use zooscope_protocol::action::refusal::{OperationRefusal, ReadRefusal, RequestRefusal};
 use zooscope_protocol::action::{
     Batch, Confirmation, Effect, ExcludedZnode, JobUnit, Prompt, SavedContent, Warning, WarningCode,
 };
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::job::{
-    Job, JobAction, JobPlan, JobRequest, QueueFilter, SelectedItems, Selection,
-};
 use zooscope_protocol::{Action, Item, Plan, Refusal, Step, Target, TeamNote, ZnodePath};
 
 use super::defaults::resolve_defaults;

@@ -7,10 +7,10 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_changes::{TreeJob, to_u32};
+use zooscope_protocol::access::redact::Redact as _;
 use zooscope_protocol::action::ExcludedZnode;
+use zooscope_protocol::action::job::JobPlan;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::job::JobPlan;
-use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Action, Permission, Role, ZnodePath};
 
 use super::region::Region;
@@ -166,8 +166,8 @@ pub(in crate::actions) fn shows_excluded(znode: &ExcludedZnode, visibility: &Vis
 
 #[cfg(test)]
 pub(in crate::actions) mod tests {
+    use zooscope_protocol::action::job::{Job, JobAction};
     use zooscope_protocol::action::{Confirmation, Prompt};
-    use zooscope_protocol::job::{Job, JobAction};
     use zooscope_protocol::{Target, Zxid};
 
     use super::*;

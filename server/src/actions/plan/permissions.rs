@@ -5,9 +5,9 @@ use std::collections::BTreeSet;
 use zooscope_changes::ProtectedZnodes;
 use zooscope_model::{Revision, item_claim};
 use zooscope_protocol::action::SetData;
+use zooscope_protocol::action::job::{SelectedItems, SelectedTree, Selection};
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::job::{SelectedItems, SelectedTree, Selection};
 use zooscope_protocol::{Action, Plan, Refusal, ZnodePath};
 
 use super::protection::check_protection;

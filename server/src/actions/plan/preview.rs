@@ -2,7 +2,7 @@
 
 use zooscope_model::{Revision, Znode};
 use zooscope_protocol::action::{Create, Preview, SetData};
-use zooscope_protocol::compare::ShownData;
+use zooscope_protocol::tree::compare::ShownData;
 use zooscope_protocol::{Action, Bytes, Plan, Step, ZnodePath};
 
 use crate::actions::caller::Caller;

@@ -6,9 +6,9 @@ use std::iter::successors;
 use zooscope_changes::{ProtectedZnodes, common_ancestor, to_u32};
 use zooscope_model::{Revision, recipe_directory};
 use zooscope_protocol::action::refusal::{AccessRefusal, ZnodeRefusal};
-use zooscope_protocol::cluster_settings::ClusterOrigin;
+use zooscope_protocol::api::cluster_settings::ClusterOrigin;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::protection::{DirectoryKind, MissingRules, RulePath};
+use zooscope_protocol::fact::protection::{DirectoryKind, MissingRules, RulePath};
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 use crate::access::Need;

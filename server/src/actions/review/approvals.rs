@@ -3,10 +3,10 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::Refusal;
+use zooscope_protocol::action::audit::{AuditDetail, AuditKind};
+use zooscope_protocol::action::operation::OperationBody;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditKind};
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::operation::OperationBody;
 
 use super::operation::Operation;
 use super::state::{Event, Request, Verdict};

@@ -2,9 +2,9 @@
 
 use zooscope_changes::{Change, ChangeKind, Data, TreeJob};
 use zooscope_cluster::zookeeper::Error;
+use zooscope_protocol::action::job::ChangeContent;
 use zooscope_protocol::action::refusal::OperationRefusal;
-use zooscope_protocol::compare::{ShownData, ZnodeContent};
-use zooscope_protocol::job::ChangeContent;
+use zooscope_protocol::tree::compare::{ShownData, ZnodeContent};
 use zooscope_protocol::{Action, Node, Refusal, ZnodePath};
 
 use crate::access::Visibility;

@@ -1,9 +1,9 @@
 //! Decides how much a user must confirm, in proportion to the risk of a plan. The policy may demand more.
 
+use zooscope_protocol::action::operation::Requirements;
 use zooscope_protocol::action::{Effect, EffectCode, Warning, WarningCode};
-use zooscope_protocol::compare::ComparisonCounts;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::operation::Requirements;
+use zooscope_protocol::tree::compare::ComparisonCounts;
 use zooscope_protocol::{Action, ActionKind, Permission, Step, ZnodePath};
 
 use crate::access::Need;

@@ -4,10 +4,10 @@ use std::collections::HashMap;
 
 use parking_lot::Mutex;
 use zooscope_changes::to_u32;
+use zooscope_protocol::access::redact::Redact as _;
+use zooscope_protocol::action::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
+use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::job::{JobOutcome, JobProgress, JobResult, JobState, StopReason};
-use zooscope_protocol::operation::Operation;
-use zooscope_protocol::redact::Redact as _;
 
 use super::state::{Report, State};
 use crate::access::Visibility;

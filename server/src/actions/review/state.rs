@@ -10,10 +10,10 @@
 //! ```
 
 use zooscope_protocol::action::ExecutionResult;
+use zooscope_protocol::action::job::StopReason;
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Refusal, Timestamp};
 
 #[derive(Debug, Clone, PartialEq, Eq)]

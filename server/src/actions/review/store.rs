@@ -7,10 +7,10 @@ use std::time::Instant;
 use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_host::secret::random_id;
+use zooscope_protocol::action::job::StopReason;
 use zooscope_protocol::action::refusal::{ClusterRefusal, OperationRefusal};
 use zooscope_protocol::api::ExecuteRequest;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Outcome, Refusal};
 
 use super::operation::{Lifetime, Operation, REQUEST_LIFETIME};

@@ -1,15 +1,15 @@
 //! Operations as a user may see them, for HTTP and for the stream.
 
 use zooscope_changes::TreeJob;
+use zooscope_protocol::access::redact::Redact as _;
+use zooscope_protocol::action::job::JobProgress;
+use zooscope_protocol::action::operation::{
+    self as api, ExecutionBody, OperationBody, OperationPlanBody, OperationState,
+};
 use zooscope_protocol::action::refusal::OperationRefusal;
 use zooscope_protocol::action::{
     Effect, ExecutionResult, IrreversibleChange, OperationPlan, SavedContent, Warning,
 };
-use zooscope_protocol::job::JobProgress;
-use zooscope_protocol::operation::{
-    self as api, ExecutionBody, OperationBody, OperationPlanBody, OperationState,
-};
-use zooscope_protocol::redact::Redact as _;
 use zooscope_protocol::{Plan, Refusal, Role};
 
 use super::confirmation::requirements;

@@ -6,8 +6,8 @@ use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
 use zooscope_protocol::action::ExpectedZnode;
+use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::audit::AuditEntry;
 use zooscope_protocol::{AclEntry, Plan, Refusal, RefusalCode, Stat, Step};
 
 use super::transaction::{Commit, CommitResult, Failure, pipelined};

@@ -11,12 +11,12 @@ use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle};
 use zooscope_host::error_chain;
 use zooscope_host::failpoint::reach;
 use zooscope_model::{ReleasedHolder, Revision, is_item_free, plan_following, views};
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::action::refusal::{AccessRefusal, ExecutionRefusal};
 use zooscope_protocol::action::{ExecutionResult, ExpectedZnode, SetData};
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditIdentity, AuditOutcome};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::item_history::ItemAction;
+use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{Action, Outcome, Plan, Refusal, RefusalCode, RevisionId, Step, ZnodePath};
 
 use super::acl::{AclChange, replace_acls, resolve_acls};

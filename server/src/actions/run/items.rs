@@ -8,7 +8,7 @@ use futures::StreamExt as _;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_model::{Revision, plan};
 use zooscope_protocol::action::Batch;
-use zooscope_protocol::job::{JobAction, StopReason};
+use zooscope_protocol::action::job::{JobAction, StopReason};
 use zooscope_protocol::{Action, Plan, Refusal, Step, ZnodePath};
 
 use super::executor::Execution;

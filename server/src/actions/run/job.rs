@@ -7,11 +7,11 @@ use std::time::Duration;
 use zooscope_cluster::Mirror;
 use zooscope_host::failpoint::reach;
 use zooscope_model::Revision;
+use zooscope_protocol::action::audit::AuditDetail;
+use zooscope_protocol::action::job::{JobOutcome, JobResult, StopReason};
 use zooscope_protocol::action::refusal::ExecutionRefusal;
 use zooscope_protocol::api::ExecuteRequest;
-use zooscope_protocol::audit::AuditDetail;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::job::{JobOutcome, JobResult, StopReason};
 use zooscope_protocol::{Plan, Refusal, RefusalCode, ZnodePath};
 
 use super::commit_marker::execution_id;

@@ -7,9 +7,9 @@ use zooscope_changes::{Payloads, is_complete};
 use zooscope_cluster::zookeeper::{Error, SessionHandle, Write};
 use zooscope_host::secret::sha256_hex;
 use zooscope_model::RequestLimit;
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry};
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal};
 use zooscope_protocol::action::{CreateMode, ExpectedZnode, SetData};
-use zooscope_protocol::audit::{AuditDetail, AuditEntry};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{
     AclEntry, Action, DeadLetterOrigin, Plan, Refusal, Stat, Step, ZnodePath, Zxid,

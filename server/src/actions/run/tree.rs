@@ -10,8 +10,8 @@ use std::time::Duration;
 
 use zooscope_changes::{Change, ChangeKind, MAX_BATCH_CHANGES, Part, TreeJob, batch_len};
 use zooscope_cluster::zookeeper::SessionHandle;
+use zooscope_protocol::action::job::StopReason;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::job::StopReason;
 use zooscope_protocol::{Refusal, RefusalCode, ZnodePath};
 
 use self::evidence::{Evidence, Skipped, all_of, refused_changes};

@@ -2,8 +2,8 @@
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::request::{ApplicationRequest, ApplicationsRequest};
-use zooscope_protocol::view::{
+use zooscope_protocol::api::request::{ApplicationRequest, ApplicationsRequest};
+use zooscope_protocol::stream::view::{
     ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery,
 };
 

@@ -1,11 +1,11 @@
 //! The audit log.
 
 use zooscope_host::error_chain;
+use zooscope_protocol::access::redact::Redact as _;
+use zooscope_protocol::action::audit::{AuditAction, AuditEntry, AuditKind, AuditPage};
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::audit::{AuditAction, AuditEntry, AuditKind, AuditPage};
+use zooscope_protocol::api::request::{AuditActionRequest, AuditGranularity, AuditRequest};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::request::{AuditActionRequest, AuditGranularity, AuditRequest};
 use zooscope_protocol::{Bytes, Refusal, ZnodePath};
 
 use super::{Caller, ConsoleRead, check_limit, invalid_path};

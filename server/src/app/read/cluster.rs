@@ -5,12 +5,12 @@ use std::collections::BTreeSet;
 use strum::IntoEnumIterator as _;
 use zooscope_model::views::NamedHostsQuery;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
-use zooscope_protocol::ensemble::{ClientHosts, Ensemble, WatchLimit};
-use zooscope_protocol::memory::Oversize;
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     ClientHostsRequest, EnsembleRequest, EventsRequest, OversizeRequest, PermissionsRequest,
 };
+use zooscope_protocol::api::{JournalPage, PermissionBody, PermissionsBody};
+use zooscope_protocol::cluster::ensemble::{ClientHosts, Ensemble, WatchLimit};
+use zooscope_protocol::cluster::memory::Oversize;
 use zooscope_protocol::{Refusal, Role};
 
 use super::{Read, Source, check_limit};

@@ -2,13 +2,13 @@
 
 use zooscope_model::built_in_recipes;
 use zooscope_protocol::Refusal;
-use zooscope_protocol::api::{ClusterBody, RecipesBody};
-use zooscope_protocol::finding::Explanation;
-use zooscope_protocol::invitation::Invitation;
-use zooscope_protocol::request::{
+use zooscope_protocol::access::invitation::Invitation;
+use zooscope_protocol::api::request::{
     ClustersRequest, ExplanationRequest, InvitationsRequest, RecipesRequest,
 };
-use zooscope_protocol::view::StatusQuery;
+use zooscope_protocol::api::{ClusterBody, RecipesBody};
+use zooscope_protocol::finding::Explanation;
+use zooscope_protocol::stream::view::StatusQuery;
 
 use super::{Caller, ConsoleRead};
 use crate::app::VisibleCluster;

@@ -7,16 +7,16 @@ use regex::bytes::RegexBuilder;
 use tokio::sync::Semaphore;
 use zooscope_cluster::FilesReader;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::files::{
-    ChangeKind, ChangePage, Deletion, FilesActivity, FilesSummary, LoggedChange, Total, TotalsBy,
-};
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     ActivityRequest, DeletionsRequest, FilesRequest, FilesSentences, FilesSentencesRequest,
     LoggedChangesRequest, StartChecksRequest, TotalsRequest,
 };
-use zooscope_protocol::startup::StartCheck;
-use zooscope_protocol::view::SessionQuery;
+use zooscope_protocol::cluster::files::{
+    ChangeKind, ChangePage, Deletion, FilesActivity, FilesSummary, LoggedChange, Total, TotalsBy,
+};
+use zooscope_protocol::cluster::startup::StartCheck;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::stream::view::SessionQuery;
 use zooscope_protocol::{Bytes, Refusal, SessionId, Zxid};
 use zooscope_replay::{Change, ChangeFilter, DataReader, DeleteCause, Effect, GroupBy, Position};
 

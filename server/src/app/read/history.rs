@@ -5,20 +5,22 @@ use std::sync::Arc;
 use zooscope_cluster::{ChangesQuery, ContentionQuery, ItemsQuery, SummedRange};
 use zooscope_model::contention::ProfileQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
-use zooscope_protocol::contention::ContentionProfile;
-use zooscope_protocol::ensemble::{LoadHistory, MarkKind, Metric};
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::history::{
-    ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
-    QueueHistory, RecordedPeriod,
-};
-use zooscope_protocol::item_history::{ItemWaits, LeftItems};
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     ContentionProfileRequest, ContentionRequest, FamilyStatisticsRequest, HistoryStepRequest,
     HistorySummary, HistorySummaryRequest, ItemWaitsRequest, LeftItemsRequest, LoadHistoryRequest,
     LockTimelineRequest, NearbyChangesRequest, QueueHistoryRequest, RecordedPeriodRequest,
 };
-use zooscope_protocol::view::{IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery};
+use zooscope_protocol::cluster::ensemble::{LoadHistory, MarkKind, Metric};
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::history::contention::ContentionProfile;
+use zooscope_protocol::history::item_history::{ItemWaits, LeftItems};
+use zooscope_protocol::history::{
+    ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline, NearbyChanges,
+    QueueHistory, RecordedPeriod,
+};
+use zooscope_protocol::stream::view::{
+    IsLockQuery, ItemStart, MemberQuery, ProblemFilter, QueueQuery,
+};
 use zooscope_protocol::{Queue, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit, in_background, internal_error};

@@ -6,13 +6,13 @@ use std::sync::Arc;
 use strum::IntoEnumIterator as _;
 use zooscope_cluster::IncidentRecord;
 use zooscope_host::error_chain;
+use zooscope_protocol::access::redact::Redact as _;
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome};
-use zooscope_protocol::event::EventNote;
+use zooscope_protocol::api::request::{IncidentRequest, IncidentsRequest};
 use zooscope_protocol::fact::Statement;
+use zooscope_protocol::history::event::EventNote;
 use zooscope_protocol::history::{Incident, IncidentPage};
-use zooscope_protocol::redact::Redact as _;
-use zooscope_protocol::request::{IncidentRequest, IncidentsRequest};
 use zooscope_protocol::{Event, Finding, FindingFact, Refusal, Timestamp, ZnodePath};
 
 use super::{Read, Source, check_limit};
@@ -211,7 +211,7 @@ fn to_incident(record: &IncidentRecord, actions: &[Event], actions_incomplete: b
 mod tests {
     use zooscope_protocol::fact::Client;
     use zooscope_protocol::finding::holds::WaitingLong;
-    use zooscope_protocol::problem::Cause;
+    use zooscope_protocol::history::problem::Cause;
     use zooscope_protocol::{FindingScope, Severity};
 
     use super::*;

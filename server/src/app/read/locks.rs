@@ -1,10 +1,12 @@
 //! Locks, their families and their deadlocks.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::api::request::{
+    DeadlocksRequest, FamiliesRequest, LockRequest, LocksRequest,
+};
 use zooscope_protocol::api::{LockBody, Page};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::{DeadlocksRequest, FamiliesRequest, LockRequest, LocksRequest};
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::view::{
     Deadlock, DeadlocksQuery, FamiliesQuery, IsLockQuery, ListQuery, LockQuery, LockScope,
     LocksQuery,
 };

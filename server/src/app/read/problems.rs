@@ -2,9 +2,9 @@
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::problem::{ProblemDetail, ProblemKey, ProblemList};
-use zooscope_protocol::request::{FindingsRequest, ProblemRequest, ProblemsRequest};
-use zooscope_protocol::view::{FindingList, FindingsQuery, ProblemFilter};
+use zooscope_protocol::api::request::{FindingsRequest, ProblemRequest, ProblemsRequest};
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemKey, ProblemList};
+use zooscope_protocol::stream::view::{FindingList, FindingsQuery, ProblemFilter};
 
 use super::incidents::with_actions;
 use super::{Read, Source, check_limit};

@@ -1,10 +1,10 @@
 //! Queues and their items.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
+use zooscope_protocol::api::request::{QueueItemsRequest, QueueRequest, QueuesRequest};
 use zooscope_protocol::api::{Page, QueueBody};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::{QueueItemsRequest, QueueRequest, QueuesRequest};
-use zooscope_protocol::view::{ItemStart, ListQuery, QueueQuery};
+use zooscope_protocol::stream::view::{ItemStart, ListQuery, QueueQuery};
 use zooscope_protocol::{Item, Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, invalid_path, page_body};

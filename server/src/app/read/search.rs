@@ -6,9 +6,9 @@ use tokio::runtime::Handle;
 use zooscope_model::SearchQuery;
 use zooscope_model::views::SearchPageQuery;
 use zooscope_protocol::action::refusal::RequestRefusal;
+use zooscope_protocol::api::request::SearchRequest;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::SearchRequest;
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use super::{Read, Source, check_limit, internal_error, invalid_path};

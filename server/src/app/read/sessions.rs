@@ -1,11 +1,13 @@
 //! ZooKeeper sessions and the wait graph.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
-use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
-use zooscope_protocol::request::{
+use zooscope_protocol::api::request::{
     SessionRequest, SessionSourcesRequest, SessionsRequest, WaitsRequest,
 };
-use zooscope_protocol::view::{SessionQuery, SessionsQuery, SourcesQuery, WaitGraph, WaitsQuery};
+use zooscope_protocol::api::{ClientSessionBody, ClientSessionDetail};
+use zooscope_protocol::stream::view::{
+    SessionQuery, SessionsQuery, SourcesQuery, WaitGraph, WaitsQuery,
+};
 use zooscope_protocol::{Refusal, SessionSource};
 
 use super::{Read, Source, check_limit};

@@ -4,16 +4,16 @@ use std::collections::HashSet;
 use std::sync::Arc;
 
 use zooscope_cluster::IncidentRecord;
+use zooscope_protocol::action::audit::{AuditDetail, AuditEntry, AuditKind};
 use zooscope_protocol::action::refusal::RequestRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind};
-use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::problem::Blocker;
-use zooscope_protocol::request::{PathSettingRequest, SettingsRequest};
-use zooscope_protocol::settings::{
+use zooscope_protocol::api::request::{PathSettingRequest, SettingsRequest};
+use zooscope_protocol::api::settings::{
     ActivityQuery, Author, DefaultLimits, ListedMute, ListedSetting, NamedIncident, PastIncident,
     PathActivity, PathSetting, Settings,
 };
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::fact::{Statement, Verbatim};
+use zooscope_protocol::history::problem::Blocker;
 use zooscope_protocol::{Declaration, PathPattern, Permission, Refusal};
 
 use super::{Read, Source, in_background};

@@ -4,14 +4,14 @@ use zooscope_cluster::Tombstone;
 use zooscope_model::Record;
 use zooscope_model::views::StoredQuery;
 use zooscope_protocol::action::refusal::{ReadRefusal, RequestRefusal};
+use zooscope_protocol::api::request::{
+    ChildrenRequest, DeletedZnodeRequest, EarlierValuesRequest, NodeRequest,
+};
 use zooscope_protocol::api::{
     ChildrenBody, DeletedZnode, DeletionBody, NodeBody, Page, ZnodeValue,
 };
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::request::{
-    ChildrenRequest, DeletedZnodeRequest, EarlierValuesRequest, NodeRequest,
-};
-use zooscope_protocol::view::{ChildPageQuery, SessionQuery, WatchersQuery};
+use zooscope_protocol::stream::view::{ChildPageQuery, SessionQuery, WatchersQuery};
 use zooscope_protocol::{Bytes, ChildRange, Refusal};
 
 use super::{Read, Source, check_limit};

@@ -15,8 +15,10 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::storage::{FileError, sync_folder};
 use zooscope_host::{error_chain, private};
 use zooscope_protocol::Refusal;
+use zooscope_protocol::action::audit::{
+    AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase,
+};
 use zooscope_protocol::action::refusal::ExecutionRefusal;
-use zooscope_protocol::audit::{AuditDetail, AuditEntry, AuditKind, AuditOutcome, AuditPhase};
 use zooscope_protocol::fact::Verbatim;
 
 use super::{FILE, Store, read_head};

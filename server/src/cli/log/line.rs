@@ -7,7 +7,7 @@ use base64::write::EncoderWriter;
 use clap::ValueEnum;
 use strum::IntoStaticStr;
 use zooscope_protocol::AclEntry;
-use zooscope_protocol::escape::is_invisible;
+use zooscope_protocol::text::escape::is_invisible;
 use zooscope_replay::{CreateMode, Operation, Transaction};
 
 use crate::cli::terminal::{Tone, hang, visible_json, width};

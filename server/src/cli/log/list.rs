@@ -4,8 +4,8 @@ use std::collections::HashMap;
 use std::io;
 
 use anyhow::Context as _;
+use zooscope_protocol::cluster::files::{ClockStep, LogMoment, MAX_SIMILAR_WARNINGS};
 use zooscope_protocol::fact::Wording as _;
-use zooscope_protocol::files::{ClockStep, LogMoment, MAX_SIMILAR_WARNINGS};
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
     DirectoryListing, Entry, Operation, Outline, Transaction, TransactionStream,

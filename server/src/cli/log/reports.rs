@@ -7,7 +7,7 @@ use anyhow::Context as _;
 use serde::Serialize;
 use serde_json::json;
 use zooscope_host::shell_word;
-use zooscope_protocol::files::{Certainty, Deletion};
+use zooscope_protocol::cluster::files::{Certainty, Deletion};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 use zooscope_replay::{
     ChangeFilter, DataDirectory, Detail, DirectoryListing, GroupBy, LoadOptions, Moment, Outline,

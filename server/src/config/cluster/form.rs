@@ -6,7 +6,7 @@ use zooscope_cluster::zookeeper::{
 use zooscope_host::secret::Secret;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::refusal::ClusterRefusal;
-use zooscope_protocol::cluster_settings::{
+use zooscope_protocol::api::cluster_settings::{
     ClusterOrigin, ClusterSettings, Login, PasswordScheme, Tls,
 };
 use zooscope_protocol::fact::Verbatim;

@@ -4,9 +4,9 @@
 use std::collections::BTreeSet;
 
 use strum::IntoEnumIterator;
+use zooscope_protocol::action::audit::{AuditDetailCode, AuditKind, AuditOutcome};
+use zooscope_protocol::action::remedy::AdviceCode;
 use zooscope_protocol::action::{EffectCode, GuardCode, PromptCode, WarningCode};
-use zooscope_protocol::audit::{AuditDetailCode, AuditKind, AuditOutcome};
-use zooscope_protocol::remedy::AdviceCode;
 use zooscope_protocol::{FindingCode, Permission, RefusalCode};
 
 use super::*;

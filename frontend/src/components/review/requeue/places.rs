@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ItemState, RequeuePlace};
-use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::{Queue, QueueKind};
 
 use super::Requeue;

@@ -1,7 +1,7 @@
 //! The timeline of a wide range: the waiting by holder, and each client's holds with the waiting that it caused and suffered.
 
 use leptos::prelude::*;
-use zooscope_protocol::contention::{ClientFigures, ContentionProfile};
+use zooscope_protocol::history::contention::{ClientFigures, ContentionProfile};
 
 use super::head::present_line;
 use crate::components::{dynamic, keyed_rows, latest, percent, text_of, time_shapes, when};

@@ -2,7 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::history::{LockDurations, Percentiles};
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{MemberState, Timestamp};
 
 use crate::components::level_of;

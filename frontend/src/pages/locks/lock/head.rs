@@ -1,9 +1,9 @@
 //! The top of a lock's page: where it is, and who holds or blocks it, or why it is slow.
 
 use leptos::prelude::*;
-use zooscope_protocol::limit::LimitBasis;
-use zooscope_protocol::problem::ProblemRow;
-use zooscope_protocol::wait_cause::WaitCauseCode;
+use zooscope_protocol::fact::limit::LimitBasis;
+use zooscope_protocol::fact::wait_cause::WaitCauseCode;
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::{Finding, FindingCode, Lock, LockKind, ZnodePath};
 
 use super::Slowness;

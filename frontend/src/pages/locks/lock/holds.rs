@@ -2,9 +2,9 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::api::request::{AuditGranularity, AuditRequest};
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{LockTimeline, RecordedContender};
-use zooscope_protocol::request::{AuditGranularity, AuditRequest};
 
 use crate::components::{
     Lines, ListHandle, dynamic, footnote, latest, local_time, rows_box, short_time, text_of, when,

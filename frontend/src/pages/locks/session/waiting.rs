@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Session;
-use zooscope_protocol::address::host_of;
-use zooscope_protocol::contention::RankedLock;
+use zooscope_protocol::history::contention::RankedLock;
+use zooscope_protocol::zookeeper::address::host_of;
 
 use crate::components::{dynamic, footnote, path_text, section, skeleton, when};
 use crate::format::{escape_invisible, format_latency, or_unknown};

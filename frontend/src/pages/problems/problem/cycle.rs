@@ -1,7 +1,7 @@
 //! The cycle of a deadlock, drawn as a wait graph. It comes from the problem, so it outlasts the deadlock.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::history::problem::ProblemRow;
 
 use crate::components::{dynamic, footnote, when};
 use crate::memo::memo;

@@ -1,8 +1,8 @@
 //! The figures of a problem. Those of a lock that is still stuck come from the lock, as on its own page.
 
 use leptos::prelude::*;
-use zooscope_protocol::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
-use zooscope_protocol::view::LockDetail;
+use zooscope_protocol::history::problem::{ProblemDetail, ProblemRow, ProblemState, StepKind};
+use zooscope_protocol::stream::view::LockDetail;
 use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use crate::components::{dynamic, figure, text_of, when};

@@ -1,8 +1,8 @@
 //! Says that an incident has raised a limit, and lets an operator take that back.
 
 use leptos::prelude::*;
-use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::ProblemRow;
+use zooscope_protocol::fact::limit::LessonState;
+use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::api;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, HashSet};
 
 use leptos::prelude::*;
 use zooscope_protocol::action::{Due, ItemState, RequeuePlace};
-use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::stream::view::QueueDetail;
 use zooscope_protocol::{
     Action, Confidence, FindingCode, Item, Permission, Queue, QueueKind, Target, ZnodePath,
 };

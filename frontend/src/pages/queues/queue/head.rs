@@ -1,8 +1,8 @@
 //! The top of a queue's page: where it is, its state as a sentence, and the item that causes its problem.
 
 use leptos::prelude::*;
-use zooscope_protocol::duration::{Bound, Elapsed, format_usual_claim};
-use zooscope_protocol::queue::Claim;
+use zooscope_protocol::text::duration::{Bound, Elapsed, format_usual_claim};
+use zooscope_protocol::tree::queue::Claim;
 use zooscope_protocol::{FindingCode, QueueState, Timestamp};
 
 use crate::components::{

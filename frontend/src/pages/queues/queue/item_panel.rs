@@ -1,7 +1,7 @@
 //! The open item: its data, its consumer and its story.
 
 use leptos::prelude::*;
-use zooscope_protocol::request::NodeRequest;
+use zooscope_protocol::api::request::NodeRequest;
 use zooscope_protocol::{DeadLetterOrigin, Item, ZnodePath};
 
 use crate::components::{

@@ -1,8 +1,8 @@
 //! The table of the items in a queue, or of its dead letters.
 
 use leptos::prelude::*;
-use zooscope_protocol::duration::{Bound, Elapsed};
-use zooscope_protocol::view::QueueDetail;
+use zooscope_protocol::stream::view::QueueDetail;
+use zooscope_protocol::text::duration::{Bound, Elapsed};
 use zooscope_protocol::{Finding, Item, Timestamp};
 
 use crate::browser::{closest_target, has_modifier};

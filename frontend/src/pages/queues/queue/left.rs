@@ -3,8 +3,8 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
-use zooscope_protocol::item_history::{LeftItem, LeftItems};
-use zooscope_protocol::request::LeftItemsRequest;
+use zooscope_protocol::api::request::LeftItemsRequest;
+use zooscope_protocol::history::item_history::{LeftItem, LeftItems};
 
 use crate::api;
 use crate::browser::sleep;

@@ -1,8 +1,8 @@
 //! The options for the problem of the queue, safest first.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::action::{GiveBack, ReturnPosition};
-use zooscope_protocol::remedy::RemedyKind;
 use zooscope_protocol::{Action, Permission, QueueState, Target};
 
 use crate::components::{copy_stop_button, dynamic, guarded_button, prose, stop_command, when};

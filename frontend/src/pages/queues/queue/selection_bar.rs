@@ -1,8 +1,10 @@
 //! The filter of the items, and the bar with actions for the selected ones.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::job::{
+    JobAction, JobRequest, QueueFilter, SelectedItems, Selection,
+};
 use zooscope_protocol::action::{Due, ReturnPosition};
-use zooscope_protocol::job::{JobAction, JobRequest, QueueFilter, SelectedItems, Selection};
 use zooscope_protocol::{DeadLetterOrigin, Item, Permission};
 
 use crate::components::{dynamic, guarded_button, when};

@@ -1,7 +1,7 @@
 //! The fields of the form for a cluster, and the request that they make.
 
 use leptos::prelude::*;
-use zooscope_protocol::cluster_settings::{
+use zooscope_protocol::api::cluster_settings::{
     ClusterForm, ClusterSettings, Login, PasswordScheme, Tls,
 };
 use zooscope_protocol::{Colour, Environment};

@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::Severity;
-use zooscope_protocol::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
-use zooscope_protocol::connection_test::ConnectionTest;
+use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
+use zooscope_protocol::cluster::connection_test::ConnectionTest;
 
 use super::Clusters;
 use super::draft::{Authentication, Draft, ENVIRONMENTS};

@@ -1,8 +1,11 @@
 //! The result of a connection test, beside the form.
 
 use leptos::prelude::*;
-use zooscope_protocol::connection_test::{CheckResult, ConnectionCheckCode, ConnectionTest};
-use zooscope_protocol::{Severity, notice};
+use zooscope_protocol::Severity;
+use zooscope_protocol::cluster::connection_test::{
+    CheckResult, ConnectionCheckCode, ConnectionTest,
+};
+use zooscope_protocol::cluster::notice;
 
 use crate::components::{Icon, config_line, dynamic, icon, level_mark, level_of, prose, skeleton};
 

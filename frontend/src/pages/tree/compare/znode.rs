@@ -2,8 +2,8 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::compare::ComparedZnode;
-use zooscope_protocol::request::CompareZnodeRequest;
+use zooscope_protocol::api::request::CompareZnodeRequest;
+use zooscope_protocol::tree::compare::ComparedZnode;
 
 use crate::browser::focus_clicked_button;
 use crate::components::{

@@ -1,9 +1,9 @@
 //! The ACL of a znode, and the form that replaces it.
 
 use leptos::prelude::*;
+use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedTree, Selection};
 use zooscope_protocol::action::{ExpectedZnode, SetAcl};
-use zooscope_protocol::job::{JobAction, JobRequest, SelectedTree, Selection};
-use zooscope_protocol::view::ChildList;
+use zooscope_protocol::stream::view::ChildList;
 use zooscope_protocol::{AclEntry, Action, ChildRange, Node, ZnodePath};
 
 use crate::browser::{find_element, set_focus};

@@ -3,7 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::api::DeletedZnode;
-use zooscope_protocol::request::DeletedZnodeRequest;
+use zooscope_protocol::api::request::DeletedZnodeRequest;
 
 use crate::components::{
     Icon, absence_state, dynamic, local_seconds, nearest_parent_note, section, skeleton,

@@ -7,8 +7,8 @@ use std::sync::Arc;
 
 use leptos::prelude::*;
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::audit::{AuditEntry, AuditOutcome};
-use zooscope_protocol::request::{AuditGranularity, AuditRequest};
+use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
+use zooscope_protocol::api::request::{AuditGranularity, AuditRequest};
 use zooscope_protocol::{Node, Permission, ZnodePath, Zxid};
 
 use self::conflict::Choice;

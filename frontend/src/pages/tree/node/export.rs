@@ -1,9 +1,9 @@
 //! The dialog that exports a znode with everything below it.
 
 use leptos::prelude::*;
-use zooscope_protocol::escape::quote_for_shell;
-use zooscope_protocol::request::ExportRequest;
-use zooscope_protocol::view::ChildList;
+use zooscope_protocol::api::request::ExportRequest;
+use zooscope_protocol::stream::view::ChildList;
+use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{AuthMode, ChildRange, ZnodePath};
 
 use crate::components::{CopyButton, button, dynamic, form_footer, path_dialog, when};

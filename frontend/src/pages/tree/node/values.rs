@@ -5,7 +5,7 @@ use std::collections::HashMap;
 use leptos::prelude::*;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::api::ZnodeValue;
-use zooscope_protocol::request::EarlierValuesRequest;
+use zooscope_protocol::api::request::EarlierValuesRequest;
 use zooscope_protocol::{Action, Node, RefusalCode, ZnodePath, Zxid};
 
 use crate::api::{self, ApiError};

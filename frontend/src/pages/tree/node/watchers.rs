@@ -1,7 +1,7 @@
 //! The sessions that watch a znode, such as the clients that wait at a barrier.
 
 use leptos::prelude::*;
-use zooscope_protocol::znode::Watchers;
+use zooscope_protocol::tree::znode::Watchers;
 use zooscope_protocol::{SessionSource, ZnodePath};
 
 use crate::components::{age, dynamic, footnote, prose, section};

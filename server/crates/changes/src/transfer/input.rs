@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use zooscope_model::{Subtree, Tree, Znode};
 use zooscope_protocol::action::Transfer;
-use zooscope_protocol::compare::{ComparisonCounts, ZnodeDifference};
-use zooscope_protocol::files::Certainty;
-use zooscope_protocol::job::JobAction;
+use zooscope_protocol::action::job::JobAction;
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::tree::compare::{ComparisonCounts, ZnodeDifference};
 use zooscope_protocol::{Action, ZnodePath};
 
 use crate::acl::Acl;

@@ -13,8 +13,8 @@ use zooscope_model::{
     EqualZnodes, Revision, Subtree, Tree, TreeLimit, Znode, compare_trees, deletable_tree, target,
 };
 use zooscope_protocol::action::AclSource;
-use zooscope_protocol::compare::{ComparisonCounts, DifferenceKind, ZnodeDifference};
-use zooscope_protocol::job::JobAction;
+use zooscope_protocol::action::job::JobAction;
+use zooscope_protocol::tree::compare::{ComparisonCounts, DifferenceKind, ZnodeDifference};
 use zooscope_protocol::{AclEntry, ClusterInfo, Refusal, Timestamp, ZnodePath};
 
 use crate::ensemble::{Bytes, Ensemble};

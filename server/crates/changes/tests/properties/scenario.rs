@@ -10,8 +10,8 @@ use zooscope_changes::{ADMIN, Acl, CREATE, DELETE, MAX_BATCH_CHANGES, READ, Tran
 use zooscope_model::Tree;
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::action::{AclSource, DifferentZnodes, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::TreeSource;
 use zooscope_protocol::finding::directories::QuotaUnit;
+use zooscope_protocol::tree::compare::TreeSource;
 
 use crate::ensemble::{
     ALL, Bytes, CONSOLE, CUSTOM_SCHEME, Ensemble, Quota, Write, acl_entry, open_acl,

@@ -3,7 +3,9 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::ensemble::{BlindSpot, EnsembleServer, QuorumRule, ServerCount, ServerRole};
+use zooscope_protocol::cluster::ensemble::{
+    BlindSpot, EnsembleServer, QuorumRule, ServerCount, ServerRole,
+};
 use zooscope_protocol::finding::ensemble::QuorumAtRisk;
 
 use super::round::Round;

@@ -1,10 +1,10 @@
 //! Says for each check whether it has passed, has failed, or lacks evidence.
 
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     CheckGap, CheckResult, Ensemble, EnsembleServer, HealthCheck, ServerCount, ServerRole,
 };
 use zooscope_protocol::finding::{CheckTopic, Evidence};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::tree::session::QueryError;
 use zooscope_protocol::{Finding, FindingCode, FindingScope};
 
 use super::disk::DiskWatch;

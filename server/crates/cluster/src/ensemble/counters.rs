@@ -3,7 +3,7 @@
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::EnsembleServer;
+use zooscope_protocol::cluster::ensemble::EnsembleServer;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::load::{
     ConnectionLimit, FilesRunOut, RefusedHost, RequestsThrottled,

@@ -3,7 +3,7 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::ensemble::{DiskLow, Ensemble, EnsembleServer};
+use zooscope_protocol::cluster::ensemble::{DiskLow, Ensemble, EnsembleServer};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::load::NeverPurged;
 use zooscope_protocol::{FindingFact, Timestamp};

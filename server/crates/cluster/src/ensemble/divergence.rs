@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::{EnsembleServer, ServerRole};
+use zooscope_protocol::cluster::ensemble::{EnsembleServer, ServerRole};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::ServersDisagree;
 use zooscope_protocol::{FindingFact, Timestamp, Zxid};

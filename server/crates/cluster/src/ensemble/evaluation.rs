@@ -5,17 +5,17 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     BlindSpot, CheckGap, ConsoleLoad, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer,
     MarkKind, ServerCount, ServerRole,
 };
+use zooscope_protocol::cluster::notice::WHITELIST;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{
     DigestMismatch, FollowerLags, MixedVersions, OutdatedConnectString, QuorumAtRisk,
     ServerUnavailable,
 };
 use zooscope_protocol::finding::load::RequestsPileUp;
-use zooscope_protocol::notice::WHITELIST;
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
 use super::census::{Census, narrow};

@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{ClientHost, ClientHosts, MissingServer};
+use zooscope_protocol::cluster::ensemble::{ClientHost, ClientHosts, MissingServer};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::session::{FailedQuery, QueryError};
+use zooscope_protocol::tree::session::{FailedQuery, QueryError};
 
 use crate::servers::Sample;
 

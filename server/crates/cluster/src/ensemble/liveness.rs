@@ -3,8 +3,8 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
+use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::finding::console::NoLiveData;
-use zooscope_protocol::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, Finding, FindingFact, FindingScope, Severity, Timestamp};
 
 use super::round::Round;

@@ -2,8 +2,8 @@
 
 use std::time::{Duration, Instant};
 
-use zooscope_protocol::connection_test::ConnectCause;
-use zooscope_protocol::ensemble::{EnsembleHealth, EnsembleServer, ServerRole};
+use zooscope_protocol::cluster::connection_test::ConnectCause;
+use zooscope_protocol::cluster::ensemble::{EnsembleHealth, EnsembleServer, ServerRole};
 use zooscope_protocol::finding::ensemble::{EnsembleDown, OutageDoubt};
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 

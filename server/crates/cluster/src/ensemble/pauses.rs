@@ -2,7 +2,7 @@
 
 use std::collections::BTreeSet;
 
-use zooscope_protocol::ensemble::{ServerCount, ServerRole};
+use zooscope_protocol::cluster::ensemble::{ServerCount, ServerRole};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::{Finding, FindingCode, FindingFact, FindingScope};
 

@@ -1,6 +1,6 @@
 //! Corrects the roles that servers report: a removed server still calls itself a follower, and a leader may say that it does not serve.
 
-use zooscope_protocol::ensemble::{BlindSpot, EnsembleServer, QuorumRule, ServerRole};
+use zooscope_protocol::cluster::ensemble::{BlindSpot, EnsembleServer, QuorumRule, ServerRole};
 
 use super::lag::epoch;
 use super::round::Round;

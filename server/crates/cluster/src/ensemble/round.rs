@@ -3,7 +3,7 @@
 use std::time::Duration;
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::{CheckGap, QuorumRule, ServerRole};
+use zooscope_protocol::cluster::ensemble::{CheckGap, QuorumRule, ServerRole};
 use zooscope_protocol::{ClusterInfo, Finding, SessionId, Timestamp};
 
 use crate::mirror::SessionState;

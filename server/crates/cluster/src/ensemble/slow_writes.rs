@@ -4,7 +4,7 @@ use std::collections::BTreeMap;
 use std::time::Duration;
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::{EnsembleMark, EnsembleServer, MarkKind, ServerRole};
+use zooscope_protocol::cluster::ensemble::{EnsembleMark, EnsembleServer, MarkKind, ServerRole};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::load;
 use zooscope_protocol::{FindingFact, Timestamp};

@@ -1,7 +1,7 @@
 //! Detects servers that are not one ensemble.
 
 use zooscope_protocol::FindingFact;
-use zooscope_protocol::ensemble::{EnsembleServer, ServerRole};
+use zooscope_protocol::cluster::ensemble::{EnsembleServer, ServerRole};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{SeparateServers, SplitEvidence};
 

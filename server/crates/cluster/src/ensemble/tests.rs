@@ -5,8 +5,8 @@ use std::collections::BTreeSet;
 use std::time::Instant;
 
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::connection_test::ConnectCause;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::connection_test::ConnectCause;
+use zooscope_protocol::cluster::ensemble::{
     BlindSpot, Ensemble, EnsembleHealth, EnsembleMark, EnsembleServer, MarkKind, QuorumRule,
     ServerRole,
 };

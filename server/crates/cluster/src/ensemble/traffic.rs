@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 use std::time::{Duration, Instant};
 
-use zooscope_protocol::ensemble::ConsoleTraffic;
+use zooscope_protocol::cluster::ensemble::ConsoleTraffic;
 
 use crate::zookeeper::TrafficCounter;
 

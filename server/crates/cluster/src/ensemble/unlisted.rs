@@ -3,10 +3,10 @@
 use std::sync::Arc;
 
 use zooscope_model::{Revision, SessionReport};
-use zooscope_protocol::ensemble::CheckGap;
+use zooscope_protocol::cluster::ensemble::CheckGap;
 use zooscope_protocol::fact::{FactPath, Verbatim};
 use zooscope_protocol::finding::ensemble;
-use zooscope_protocol::session::SourceProblemCode;
+use zooscope_protocol::tree::session::SourceProblemCode;
 use zooscope_protocol::{Finding, FindingScope, SessionId, Severity, ZnodePath, Zxid};
 
 use crate::zookeeper::{Error, SessionHandle};

@@ -8,8 +8,8 @@ use std::time::{Duration, Instant};
 use tokio::sync::watch;
 use tokio::time::timeout;
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::ensemble::{ClientHosts, UnknownWatches, WatchLimit};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{ClientHosts, UnknownWatches, WatchLimit};
+use zooscope_protocol::tree::session::QueryError;
 
 use self::ranking::{Ranking, Scope};
 use crate::mirror::Mirror;

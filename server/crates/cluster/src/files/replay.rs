@@ -9,10 +9,10 @@ use foldhash::fast::RandomState;
 use zooscope_model::{
     Input, PutResult, Revision, SessionReport, Tree, may_mark_secrets, secrets_marked_by, views,
 };
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{ClientInfo, ClusterInfo, ClusterStatus, SessionId, Timestamp, ZnodePath};
 use zooscope_replay::{
     Change, DataReader, DeleteCause, Effect, Playback, Position, StepKind, Version,

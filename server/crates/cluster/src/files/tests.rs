@@ -10,8 +10,8 @@ use zooscope_host::retention::RetentionClock;
 use zooscope_host::tasks::Tasks;
 use zooscope_model::views;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::files::Certainty;
+use zooscope_protocol::cluster::files::Certainty;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_replay::{DirectoryListing, LoadOptions};
 
 use super::*;

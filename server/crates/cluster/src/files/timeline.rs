@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use parking_lot::Mutex;
 use zooscope_model::{ClusterState, Coverage, Record, Tree};
-use zooscope_protocol::files::{Certainty, FilesInfo, OpeningStage};
-use zooscope_protocol::startup::StartCheck;
+use zooscope_protocol::cluster::files::{Certainty, FilesInfo, OpeningStage};
+use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_protocol::{PathPattern, Timestamp};
 use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version, pipe};
 

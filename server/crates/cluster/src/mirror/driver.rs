@@ -15,7 +15,7 @@ use tokio::time::{Instant, sleep_until};
 use tokio_util::task::AbortOnDropHandle;
 use zooscope_host::failpoint;
 use zooscope_model::Tree;
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath, Zxid};
 
 use super::Mirror;

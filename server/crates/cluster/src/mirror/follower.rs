@@ -13,11 +13,11 @@ use tokio_util::sync::CancellationToken;
 use tracing::info;
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{Footprint, SessionReport, Tree, diff};
-use zooscope_protocol::connection_test::ConnectCause;
-use zooscope_protocol::event::{EventNote, ZxidRollback};
+use zooscope_protocol::cluster::connection_test::ConnectCause;
+use zooscope_protocol::cluster::memory::Oversize;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::memory::Oversize;
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::fact::mirror_error::MirrorError;
+use zooscope_protocol::history::event::{EventNote, ZxidRollback};
 use zooscope_protocol::{
     Capabilities, ClusterStatus, Fallback, FallbackCause, Rollback, Timestamp, ZnodePath, Zxid,
 };

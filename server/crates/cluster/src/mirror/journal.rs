@@ -11,9 +11,9 @@ use parking_lot::Mutex;
 use tokio::sync::watch;
 use zooscope_host::clock::Clock;
 use zooscope_model::{Difference, Meanings, Revision};
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::api::JournalPage;
-use zooscope_protocol::event::{ContenderEnd, EventNote, Meaning};
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::history::event::{ContenderEnd, EventNote, Meaning};
 use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Zxid};
 
 pub use self::feed::EventFeed;

@@ -6,7 +6,7 @@ use std::time::{Duration, Instant};
 use tracing::{info, warn};
 use zooscope_host::clock;
 use zooscope_model::{Outline, OutlineBuilder, PendingDirectory, Place};
-use zooscope_protocol::memory::{MemoryLimit, Oversize, TreeSizes};
+use zooscope_protocol::cluster::memory::{MemoryLimit, Oversize, TreeSizes};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Writer;

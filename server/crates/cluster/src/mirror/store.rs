@@ -13,15 +13,15 @@ use zooscope_model::{
     Declarations, Difference, DifferenceKind, Input, Lessons, Record, ReleasedHolder, Revision,
     SessionReport, StallPeriod, Tree, Znode, diff,
 };
-use zooscope_protocol::connection_test::ConnectCause;
-use zooscope_protocol::event::EventNote;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
+use zooscope_protocol::cluster::files::{Opening, OpeningStage};
+use zooscope_protocol::cluster::memory::Oversize;
+use zooscope_protocol::fact::limit::Lesson;
+use zooscope_protocol::fact::mirror_error::{MirrorError, MirrorErrorCode};
+use zooscope_protocol::fact::wait_cause::WaitCause;
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::files::{Opening, OpeningStage};
-use zooscope_protocol::limit::Lesson;
-use zooscope_protocol::location::Location;
-use zooscope_protocol::memory::Oversize;
-use zooscope_protocol::mirror_error::{MirrorError, MirrorErrorCode};
-use zooscope_protocol::wait_cause::WaitCause;
+use zooscope_protocol::history::event::EventNote;
+use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
     Bytes, Capabilities, ClusterInfo, ClusterStatus, Node, PathPattern, RevisionId, SessionId,
     Stat, Timestamp, ZnodePath, Zxid,

@@ -5,9 +5,9 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 use zooscope_model::ClusterState;
-use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::{Cause, ProblemKey};
-use zooscope_protocol::redact::{Reader, Redact as _};
+use zooscope_protocol::access::redact::{Reader, Redact as _};
+use zooscope_protocol::fact::limit::LessonState;
+use zooscope_protocol::history::problem::{Cause, ProblemKey};
 use zooscope_protocol::{Finding, Severity, Timestamp};
 
 use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, is_same_kind};

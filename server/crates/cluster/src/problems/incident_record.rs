@@ -4,10 +4,12 @@ use std::cmp::Reverse;
 
 use serde::{Deserialize, Serialize};
 use zooscope_model::{PathRules, StallPeriod};
+use zooscope_protocol::access::redact::{Reader, Redact as _};
+use zooscope_protocol::fact::limit::Lesson;
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
-use zooscope_protocol::limit::Lesson;
-use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey};
-use zooscope_protocol::redact::{Reader, Redact as _};
+use zooscope_protocol::history::problem::{
+    Blocker, Cause, HoldEnd, ProblemClient, ProblemItem, ProblemKey,
+};
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 const MAX_BLOCKERS: usize = 16;
@@ -378,7 +380,7 @@ pub(super) fn is_same_kind(a: &Finding, b: &Finding) -> bool {
 mod tests {
     use zooscope_protocol::ZnodePath;
     use zooscope_protocol::fact::NameSources;
-    use zooscope_protocol::location::{AddressSource, Location};
+    use zooscope_protocol::tree::location::{AddressSource, Location};
 
     use super::*;
 

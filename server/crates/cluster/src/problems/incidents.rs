@@ -6,11 +6,11 @@ use std::time::{Duration, Instant};
 
 use zooscope_host::clock::ClockReading;
 use zooscope_model::{ClusterState, Declarations, Thresholds};
+use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::Threshold;
 use zooscope_protocol::finding::holds::Demand;
-use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::{Blocker, Cause, HoldEnd, ProblemKey};
+use zooscope_protocol::history::problem::{Blocker, Cause, HoldEnd, ProblemKey};
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp, ZnodePath, Zxid,
 };
@@ -866,7 +866,7 @@ mod tests {
     use zooscope_protocol::finding::holds::HeldLong;
     use zooscope_protocol::finding::holds::HoldStart;
     use zooscope_protocol::finding::watches::Herd;
-    use zooscope_protocol::problem::ProblemClient;
+    use zooscope_protocol::history::problem::ProblemClient;
     use zooscope_protocol::{FindingCode, SessionId};
 
     use super::*;

@@ -12,12 +12,12 @@ use zooscope_host::clock::{self, ClockReading};
 use zooscope_host::failpoint;
 use zooscope_host::tasks::run_blocking;
 use zooscope_model::{Revision, ensemble_causes, views};
+use zooscope_protocol::access::redact::Masks;
+use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::finding::Evidence;
 use zooscope_protocol::finding::console::NoLiveData;
 use zooscope_protocol::finding::ensemble::EnsembleDown;
-use zooscope_protocol::limit::LessonState;
-use zooscope_protocol::problem::{Blocker, Cause, HoldEnd};
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::history::problem::{Blocker, Cause, HoldEnd};
 use zooscope_protocol::{
     ClusterStatus, Finding, FindingCode, FindingFact, FindingScope, LockKind, SessionId, Severity,
     Timestamp, ZnodePath, Zxid,

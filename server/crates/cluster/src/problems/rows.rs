@@ -6,12 +6,12 @@ use std::sync::Arc;
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::problem::{
+use zooscope_protocol::finding::summary::{Phrase, Summary};
+use zooscope_protocol::history::problem::{
     Blocker, Cause, Caveats, ENDED_BY_SETTING, HoldEnd, ProblemClient, ProblemKey, ProblemList,
     ProblemRow, ProblemState,
 };
-use zooscope_protocol::summary::{Phrase, Summary};
-use zooscope_protocol::view::ProblemFilter;
+use zooscope_protocol::stream::view::ProblemFilter;
 use zooscope_protocol::{Finding, FindingCode, Timestamp};
 
 use super::incident_record::IncidentRecord;

@@ -8,8 +8,8 @@ use parking_lot::Mutex;
 use zooscope_host::resources::free_bytes;
 use zooscope_host::slow_disk::WriteTimer;
 use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::finding::console::{AuditLogUnwritable, LowDiskSpace, RecordingFailed};
-use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 
 use crate::options::Options;

@@ -3,7 +3,7 @@
 use rusqlite::{Connection, Transaction, params};
 use serde::Serialize;
 use serde::de::DeserializeOwned;
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::access::redact::Masks;
 
 use super::alerts::{AlertRecord, Alerts};
 use super::incident_record::IncidentRecord;

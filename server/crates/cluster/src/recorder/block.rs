@@ -11,7 +11,7 @@ use flate2::Compression;
 use flate2::read::ZlibDecoder;
 use flate2::write::ZlibEncoder;
 use zooscope_model::{CountedTurn, Record, TurnOutcome};
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use self::texts::{TextReader, TextWriter};

@@ -13,7 +13,7 @@ use zooscope_host::resources::free_bytes;
 use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::RecordingForecast;
 
 use super::file::Error;

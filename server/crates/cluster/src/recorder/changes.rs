@@ -6,7 +6,7 @@ use std::path::Path;
 use rusqlite::Connection;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::Revision;
-use zooscope_protocol::event::{ContenderStep, EventNote};
+use zooscope_protocol::history::event::{ContenderStep, EventNote};
 use zooscope_protocol::history::{Direction, LockChange, RecordingGap, TimeBounds};
 use zooscope_protocol::{ClusterInfo, Refusal, Timestamp, ZnodePath};
 

@@ -221,7 +221,7 @@ fn percentiles(mut samples: Vec<Sample>) -> Option<Percentiles> {
 
 #[cfg(test)]
 mod tests {
-    use zooscope_protocol::gap::GapCause;
+    use zooscope_protocol::fact::gap::GapCause;
 
     use super::*;
 

@@ -6,7 +6,7 @@ use std::collections::{HashMap, HashSet};
 use std::time::Duration;
 
 use zooscope_model::{Revision, SessionReport, ZnodeChange};
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath, Zxid};
 
 use crate::servers::{MAX_TICK_MS, POLL_INTERVAL};

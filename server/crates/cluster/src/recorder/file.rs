@@ -16,10 +16,10 @@ use zooscope_host::private;
 use zooscope_host::schema::DatabaseSchema;
 use zooscope_host::storage::FileError;
 use zooscope_model::{LeaveOut, RecordedZnode, ZnodeChange};
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::location::Location;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
 use super::block::{self, MAX_ROWS, Row, TurnCount};

@@ -13,9 +13,9 @@ use tokio_util::sync::CancellationToken;
 use zooscope_host::clock::{Clock, ClockReading};
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Record, Revision, Tree, views};
-use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::fact::gap::KeptHolds;
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::redact::Unrestricted;
 use zooscope_protocol::{ClusterInfo, ClusterStatus, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::periods::{DAY_MS, folder_bytes};

@@ -7,9 +7,9 @@ use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zooscope_model::{Departure, PastClaim, Record};
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::item_history::{ItemAction, ItemClaim, LeftItem};
 use zooscope_protocol::history::{RecordingGap, TimeBounds};
-use zooscope_protocol::item_history::{ItemAction, ItemClaim, LeftItem};
-use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::block::Row;

@@ -10,8 +10,8 @@ use std::path::Path;
 
 use parking_lot::Mutex;
 use zooscope_host::storage::open_read_only;
-use zooscope_protocol::item_history::{ItemDot, ItemRemoval, ItemWaits, LeftItems};
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::item_history::{ItemDot, ItemRemoval, ItemWaits, LeftItems};
 use zooscope_protocol::{Refusal, SessionId, Timestamp, ZnodePath};
 
 use super::block::Row;

@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, Transaction, params};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::ensemble::{EnsembleMark, MarkKind};
+use zooscope_protocol::cluster::ensemble::{EnsembleMark, MarkKind};
 
 use super::summary_database::KEEP_MS;
 

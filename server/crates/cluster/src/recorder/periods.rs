@@ -11,7 +11,7 @@ use zooscope_host::resources::free_bytes;
 use zooscope_host::schema::database_version;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::LeaveOut;
-use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
+use zooscope_protocol::fact::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{RecordingGap, ThinnedPeriod};
 use zooscope_protocol::{Timestamp, ZnodePath};
 

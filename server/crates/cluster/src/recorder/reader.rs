@@ -13,9 +13,9 @@ use zooscope_host::storage::open_read_only;
 use zooscope_model::{
     Declarations, DeclaredRecipe, LockRecipe, RecordedMoment, RecordedName, RecordedZnode,
 };
-use zooscope_protocol::event::ContenderEnd;
 use zooscope_protocol::history::Direction;
-use zooscope_protocol::location::Location;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 
 use super::block::{self, Row, TurnCount};

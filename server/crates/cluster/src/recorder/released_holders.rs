@@ -2,7 +2,7 @@
 
 use rusqlite::{Connection, Transaction};
 use zooscope_model::ReleasedHolder;
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::access::redact::Masks;
 
 /// Replaces the saved holders. Names from masked znodes are left out.
 pub(crate) fn save(

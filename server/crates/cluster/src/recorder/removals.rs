@@ -2,7 +2,7 @@
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
-use zooscope_protocol::item_history::ItemAction;
+use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{ZnodePath, Zxid};
 
 /// More than a job deletes in the seconds until its items are recorded.

@@ -7,7 +7,7 @@ use std::sync::Arc;
 use rusqlite::types::Value;
 use rusqlite::{Connection, OptionalExtension as _, Transaction, params, params_from_iter};
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::ensemble::{
+use zooscope_protocol::cluster::ensemble::{
     ConsoleLoad, Ensemble, EnsembleServer, LoadHistory, LoadSeries, Metric,
 };
 

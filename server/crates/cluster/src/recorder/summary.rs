@@ -10,10 +10,10 @@ use zooscope_host::tasks::run_blocking;
 use zooscope_host::{clock, error_chain};
 use zooscope_model::contention::{ProfileQuery, SumsRange, main_causes, profile};
 use zooscope_model::{Lessons, ReleasedHolder, Revision};
-use zooscope_protocol::contention::ContentionProfile;
-use zooscope_protocol::ensemble::{Ensemble, EnsembleMark, LoadHistory};
+use zooscope_protocol::access::redact::{Masks, Reader, Unrestricted};
+use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleMark, LoadHistory};
+use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::{ContentionMap, FamilyStatistics, RecordingGap};
-use zooscope_protocol::redact::{Masks, Reader, Unrestricted};
 use zooscope_protocol::{ClusterStatus, Timestamp, ZnodePath};
 
 use super::contention::{

@@ -2,10 +2,10 @@
 
 use zooscope_model::views::Query;
 use zooscope_model::{CountedTurn, Record, RecordedChanges, Revision, Tree, TurnOutcome, views};
-use zooscope_protocol::gap::{GapCause, GapCauseCode, KeptHolds};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::fact::gap::{GapCause, GapCauseCode, KeptHolds};
 use zooscope_protocol::history::{Direction, RecordedContender, RecordingGap, TimeBounds};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, Queue, SessionId, Stat, Timestamp, View, ZnodePath, Zxid,
 };

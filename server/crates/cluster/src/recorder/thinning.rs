@@ -10,8 +10,8 @@ use std::path::Path;
 use foldhash::quality::RandomState;
 use zooscope_host::storage::open_read_only;
 use zooscope_model::RecordedMoment;
-use zooscope_protocol::event::ContenderEnd;
-use zooscope_protocol::gap::KeptHolds;
+use zooscope_protocol::fact::gap::KeptHolds;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::file::Error;

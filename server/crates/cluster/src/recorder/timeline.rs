@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use zooscope_model::{RecordedMoment, Revision};
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::history::event::ContenderEnd;
 use zooscope_protocol::history::{
     LockTimeline, RecordedContender, RecordingGap, ThinnedPeriod, TimeBounds,
 };

@@ -13,12 +13,12 @@ use zooscope_host::clock::ClockReading;
 use zooscope_host::error_chain;
 use zooscope_host::storage::create_private_folder;
 use zooscope_model::{CountedTurn, Departures, RecordedChanges, Revision, ZnodeChange, views};
-use zooscope_protocol::event::ContenderEnd;
+use zooscope_protocol::fact::gap::GapCause;
+use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::fact::{Verbatim, Wording as _};
-use zooscope_protocol::gap::GapCause;
 use zooscope_protocol::history::RecordingGap;
-use zooscope_protocol::mirror_error::MirrorError;
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::history::event::ContenderEnd;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{ClusterStatus, PathPattern, Queue, SessionId, Timestamp, ZnodePath};
 
 use super::Recorder;
@@ -785,7 +785,7 @@ fn without_masked_data(mut change: ZnodeChange, masks: &[PathPattern]) -> ZnodeC
 #[cfg(test)]
 mod tests {
     use zooscope_model::Input;
-    use zooscope_protocol::location::{AddressSource, Location};
+    use zooscope_protocol::tree::location::{AddressSource, Location};
 
     use super::super::reader::read_moment;
     use super::*;

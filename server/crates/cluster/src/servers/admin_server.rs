@@ -17,7 +17,7 @@ use hyper_util::rt::{TokioExecutor, TokioIo};
 use serde::Deserialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::tree::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::responses::{

@@ -6,8 +6,8 @@ use std::sync::{Arc, Weak};
 use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
-use zooscope_protocol::ensemble::{PauseCause, PausedQuery, StatusQuery};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{PauseCause, PausedQuery, StatusQuery};
+use zooscope_protocol::tree::session::QueryError;
 
 /// Each query may take a tenth of a server's time.
 const WAIT_FACTOR: u32 = 10;

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use zooscope_host::clock::ClockReading;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::tree::session::QueryError;
 
 use super::responses::{ServerSettings, Socket};
 use super::server::PolledServer;

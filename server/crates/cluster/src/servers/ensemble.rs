@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use futures::stream::{FuturesUnordered, Stream};
-use zooscope_protocol::ensemble::{QuorumRule, StatusQuery};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{QuorumRule, StatusQuery};
+use zooscope_protocol::tree::session::QueryError;
 use zooscope_protocol::{SessionId, Zxid};
 
 use super::QueryCounts;

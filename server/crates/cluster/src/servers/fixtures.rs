@@ -3,7 +3,7 @@
 use std::path::{Path, PathBuf};
 
 use zooscope_model::{Record, Tree};
-use zooscope_protocol::session::SourceProblem;
+use zooscope_protocol::tree::session::SourceProblem;
 use zooscope_protocol::{SessionId, SessionSource, SourceKind, ZnodePath};
 
 use super::members::Origin;

@@ -5,8 +5,8 @@
 
 use chrono::NaiveDateTime;
 use tokio::io::{AsyncBufReadExt, BufReader};
-use zooscope_protocol::ensemble::WatchLimit;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::WatchLimit;
+use zooscope_protocol::tree::session::QueryError;
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use super::responses::{

@@ -5,7 +5,7 @@
 
 use std::sync::Arc;
 
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::tree::session::QueryError;
 
 use super::members::Origin;
 use super::server::PolledServer;

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
 use futures::future::join_all;
-use zooscope_protocol::address::split_port;
+use zooscope_protocol::zookeeper::address::split_port;
 
 use crate::zookeeper::{ConnectString, Server};
 

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::net::{Ipv6Addr, SocketAddr};
 
 use zooscope_model::Tree;
-use zooscope_protocol::address::{host_of, split_port};
+use zooscope_protocol::zookeeper::address::{host_of, split_port};
 use zooscope_protocol::{SessionId, ZnodePath, Zxid};
 
 pub(super) const MAX_ANSWER_MIB: usize = 16;

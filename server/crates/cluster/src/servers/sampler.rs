@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use futures::future::join_all;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{BlindSpot, PausedQuery, QuorumRule, ServerRole};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{BlindSpot, PausedQuery, QuorumRule, ServerRole};
+use zooscope_protocol::tree::session::QueryError;
 
 use super::QueryCounts;
 use super::budget::QueryBudget;

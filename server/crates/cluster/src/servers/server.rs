@@ -9,9 +9,9 @@ use std::time::{Duration, Instant};
 
 use parking_lot::Mutex;
 use tokio::time::timeout;
-use zooscope_protocol::ensemble::{ServerRole, StatusQuery};
+use zooscope_protocol::cluster::ensemble::{ServerRole, StatusQuery};
 use zooscope_protocol::fact::{Statement, Verbatim};
-use zooscope_protocol::session::{
+use zooscope_protocol::tree::session::{
     AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem,
 };
 use zooscope_protocol::{SessionId, SessionSource, SourceKind, Zxid};

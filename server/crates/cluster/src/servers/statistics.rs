@@ -4,8 +4,8 @@ use std::collections::BTreeMap;
 use std::time::Instant;
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::ensemble::ServerRole;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::ServerRole;
+use zooscope_protocol::tree::session::QueryError;
 
 use super::responses::printable_word;
 use crate::zookeeper::{SrvrAnswer, short_version};

@@ -7,8 +7,8 @@ use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::{ServerRole, StatusQuery};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{ServerRole, StatusQuery};
+use zooscope_protocol::tree::session::QueryError;
 
 use super::identity::is_continuous;
 use super::server::PolledServer;

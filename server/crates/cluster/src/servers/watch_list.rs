@@ -2,8 +2,8 @@
 
 use std::time::Duration;
 
-use zooscope_protocol::ensemble::WatchLimit;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::WatchLimit;
+use zooscope_protocol::tree::session::QueryError;
 
 use super::identity::check_single_server;
 use super::responses::{Socket, WatchedPaths};

@@ -16,8 +16,8 @@ use tokio_rustls::client::TlsStream;
 use tokio_rustls::rustls::pki_types::ServerName;
 use tokio_rustls::rustls::{self, ClientConfig, RootCertStore};
 use tokio_util::either::Either;
-use zooscope_protocol::connection_test::ConnectCause;
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
+use zooscope_protocol::tree::session::QueryError;
 
 use super::route::{Route, RouteError};
 use super::{ConnectOptions, Server, TlsOptions, TrafficCounter};

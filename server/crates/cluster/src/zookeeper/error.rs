@@ -2,7 +2,7 @@
 
 use zookeeper_client as zk;
 use zooscope_protocol::RefusalCode;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 /// Why a request failed. The sentences start in lower case and have no full stop.
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]

@@ -31,7 +31,7 @@ use tokio_util::sync::{CancellationToken, DropGuard};
 use zooscope_host::error_chain;
 use zooscope_host::socket_owner::{PeerUser, peer_user};
 use zooscope_protocol::Zxid;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 use self::handshake::ConnectFailure;
 use self::pace::EventPace;

@@ -9,7 +9,7 @@ use std::time::Duration;
 
 use tokio::net::{TcpStream, lookup_host};
 use tokio::time::timeout;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 pub use self::socks::SocksProxy;
 use super::Server;

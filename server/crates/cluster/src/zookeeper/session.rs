@@ -10,7 +10,7 @@ use tokio::time::timeout;
 use zookeeper_client as zk;
 use zooscope_model::RequestLimit;
 use zooscope_protocol::action::CreateMode;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 use zooscope_protocol::{AclEntry, EventKind, SessionId, Stat, Timestamp, ZnodePath, Zxid};
 
 use super::connect::{ConnectOptions, Credentials};

@@ -5,7 +5,7 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use zooscope_protocol::Timestamp;
-use zooscope_protocol::contention::{Bars, WaitingChart};
+use zooscope_protocol::history::contention::{Bars, WaitingChart};
 
 use super::explanation::Subject;
 use super::range::{Cell, ClientName, SumsRange};

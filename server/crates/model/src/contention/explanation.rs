@@ -7,8 +7,8 @@ use std::collections::BTreeMap;
 use std::ops::Range;
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::contention::{WaitChange, WaitExplanation};
-use zooscope_protocol::wait_cause::{ClientLabel, InnerLock, SlowerLocks, WaitCause};
+use zooscope_protocol::fact::wait_cause::{ClientLabel, InnerLock, SlowerLocks, WaitCause};
+use zooscope_protocol::history::contention::{WaitChange, WaitExplanation};
 
 use super::change::{Minimum, Sample, Series, highest_period, significance};
 use super::range::{Cell, ClientName, SumsRange};

@@ -5,8 +5,8 @@ use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
 use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::address::host_of;
-use zooscope_protocol::redact::{Masks, Reader as _};
+use zooscope_protocol::access::redact::{Masks, Reader as _};
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Member, SessionId, ZnodePath};
 
 use crate::recognize::family_patterns::family_pattern;

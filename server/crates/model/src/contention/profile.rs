@@ -4,10 +4,10 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 use std::ops::Range;
 
-use zooscope_protocol::contention::{
+use zooscope_protocol::fact::wait_cause::WaitCause;
+use zooscope_protocol::history::contention::{
     ClientFigures, ContentionProfile, RankedLock, TurnFigures, WaitChange,
 };
-use zooscope_protocol::wait_cause::WaitCause;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use super::chart::Grid;

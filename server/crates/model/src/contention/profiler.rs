@@ -3,7 +3,7 @@
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
 
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::access::redact::Masks;
 use zooscope_protocol::{Member, SessionId, Timestamp, ZnodePath, Zxid};
 
 use super::names::{ClientKey, Names, host};

@@ -4,7 +4,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
 use std::sync::Arc;
 
-use zooscope_protocol::contention::{NestedTurns, TurnFigures};
+use zooscope_protocol::history::contention::{NestedTurns, TurnFigures};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::sums::LockSums;

@@ -1,7 +1,7 @@
 //! Describes the holds of a lock as stalls: who suffers from them, and how sure that is.
 
+use zooscope_protocol::fact::limit::{Limit, LimitBasis, TimeLimit};
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::limit::{Limit, LimitBasis, TimeLimit};
 use zooscope_protocol::{Member, Severity, Timestamp, ZnodePath};
 
 use super::stall::{Past, Stall, Victims};

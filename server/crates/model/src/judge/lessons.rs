@@ -2,8 +2,8 @@
 
 use std::ops::RangeInclusive;
 
+use zooscope_protocol::fact::limit::{Lesson, LessonState, Limit};
 use zooscope_protocol::finding::holds::Demand;
-use zooscope_protocol::limit::{Lesson, LessonState, Limit};
 use zooscope_protocol::{Finding, FindingCode, Severity, Timestamp, ZnodePath};
 
 use super::findings::{claim_limit, pause_limit};

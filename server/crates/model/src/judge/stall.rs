@@ -1,6 +1,6 @@
 //! The one rule for "too long". Holds, claims and pauses differ only in their victims.
 
-use zooscope_protocol::limit::{LimitBasis, TimeLimit};
+use zooscope_protocol::fact::limit::{LimitBasis, TimeLimit};
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
 
 use crate::learn::baseline::{Baseline, BaselineKey, Measure, OrdinaryTime, WARN_FACTOR};

@@ -11,7 +11,7 @@ use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
+use zooscope_protocol::stream::view::{Deadlock, WaitEdge, WaitGraph, WaitNode};
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
 use crate::learn::endings::Cycle;

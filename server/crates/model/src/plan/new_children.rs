@@ -2,7 +2,7 @@
 
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::TreeRefusal;
-use zooscope_protocol::protection::Protection;
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::{Confidence, QueueKind, Refusal, ZnodePath};
 
 use super::items::queue_with_items;

@@ -6,7 +6,7 @@ use std::iter::successors;
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::protection::{DirectoryKind, Protection, RecipeDirectory};
+use zooscope_protocol::fact::protection::{DirectoryKind, Protection, RecipeDirectory};
 use zooscope_protocol::{Confidence, LockKind, Refusal, ZnodePath};
 
 use super::checks::check_actions_on;

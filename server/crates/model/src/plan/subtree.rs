@@ -6,8 +6,8 @@ use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{
     Confirmation, Effect, EphemeralOwner, Guard, IrreversibleChange, Prompt, SubtreeChange, Warning,
 };
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::fact::{Fact as _, FactPath};
-use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Refusal, SessionId, Step, Target, ZnodePath};
 
 use super::protection::{LockOrQueue, check_change, enclosing_lock};

@@ -7,7 +7,7 @@ use std::sync::Arc;
 
 use imbl::ordmap::DiffItem;
 use imbl::{OrdMap, OrdSet};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, Timestamp, ZnodePath, Zxid};
 
 use crate::recognize::family_patterns::family_pattern;

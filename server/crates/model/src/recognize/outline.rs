@@ -3,7 +3,7 @@
 use std::collections::HashMap;
 use std::sync::Arc;
 
-use zooscope_protocol::memory::{LargeSubtree, SubtreeSize};
+use zooscope_protocol::cluster::memory::{LargeSubtree, SubtreeSize};
 use zooscope_protocol::{LockKind, ZnodePath};
 
 use crate::recognize::catalog::Catalog;

@@ -3,7 +3,7 @@
 use std::borrow::Cow;
 use std::ops::Bound::{Excluded, Unbounded};
 
-use zooscope_protocol::queue::MessageCount;
+use zooscope_protocol::tree::queue::MessageCount;
 use zooscope_protocol::{
     Bytes, DeadLetterOrigin, Item, QueueKind, SessionId, Stat, Timestamp, ZnodePath,
 };

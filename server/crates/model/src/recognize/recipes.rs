@@ -6,8 +6,8 @@ use std::collections::BTreeSet;
 use std::sync::LazyLock;
 
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::recipe::{BuiltInRecipe, RecipeKind};
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::recipe::{BuiltInRecipe, RecipeKind};
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind, RecipeNames, ZnodePath};
 
 use crate::recognize::holders::{HolderRule, ReaderRule};

@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zooscope_protocol::limit::Lesson;
-use zooscope_protocol::location::Location;
-use zooscope_protocol::wait_cause::WaitCause;
+use zooscope_protocol::fact::limit::Lesson;
+use zooscope_protocol::fact::wait_cause::WaitCause;
+use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, RevisionId, SessionId, Timestamp, ZnodePath, Zxid,
 };

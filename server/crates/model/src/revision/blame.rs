@@ -2,7 +2,7 @@
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::lock::Blame;
+use zooscope_protocol::tree::lock::Blame;
 use zooscope_protocol::{Finding, FindingScope, Severity, ZnodePath};
 
 use super::Revision;

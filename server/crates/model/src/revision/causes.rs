@@ -10,7 +10,7 @@ use std::iter::successors;
 
 use zooscope_protocol::finding::holders::Exclusion;
 use zooscope_protocol::finding::{FindingRole, Harm, HarmLevel};
-use zooscope_protocol::problem::{Cause, ProblemKey};
+use zooscope_protocol::history::problem::{Cause, ProblemKey};
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, FindingScope, MemberState, Severity, ZnodePath,
 };

@@ -1,6 +1,6 @@
 //! Describes changes of contenders as steps of their clients, for the recorded past.
 
-use zooscope_protocol::event::{ContenderStep, EventNote};
+use zooscope_protocol::history::event::{ContenderStep, EventNote};
 use zooscope_protocol::{LockKind, MemberState, ZnodePath};
 
 use super::Revision;

@@ -8,7 +8,7 @@ mod value;
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
-use zooscope_protocol::event::Meaning;
+use zooscope_protocol::history::event::Meaning;
 use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Zxid};
 
 use self::line::Line;

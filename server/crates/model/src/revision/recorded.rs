@@ -8,7 +8,7 @@ use std::sync::Arc;
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
 use serde::{Deserialize, Serialize};
-use zooscope_protocol::location::Location;
+use zooscope_protocol::tree::location::Location;
 use zooscope_protocol::{
     ClientInfo, ClusterInfo, Confidence, LockKind, Member, MemberState, Queue, RecipeNames,
     SessionId, Stat, Timestamp, ZnodePath,

@@ -8,9 +8,9 @@ use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
 
 use imbl::OrdMap;
-use zooscope_protocol::address::{host_of, routable_address};
 use zooscope_protocol::fact::{Client, NameSources};
-use zooscope_protocol::location::Location;
+use zooscope_protocol::tree::location::Location;
+use zooscope_protocol::zookeeper::address::{host_of, routable_address};
 use zooscope_protocol::{Confidence, LockKind, Member, SessionId, ZnodePath};
 
 use crate::recognize::holders::HolderRule;

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use imbl::OrdMap;
 use imbl::ordmap::DiffItem;
-use zooscope_protocol::address::{routable_address, routable_host};
-use zooscope_protocol::location::{AddressSource, Location};
+use zooscope_protocol::tree::location::{AddressSource, Location};
+use zooscope_protocol::zookeeper::address::{routable_address, routable_host};
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 use crate::recognize::holders::HolderRule;

@@ -3,7 +3,7 @@
 use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
-use zooscope_protocol::compare::{DifferenceKind, ZnodeDifference};
+use zooscope_protocol::tree::compare::{DifferenceKind, ZnodeDifference};
 use zooscope_protocol::{PathError, ZnodePath, Zxid};
 
 use crate::tree::{Tree, Znode};

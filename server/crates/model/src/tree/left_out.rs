@@ -2,7 +2,7 @@
 
 use std::sync::Arc;
 
-use zooscope_protocol::path_pattern::PathPatternError;
+use zooscope_protocol::zookeeper::path_pattern::PathPatternError;
 use zooscope_protocol::{LeftOut, PathPattern, ZnodePath};
 
 use super::{Record, Tree, Znode};

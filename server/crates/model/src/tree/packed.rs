@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 
 use equivalent::{Comparable, Equivalent};
 use triomphe::ThinArc;
-use zooscope_protocol::path::compare_bytes;
+use zooscope_protocol::zookeeper::path::compare_bytes;
 use zooscope_protocol::{Stat, Timestamp, Zxid};
 
 use super::{Coverage, Record, Tree};

@@ -4,8 +4,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zooscope_protocol::ensemble::UnknownWatches;
-use zooscope_protocol::session::SourceProblemCode;
+use zooscope_protocol::cluster::ensemble::UnknownWatches;
+use zooscope_protocol::tree::session::SourceProblemCode;
 use zooscope_protocol::{
     ClientInfo, SessionId, SessionSource, SourceKind, Timestamp, ZnodePath, Zxid,
 };

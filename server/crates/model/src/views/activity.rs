@@ -1,9 +1,9 @@
 //! The holds, claims, pauses and depths at the locks and queues of a setting, from which a user chooses its limits.
 
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::settings::{ActivityQuery, PathActivity, SeenValue};
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::api::settings::{ActivityQuery, PathActivity, SeenValue};
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{QueueKind, Timestamp, ZnodePath};
 
 use super::Query;

@@ -4,13 +4,13 @@ use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::IpAddr;
 
-use zooscope_protocol::address::host_of;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::fact::RecipeText;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::view::{
     Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
     Usage,
 };
+use zooscope_protocol::zookeeper::address::host_of;
 use zooscope_protocol::{Finding, SessionId, Timestamp, ZnodePath};
 
 use super::Query;

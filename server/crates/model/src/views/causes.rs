@@ -1,14 +1,14 @@
 //! The causes of a revision with their clients and their fixes.
 
 use zooscope_protocol::Severity;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::{FindingRole, FixKind};
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::problem::{
+use zooscope_protocol::history::problem::{
     Blocker, Cause, CausesQuery, Caveats, CaveatsQuery, Fix, ProblemClient, ProblemItem, ProblemKey,
 };
-use zooscope_protocol::queue::MessageCount;
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::tree::queue::MessageCount;
 use zooscope_protocol::{
     Action, Bytes, Finding, FindingCode, FindingScope, Member, Target, ZnodePath,
 };

@@ -2,9 +2,11 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{FamiliesQuery, LockList, LockListQuery, LockScope, SectionCounts};
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::stream::view::{
+    FamiliesQuery, LockList, LockListQuery, LockScope, SectionCounts,
+};
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Lock, LockFamily, LockKind, ZnodePath};
 
 use super::Query;

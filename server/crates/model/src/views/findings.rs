@@ -3,9 +3,9 @@
 use std::collections::BTreeMap;
 
 use zooscope_protocol::Finding;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::finding::FindingCount;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{FindingList, FindingsQuery, SeveritiesQuery};
+use zooscope_protocol::stream::view::{FindingList, FindingsQuery, SeveritiesQuery};
 
 use super::{Query, all_findings};
 use crate::judge::findings::finding_counts;

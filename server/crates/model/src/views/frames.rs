@@ -2,14 +2,14 @@
 
 use std::fmt;
 
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::problem::ProblemKey;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::problem::ProblemKey;
+use zooscope_protocol::stream::view::{
     ApplicationQuery, ApplicationsQuery, EventFilter, ItemStart, ListQuery, LockListQuery,
     LockQuery, LockScope, NodeQuery, OverviewQuery, ProblemFilter, QueueQuery, SessionQuery,
     SessionsQuery, SortedList, StatusQuery, WaitsQuery, WatchersQuery,
 };
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{ClusterInfo, Content, RevisionId, View};
 
 use super::Query;

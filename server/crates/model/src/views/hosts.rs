@@ -3,8 +3,8 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_protocol::SessionId;
-use zooscope_protocol::ensemble::ClientHosts;
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::cluster::ensemble::ClientHosts;
 
 use super::Query;
 use crate::recognize::members::address_in;

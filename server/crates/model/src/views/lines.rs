@@ -1,6 +1,6 @@
 //! The children of a directory as members of a lock or queue: their order, and their marks.
 
-use zooscope_protocol::znode::{ChildMark, ChildRole};
+use zooscope_protocol::tree::znode::{ChildMark, ChildRole};
 use zooscope_protocol::{LockKind, Member, MemberState, QueueKind, ZnodePath};
 
 use super::queues::visible_claimant;

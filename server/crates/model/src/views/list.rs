@@ -1,7 +1,7 @@
 //! Cuts a page out of a sorted list of locks or queues.
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::view::{ListCursor, ListPage, ListQuery};
+use zooscope_protocol::stream::view::{ListCursor, ListPage, ListQuery};
 
 use crate::saturating_u32;
 

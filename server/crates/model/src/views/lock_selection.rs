@@ -3,8 +3,8 @@
 use std::collections::BTreeSet;
 
 use either::Either::{Left, Right};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::LockScope;
+use zooscope_protocol::stream::view::LockScope;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{Lock, LockKind, Timestamp, ZnodePath};
 
 use super::list::ListPosition;

@@ -1,14 +1,14 @@
 //! The views of locks.
 
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::fact::{Excerpt, Statement};
 use zooscope_protocol::finding::leases::{LeaseEnded, LeaseValid};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::recipe::DetectionReason;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::view::{
     IsLockQuery, ListPage, LockDetail, LockQuery, LockScope, LocksQuery, MemberQuery,
 };
-use zooscope_protocol::znode::Watcher;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::recipe::DetectionReason;
+use zooscope_protocol::tree::znode::Watcher;
 use zooscope_protocol::{
     Finding, FindingFact, Lock, LockKind, Member, MemberState, SessionId, Severity, ZnodePath,
 };

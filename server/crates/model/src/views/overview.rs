@@ -3,12 +3,12 @@
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
 
+use zooscope_protocol::access::redact::{Reader, Redact};
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::view::{
     FindingsQuery, LockScope, Overview, OverviewQuery, QueueTotals, StatusQuery,
 };
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{
     ClusterInfo, Lock, LockFamily, LockKind, Queue, QueueKind, QueueState, ZnodePath,
 };

@@ -1,6 +1,6 @@
 //! The one state of a queue: from its findings, or else from the way its items have moved.
 
-use zooscope_protocol::limit::LimitBasis;
+use zooscope_protocol::fact::limit::LimitBasis;
 use zooscope_protocol::{
     Finding, FindingCode, FindingFact, QueueKind, QueueState, Severity, ZnodePath,
 };

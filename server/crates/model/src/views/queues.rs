@@ -1,11 +1,11 @@
 //! The views of queues and their items.
 
 use imbl::ordmap::DiffItem;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::queue::{Claim, QueueSort};
-use zooscope_protocol::recipe::DetectionReason;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
+use zooscope_protocol::stream::view::{ItemStart, ListPage, QueueDetail, QueueQuery, QueuesQuery};
+use zooscope_protocol::tree::queue::{Claim, QueueSort};
+use zooscope_protocol::tree::recipe::DetectionReason;
 use zooscope_protocol::{Item, Member, Queue, QueueKind, ZnodePath};
 
 use super::Query;

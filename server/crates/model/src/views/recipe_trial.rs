@@ -3,9 +3,9 @@
 use std::sync::Arc;
 
 use zooscope_protocol::ZnodePath;
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::recipe::{Declaration, RecipeTrial, TrialMatch};
-use zooscope_protocol::redact::{Reader, Redact};
+use zooscope_protocol::access::redact::{Reader, Redact};
+use zooscope_protocol::fact::protection::Protection;
+use zooscope_protocol::tree::recipe::{Declaration, RecipeTrial, TrialMatch};
 
 use super::Query;
 use super::znodes::recipe;

@@ -1,15 +1,15 @@
 //! The remedies for a lock or a taken item, the gentlest first. A remedy is offered if its action can be planned.
 
 use zooscope_protocol::action::refusal::LockRefusal;
-use zooscope_protocol::action::{GiveBack, ReturnPosition, Warning};
-use zooscope_protocol::address::routable_host;
-use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::location::AddressSource;
-use zooscope_protocol::notice::WHITELIST;
-use zooscope_protocol::queue::Claim;
-use zooscope_protocol::remedy::{
+use zooscope_protocol::action::remedy::{
     Advice, ClientPod, HolderRemedies, PodEvidence, Remedy, RemedyKind,
 };
+use zooscope_protocol::action::{GiveBack, ReturnPosition, Warning};
+use zooscope_protocol::cluster::notice::WHITELIST;
+use zooscope_protocol::fact::Verbatim;
+use zooscope_protocol::tree::location::AddressSource;
+use zooscope_protocol::tree::queue::Claim;
+use zooscope_protocol::zookeeper::address::routable_host;
 use zooscope_protocol::{Action, Member, Refusal, Target, ZnodePath};
 
 use crate::plan::{assess, fixes};

@@ -5,10 +5,10 @@ use std::cmp::Ordering;
 use std::ops::ControlFlow;
 
 use regex::bytes::{Match, Regex, RegexBuilder};
-use zooscope_protocol::escape::url_decoded;
-use zooscope_protocol::ids::ParseIdError;
-use zooscope_protocol::path_pattern::PatternProgress;
-use zooscope_protocol::search::{Excerpt, SearchMatch, SearchPage};
+use zooscope_protocol::text::escape::url_decoded;
+use zooscope_protocol::tree::search::{Excerpt, SearchMatch, SearchPage};
+use zooscope_protocol::zookeeper::ids::ParseIdError;
+use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{PathPattern, SessionId, Stat, Timestamp, ZnodePath};
 
 use crate::recognize::members::invalid_regex;

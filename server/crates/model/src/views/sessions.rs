@@ -2,13 +2,13 @@
 
 use std::collections::{BTreeMap, BTreeSet};
 
-use zooscope_protocol::duration::Elapsed;
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::finding::HarmLevel;
 use zooscope_protocol::finding::holds::HoldStart;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{
+use zooscope_protocol::stream::view::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
 };
+use zooscope_protocol::text::duration::Elapsed;
 use zooscope_protocol::{
     Member, MemberState, Session, SessionId, SessionSource, Timestamp, ZnodePath,
 };

@@ -2,7 +2,7 @@
 
 use std::collections::BTreeMap;
 
-use zooscope_protocol::redact::{Reader, Redact};
+use zooscope_protocol::access::redact::{Reader, Redact};
 use zooscope_protocol::{LockKind, Timestamp};
 
 use super::Query;

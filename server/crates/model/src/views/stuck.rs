@@ -3,7 +3,7 @@
 use std::collections::BTreeMap;
 
 use zooscope_protocol::finding::HarmLevel;
-use zooscope_protocol::view::WaitGraph;
+use zooscope_protocol::stream::view::WaitGraph;
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::revision::Revision;

@@ -1,7 +1,7 @@
 //! The queries that walk the tree, for exports, comparisons and searches.
 
-use zooscope_protocol::redact::{Reader, Redact};
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::access::redact::{Reader, Redact};
+use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::Query;

@@ -1,11 +1,11 @@
 //! The views of one znode and of a range of its children.
 
-use zooscope_protocol::escape::url_decoded;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::stream::view::{
     ChildList, ChildPage, ChildPageQuery, LeftOutQuery, NodeQuery, WatchersQuery,
 };
-use zooscope_protocol::znode::{
+use zooscope_protocol::text::escape::url_decoded;
+use zooscope_protocol::tree::znode::{
     ChildSort, PartOf, RecipeState, Watcher, Watchers, begins_with, line_key,
 };
 use zooscope_protocol::{Bytes, Child, ChildRange, LeftOut, Node, RecipeNames, ZnodePath};

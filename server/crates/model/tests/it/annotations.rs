@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zooscope_model::{Catalog, DeclaredRecipe, Input, Revision, plan, views};
 use zooscope_protocol::action::{SessionTarget, WarningCode};
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, Confidence, Declaration, FindingCode, LockKind, LockMode, RefusalCode, SessionId,
     Severity, Timestamp,

@@ -2,9 +2,9 @@
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, check_change, new_children, views};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{Application, ApplicationsQuery};
+use zooscope_protocol::stream::view::{Application, ApplicationsQuery};
 use zooscope_protocol::{Action, ChildRange, FindingCode, Severity, Timestamp};
 
 use crate::layout_tree::LayoutTree;

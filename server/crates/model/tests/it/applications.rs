@@ -6,10 +6,10 @@ use std::path::PathBuf;
 use serde_json::Value;
 use zooscope_model::views::Query as _;
 use zooscope_model::{Record, Revision, Tree, check_change, views};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::ApplicationsQuery;
+use zooscope_protocol::stream::view::ApplicationsQuery;
 use zooscope_protocol::{Action, FindingCode, Lock, Member, Severity, Stat, Timestamp, Zxid};
 
 use crate::application_layouts::later;

@@ -2,13 +2,13 @@
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Input, ReleasedHolder, Revision, ensemble_causes, views};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::{QuorumAtRisk, ServerUnavailable};
 use zooscope_protocol::finding::{FixKind, HarmLevel};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::problem::{Cause, CausesQuery};
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::history::problem::{Cause, CausesQuery};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{
     Action, ClientInfo, Finding, FindingCode, FindingScope, Severity, Timestamp,
 };

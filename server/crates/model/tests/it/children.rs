@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use zooscope_model::{Revision, views};
-use zooscope_protocol::view::ChildList;
-use zooscope_protocol::znode::{ChildMark, ChildSort, RecipeState};
+use zooscope_protocol::stream::view::ChildList;
+use zooscope_protocol::tree::znode::{ChildMark, ChildSort, RecipeState};
 use zooscope_protocol::{ChildRange, LockKind};
 
 use crate::restricted::NameRules;

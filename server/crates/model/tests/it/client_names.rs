@@ -5,10 +5,10 @@ use std::sync::Arc;
 use zooscope_model::{
     Input, RecordedChanges, RecordedMoment, ReleasedHolder, Revision, plan, views,
 };
-use zooscope_protocol::event::ContenderStep;
+use zooscope_protocol::access::redact::{Masks, Reader, Redact as _};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::location::{AddressSource, Location, Pod};
-use zooscope_protocol::redact::{Masks, Reader, Redact as _};
+use zooscope_protocol::history::event::ContenderStep;
+use zooscope_protocol::tree::location::{AddressSource, Location, Pod};
 use zooscope_protocol::{Action, ClientInfo, FindingCode, PathPattern, SessionId, ZnodePath};
 
 use crate::recorder::{assert_same_views, recorded_znodes};

@@ -4,7 +4,9 @@ use std::collections::{BTreeMap, BTreeSet};
 
 use proptest::prelude::*;
 use zooscope_model::{Coverage, EqualZnodes, Record, Subtree, Tree, compare_trees};
-use zooscope_protocol::compare::DifferenceKind::{self, Data, OnlyInSource, OnlyInTarget, Unknown};
+use zooscope_protocol::tree::compare::DifferenceKind::{
+    self, Data, OnlyInSource, OnlyInTarget, Unknown,
+};
 use zooscope_protocol::{Stat, ZnodePath, Zxid};
 
 type Listed = Vec<(String, Option<DifferenceKind>)>;

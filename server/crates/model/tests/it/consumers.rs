@@ -4,10 +4,10 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Departures, Input, RecordedChanges, RecordedMoment, Revision, views};
-use zooscope_protocol::location::{AddressSource, Location};
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::remedy::RemedyKind;
-use zooscope_protocol::view::{ItemStart, QueueDetail, QueueQuery};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::action::remedy::RemedyKind;
+use zooscope_protocol::stream::view::{ItemStart, QueueDetail, QueueQuery};
+use zooscope_protocol::tree::location::{AddressSource, Location};
 use zooscope_protocol::{FindingCode, SessionId, Timestamp};
 
 use crate::recorder::{apply, rebuild, recorded_znodes};

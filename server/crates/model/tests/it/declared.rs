@@ -7,10 +7,10 @@ use proptest::prelude::*;
 use zooscope_model::{
     Catalog, Declarations, DeclaredRecipe, Input, Revision, Tree, built_in_recipes, plan, views,
 };
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder, RecipeKind};
 use zooscope_protocol::{
     Action, ClusterStatus, Confidence, Declaration, FindingCode, LockKind, LockMode, MemberState,
     QueueKind, RefusalCode, Step, Target, Timestamp, Zxid,

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_model::{Input, Revision, built_in_recipes};
-use zooscope_protocol::recipe::{DeclaredKind, RecipeKind};
+use zooscope_protocol::tree::recipe::{DeclaredKind, RecipeKind};
 use zooscope_protocol::{Declaration, FindingCode, LockKind, Severity};
 
 use crate::support::{all_locks, at, declaration, declarations, find};

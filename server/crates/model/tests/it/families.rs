@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use zooscope_model::Revision;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::LockList;
+use zooscope_protocol::stream::view::LockList;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, Content, Lock, Timestamp, View};
 
 use crate::recorder::{rebuild, recorded_znodes};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use zooscope_model::{Input, Revision, left_over_locks, plan, views};
 use zooscope_protocol::action::{EffectCode, WarningCode};
-use zooscope_protocol::duration::Bound;
-use zooscope_protocol::summary::Phrase;
+use zooscope_protocol::finding::summary::Phrase;
+use zooscope_protocol::text::duration::Bound;
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, FindingScope, Severity, Target, Timestamp,
 };

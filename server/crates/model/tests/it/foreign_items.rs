@@ -1,8 +1,8 @@
 //! Children of a queue's directory that are not items.
 
 use zooscope_model::views::Query as _;
-use zooscope_protocol::problem::CausesQuery;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::history::problem::CausesQuery;
 use zooscope_protocol::{FindingCode, Severity};
 
 use crate::support::{after_seconds, assert_contains, at, expect_finding, framed};

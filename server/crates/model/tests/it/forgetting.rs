@@ -5,10 +5,10 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query;
 use zooscope_model::{Input, Record, ReleasedHolder, Revision, views};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::recipe::Declaration;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{LockListQuery, LockScope};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::stream::view::{LockListQuery, LockScope};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::recipe::Declaration;
 use zooscope_protocol::{FindingCode, LockKind, SessionId, Timestamp};
 
 use crate::restricted::NameRules;

@@ -5,11 +5,11 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Input, ReleasedHolder, Revision, SessionReport};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::Requeue;
 use zooscope_protocol::finding::holds::HoldDoubt;
-use zooscope_protocol::problem::{Cause, CausesQuery};
-use zooscope_protocol::queue::QueueState;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::history::problem::{Cause, CausesQuery};
+use zooscope_protocol::tree::queue::QueueState;
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, SessionId, Severity, Step, Target, Timestamp, Zxid,
 };

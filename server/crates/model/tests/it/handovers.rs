@@ -1,7 +1,7 @@
 //! Locks that are known only by how they change hands, and the healthy things that resemble them. All thresholds are the defaults.
 
 use zooscope_model::{Input, Revision, views};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, ClusterStatus, Confidence, FindingCode, Severity, Step, Timestamp,
 };

@@ -2,10 +2,10 @@
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Input, Revision, SessionReport, views};
-use zooscope_protocol::notice::WHITELIST;
-use zooscope_protocol::problem::{Caveats, CaveatsQuery};
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::session::{AdminProblem, SourceProblem};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::cluster::notice::WHITELIST;
+use zooscope_protocol::history::problem::{Caveats, CaveatsQuery};
+use zooscope_protocol::tree::session::{AdminProblem, SourceProblem};
 use zooscope_protocol::{ClientInfo, ClusterStatus, SessionSource, SourceKind, Timestamp};
 
 use crate::support::{at, client_report, incomplete, info, watches, with_report};

@@ -5,8 +5,8 @@ use std::sync::Arc;
 
 use zooscope_model::{Input, Revision, unchecked_locks};
 use zooscope_protocol::action::SessionTarget;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::action::remedy::RemedyKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Action, FindingCode, RefusalCode, SessionId, Timestamp, ZnodePath};
 
 use crate::remedies::{evict, release, remedy};

@@ -4,8 +4,8 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use zooscope_model::{Coverage, DeclaredRecipe, Record, Tree};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
 
 use crate::declared::declared_revision;

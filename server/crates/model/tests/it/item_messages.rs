@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zooscope_model::Revision;
 use zooscope_protocol::action::{Batch, DeadLetter, WarningCode};
-use zooscope_protocol::queue::MessageCount;
+use zooscope_protocol::tree::queue::MessageCount;
 use zooscope_protocol::{Action, Item, Target};
 
 use crate::restricted::NameRules;

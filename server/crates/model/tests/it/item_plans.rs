@@ -2,12 +2,12 @@
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Input, Revision, Tree, views};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::ReturnPosition::{Same, Tail};
 use zooscope_protocol::action::{
     Batch, DeadLetter, Due, GiveBack, Put, QueueEnd, Requeue, ReturnPosition,
 };
-use zooscope_protocol::problem::CausesQuery;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::history::problem::CausesQuery;
 use zooscope_protocol::{
     Action, Bytes, ClientInfo, Item, Plan, RefusalCode, SessionId, Step, Target, Timestamp,
     ZnodePath, Zxid,

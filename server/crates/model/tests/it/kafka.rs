@@ -2,8 +2,8 @@
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, views};
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{ApplicationDetail, ApplicationQuery};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationQuery};
 use zooscope_protocol::{Action, Timestamp};
 
 use crate::application_layouts::later;

@@ -3,7 +3,7 @@
 use std::collections::VecDeque;
 
 use zooscope_model::{Input, Record, Revision, Tree, views};
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{ClusterStatus, FindingCode, Severity, Stat, Timestamp, Zxid};
 
 use crate::recorder::{assert_same_views, recorded_znodes};

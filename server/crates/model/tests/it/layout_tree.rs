@@ -1,7 +1,7 @@
 //! Trees in a short text format, for layouts without a recording.
 
 use zooscope_model::{Revision, Tree, plan, views};
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{
     Action, Confidence, FindingCode, Lock, MemberState, Refusal, RefusalCode, Target, Timestamp,
 };

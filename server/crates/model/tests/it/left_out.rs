@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::{Input, LeaveOut, LeaveOutError, Place, Revision, Tree, views};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     ChildRange, ClientInfo, FindingCode, LeftOut, SessionId, Severity, Timestamp, ZnodePath,
 };

@@ -2,7 +2,7 @@
 
 use zooscope_model::{LeaveOut, Revision, Tree};
 use zooscope_protocol::action::{Create, CreateMode, DeadLetter, SessionTarget, SetData};
-use zooscope_protocol::compare::DifferenceKind::{Data, LeftOut, OnlyInSource};
+use zooscope_protocol::tree::compare::DifferenceKind::{Data, LeftOut, OnlyInSource};
 use zooscope_protocol::{Action, Bytes, RefusalCode, SessionId, ZnodePath};
 
 use crate::compare::compare;

@@ -6,9 +6,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::Revision;
 use zooscope_model::views::Query;
-use zooscope_protocol::lock::{LockSection, LockSort};
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{ListQuery, LockListQuery, LockScope, LocksQuery};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::stream::view::{ListQuery, LockListQuery, LockScope, LocksQuery};
+use zooscope_protocol::tree::lock::{LockSection, LockSort};
 use zooscope_protocol::{Lock, LockKind, ZnodePath};
 
 use crate::restricted::NameRules;

@@ -4,8 +4,8 @@ use std::sync::Arc;
 
 use proptest::prelude::*;
 use zooscope_model::{Meanings, Revision, diff};
-use zooscope_protocol::event::{Description, Step};
-use zooscope_protocol::redact::Reader;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::event::{Description, Step};
 use zooscope_protocol::{ClusterStatus, Event, EventKind, MemberState, ZnodePath, Zxid};
 
 use crate::support::{at, info};
@@ -493,7 +493,7 @@ fn hidden_contender_is_neither_named_nor_counted() {
     let mut events = zk.join(0).join(1).join(2).events();
     events.extend(zk.leave(0).events());
 
-    zooscope_protocol::redact::Redact::redact(&mut events, &Hides(at(&contender(1))));
+    zooscope_protocol::access::redact::Redact::redact(&mut events, &Hides(at(&contender(1))));
     assert_eq!(
         Vec::from_iter(events.iter().map(words)),
         [

@@ -7,9 +7,9 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use proptest::sample::select;
 use zooscope_model::{Catalog, DifferenceKind, Record, Revision, Tree, Znode, diff, views};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::znode::ChildSort;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
+use zooscope_protocol::tree::znode::ChildSort;
 use zooscope_protocol::{
     ChildRange, ClusterStatus, Delta, LockKind, Member, SessionId, Timestamp, View, ZnodePath,
 };

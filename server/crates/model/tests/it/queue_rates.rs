@@ -5,7 +5,7 @@ use std::time::{Duration, Instant};
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{Input, Revision, views};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{ClusterStatus, Declaration, Timestamp};
 
 use crate::support::{at, declaration, declarations, info};

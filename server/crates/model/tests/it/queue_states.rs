@@ -8,7 +8,7 @@ use zooscope_protocol::QueueState::{
     Scheduled, Stopped, Stuck,
 };
 use zooscope_protocol::Severity::{Critical, Info, Warn};
-use zooscope_protocol::queue::QueueSort;
+use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{ClusterStatus, FindingCode, Queue, QueueState, Severity, Timestamp};
 
 use crate::support::{assert_contains, at, expect_finding, framed, info, overview};

@@ -1,7 +1,7 @@
 //! Recorded trees: the recognised locks and queues match what the clients reported.
 
 use zooscope_model::views;
-use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{
     Confidence, FindingCode, Item, Lock, LockKind, Member, MemberState, Queue, QueueKind, ZnodePath,
 };

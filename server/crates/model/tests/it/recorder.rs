@@ -9,9 +9,9 @@ use zooscope_model::{
     Input, RecordedChanges, RecordedMoment, RecordedZnode, Revision, TreeRules, views,
 };
 use zooscope_protocol::finding::items::OrphanedClaim;
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Content, Finding, FindingScope, Queue, SessionId, Severity, View, ZnodePath,
 };

@@ -3,9 +3,9 @@
 use std::collections::BTreeSet;
 
 use zooscope_model::{Revision, plan, views};
+use zooscope_protocol::action::remedy::{Remedy, RemedyKind};
 use zooscope_protocol::action::{EffectCode, SessionTarget};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::remedy::{Remedy, RemedyKind};
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{
     Action, ClientInfo, Confidence, FindingCode, MemberState, Plan, Refusal, RefusalCode,
     SessionId, Step, Timestamp, ZnodePath,

@@ -5,7 +5,7 @@ use std::sync::Arc;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{Input, Revision, Tree, TreeRules, views};
-use zooscope_protocol::lock::LockSort;
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{ClusterStatus, SessionId, Timestamp, ZnodePath};
 
 use crate::properties::{apply, assert_totals, change, path, views};

@@ -2,7 +2,7 @@
 
 use zooscope_model::{Input, Revision, is_item_away, is_item_free, plan_following};
 use zooscope_protocol::action::{DeadLetter, Requeue};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, DeadLetterOrigin, FindingCode, Plan, RefusalCode, Severity, Step, Target, Timestamp,
 };

@@ -5,7 +5,7 @@ use std::collections::BTreeSet;
 use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::{SearchQuery, Tree, Znode, search};
-use zooscope_protocol::search::SearchPage;
+use zooscope_protocol::tree::search::SearchPage;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use crate::properties::{apply, change};

@@ -1,7 +1,7 @@
 //! Queues, locks and leases of unknown applications, which are recognised by their shape.
 
 use zooscope_model::{Input, Revision, views};
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, Confidence, FindingCode, LockKind, RefusalCode, SessionId, Severity, Step, Target,
 };

@@ -1,7 +1,7 @@
 //! Locks that are stuck without a long queue: others give up, a waiter is forgotten, or the holder has no session.
 
 use zooscope_model::{Revision, SessionReport, views};
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::{
     Action, ClientInfo, FindingCode, RefusalCode, SessionId, Severity, Timestamp,
 };

@@ -8,12 +8,14 @@ use zooscope_model::{
     Coverage, Declarations, DeclaredRecipe, Input, LockWatches, Record, Revision, SessionReport,
     Tree, plan, views,
 };
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::fact::{Fact, Statement};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::queue::QueueSort;
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{Content, FindingList, FindingsQuery, Overview, OverviewQuery, View};
+use zooscope_protocol::stream::view::{
+    Content, FindingList, FindingsQuery, Overview, OverviewQuery, View,
+};
+use zooscope_protocol::tree::lock::LockSort;
+use zooscope_protocol::tree::queue::QueueSort;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, ClientInfo, ClusterInfo, ClusterStatus, Declaration, Finding, FindingCode, Item, Lock,
     Plan, Queue, RefusalCode, SessionId, Stat, Target, Timestamp, ZnodePath, Zxid,

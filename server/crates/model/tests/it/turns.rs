@@ -6,7 +6,7 @@ use proptest::collection::vec;
 use proptest::prelude::*;
 use zooscope_model::contention::{ClientKey, LockSums, Profiler};
 use zooscope_model::{Revision, Tree};
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::access::redact::Masks;
 use zooscope_protocol::{ClientInfo, ClusterStatus, PathPattern, Timestamp};
 
 use crate::support::{at, client_report, info, live_revision, with_report};

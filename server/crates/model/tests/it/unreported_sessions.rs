@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::{Input, Record, Revision, SessionReport, views};
-use zooscope_protocol::remedy::RemedyKind;
+use zooscope_protocol::action::remedy::RemedyKind;
 use zooscope_protocol::{ClientInfo, FindingCode, RefusalCode, SessionId, Stat, Timestamp, Zxid};
 
 use crate::remedies::{evict, release, remedy};

@@ -4,12 +4,12 @@ use std::sync::Arc;
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Input, ReleasedHolder, Revision, SessionReport, views};
+use zooscope_protocol::access::redact::Unrestricted;
 use zooscope_protocol::action::SetData;
 use zooscope_protocol::finding::FixKind;
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::problem::{Cause, CausesQuery};
-use zooscope_protocol::recipe::DeclaredKind;
-use zooscope_protocol::redact::Unrestricted;
+use zooscope_protocol::history::problem::{Cause, CausesQuery};
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{
     Action, Bytes, ClientInfo, Declaration, FindingCode, LockKind, SessionId, Severity, Timestamp,
     Zxid,

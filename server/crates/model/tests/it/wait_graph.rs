@@ -4,8 +4,8 @@ use std::time::Duration;
 
 use zooscope_model::views::deadlocks;
 use zooscope_model::{Input, Revision, views};
-use zooscope_protocol::lock::LockSort;
-use zooscope_protocol::view::{Deadlock, WaitGraph};
+use zooscope_protocol::stream::view::{Deadlock, WaitGraph};
+use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::{
     FindingCode, FindingScope, LockKind, MemberState, SessionId, Severity, ZnodePath,
 };

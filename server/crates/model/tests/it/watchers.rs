@@ -5,8 +5,8 @@ use std::sync::Arc;
 use zooscope_model::views::Query;
 use zooscope_model::{Revision, SessionReport, ZnodeWatches};
 use zooscope_protocol::SessionId;
-use zooscope_protocol::redact::Unrestricted;
-use zooscope_protocol::view::{LockQuery, WatchersQuery};
+use zooscope_protocol::access::redact::Unrestricted;
+use zooscope_protocol::stream::view::{LockQuery, WatchersQuery};
 
 use crate::restricted::NameRules;
 use crate::support::{all_locks, at, findings, watches, with_report};

@@ -3,7 +3,7 @@
 use std::sync::Arc;
 
 use zooscope_model::Input;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{FindingCode, SessionId, Severity};
 
 use crate::support::{

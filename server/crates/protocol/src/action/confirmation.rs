@@ -2,9 +2,9 @@
 
 use serde::{Deserialize, Serialize};
 
-#[cfg(feature = "facts")]
-use crate::escape::escape_invisible;
 use crate::fact::{Statement, fact};
+#[cfg(feature = "facts")]
+use crate::text::escape::escape_invisible;
 
 /// The text that the operator types to confirm. It never comes from the data of a znode.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -5,8 +5,8 @@ use std::fmt;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Action;
-use crate::redact::nothing_to_redact;
-use crate::znode::Target;
+use crate::access::redact::nothing_to_redact;
+use crate::tree::znode::Target;
 use crate::{Bytes, Timestamp, ZnodePath};
 
 /// Replace an item by a new one with the same data and ACL.

@@ -11,8 +11,8 @@ use serde::{Deserialize, Serialize};
 #[cfg(feature = "facts")]
 use super::refusal::RefusedZnode;
 use super::{Action, Confirmation, CreateMode, JobAction, Refusal, Transfer, Warning, WarningCode};
-use crate::compare::{Comparison, ShownData};
 use crate::fact::{NameSources, Statement};
+use crate::tree::compare::{Comparison, ShownData};
 use crate::{AclEntry, Bytes, SessionId, Stat, Target, TeamNote, Timestamp, ZnodePath, Zxid};
 
 pub use effect::{AclGrant, Effect, EffectCode, JobUnit, NamedLock, SavedContent, TailPosition};

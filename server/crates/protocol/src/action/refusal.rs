@@ -4,10 +4,10 @@ use std::fmt;
 
 use serde::{Deserialize, Serialize, Serializer};
 
+use crate::access::redact::{Reader, Redact};
 #[cfg(feature = "facts")]
 use crate::fact::Fact as _;
 use crate::fact::Statement;
-use crate::redact::{Reader, Redact};
 
 mod code;
 #[cfg(not(feature = "facts"))]

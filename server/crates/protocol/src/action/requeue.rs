@@ -3,7 +3,7 @@
 use std::str::FromStr;
 
 use super::{Action, Due, GiveBack, QueueEnd, Requeue, ReturnPosition};
-use crate::znode::Target;
+use crate::tree::znode::Target;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum ItemState {

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::ZnodePath;
-use crate::compare::TreeSource;
+use crate::tree::compare::TreeSource;
 
 /// Writes a source tree to a path. Znodes that exist only in the source are created. Ephemeral znodes stay behind.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

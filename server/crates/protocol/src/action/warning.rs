@@ -1,12 +1,12 @@
 //! The risks of plans.
 
+use crate::access::redact::{Reader, Redact};
 use crate::action::ReturnPosition;
+use crate::cluster::files::Certainty;
+use crate::fact::protection::{Protection, RecipeDirectory};
 use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, fact};
-use crate::files::Certainty;
 use crate::finding::directories::QuotaUnit;
-use crate::protection::{Protection, RecipeDirectory};
-use crate::queue::MessageCount;
-use crate::redact::{Reader, Redact};
+use crate::tree::queue::MessageCount;
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::redact::nothing_to_redact;
-use crate::znode::Target;
+use crate::access::redact::nothing_to_redact;
+use crate::tree::znode::Target;
 use crate::{AclEntry, Bytes, ZnodePath};
 
 /// Create a znode. Its missing parents are created too, without data.

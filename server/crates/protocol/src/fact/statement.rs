@@ -10,7 +10,7 @@ use serde::ser::SerializeStruct;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 
 use super::Fact;
-use crate::redact::{Reader, Redact};
+use crate::access::redact::{Reader, Redact};
 
 /// Restricted readers get this instead of a sentence that has no fact to redact.
 pub(crate) const OMITTED: &str =

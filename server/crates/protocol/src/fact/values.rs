@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Guidance;
-use crate::redact::{Reader, Redact, nothing_to_redact};
+use crate::access::redact::{Reader, Redact, nothing_to_redact};
 use crate::{SessionId, ZnodePath};
 
 const HIDDEN: &str = "(hidden)";

@@ -9,7 +9,7 @@ use super::examples::{
 use super::profile::{Evidence, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 fact!(
     /// Members of an application are alive, and none of them leads.

@@ -7,7 +7,7 @@ use super::examples::{ITEM, SINCE, client_name, kafka, path, restart};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 fact!(
     /// Work of an application waits, outside a queue of its own.

@@ -5,9 +5,9 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::SINCE;
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
+use crate::fact::mirror_error::MirrorError;
 use crate::fact::{Verbatim, Wording as _, fact};
-use crate::mirror_error::MirrorError;
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 /// These are found also while the mirror is not live, and say nothing about ZooKeeper's health.
 const CONSOLE_FAULT: Profile = Profile {

@@ -5,7 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{HOLDER, SINCE, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, FixKind, Profile};
 use crate::fact::{Client, FactPath, Wording, counted, fact};
-use crate::summary::{Phrase, Summary};
+use crate::finding::summary::{Phrase, Summary};
 use crate::{SessionId, Timestamp};
 
 fact!(

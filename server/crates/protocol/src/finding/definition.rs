@@ -2,7 +2,7 @@
 
 use super::profile::Profile;
 use crate::Timestamp;
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 /// Implemented by the struct with the evidence of a finding. It has no defaults, so a new finding must answer every question.
 ///

@@ -7,8 +7,8 @@ use super::period::{Period, time_to_limit};
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::Timestamp;
 use crate::fact::{FactPath, Verbatim, counted, fact};
-use crate::size::format_size;
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
+use crate::text::size::format_size;
 
 fact!(
     /// A lock or queue has a child that its clients did not create.

@@ -4,9 +4,9 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{SINCE, path, server, servers, session};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
-use crate::duration::format_duration_seconds;
 use crate::fact::{FactPath, Verbatim, counted, fact};
-use crate::summary::{Phrase, Summary};
+use crate::finding::summary::{Phrase, Summary};
+use crate::text::duration::format_duration_seconds;
 use crate::{SessionId, Timestamp, Zxid};
 
 fact!(

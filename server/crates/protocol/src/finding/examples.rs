@@ -1,7 +1,7 @@
 //! The values that the examples of findings share.
 
+use crate::fact::protection::Protection;
 use crate::fact::{Client, Excerpt, Guidance, RecipeText, Verbatim};
-use crate::protection::Protection;
 use crate::wording::tests::{CLIENT_NAME, DATA_TIME};
 pub(super) use crate::wording::tests::{client, excerpt, path, session, znode};
 use crate::{SessionId, Timestamp};

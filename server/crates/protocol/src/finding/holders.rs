@@ -5,7 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{HOLDER, SINCE, client, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::fact::{Client, FactPath, counted, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 use crate::{LockKind, SessionId, Timestamp};
 
 fact!(

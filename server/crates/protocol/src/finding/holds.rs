@@ -7,11 +7,11 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, client, path};
 use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile};
 use crate::Timestamp;
-use crate::duration::{Bound, Elapsed, format_duration, format_usual_hold};
+use crate::access::redact::nothing_to_redact;
 use crate::fact::{Client, FactPath, counted, fact};
-use crate::kind::LockKind;
-use crate::redact::nothing_to_redact;
-use crate::summary::{Phrase, Summary};
+use crate::finding::summary::{Phrase, Summary};
+use crate::text::duration::{Bound, Elapsed, format_duration, format_usual_hold};
+use crate::zookeeper::kind::LockKind;
 
 fact!(
     /// A hold has lasted long, while other clients want the lock or may want it.

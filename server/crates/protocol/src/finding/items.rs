@@ -4,9 +4,9 @@ use super::definition::{FindingType, Names, Past};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
-use crate::duration::format_usual_claim;
 use crate::fact::{Client, FactPath, fact};
-use crate::summary::{Phrase, Summary};
+use crate::finding::summary::{Phrase, Summary};
+use crate::text::duration::format_usual_claim;
 use crate::{SessionId, Timestamp};
 
 fact!(

@@ -6,7 +6,7 @@ use super::examples::{SINCE, WAITER, client, client_name, lease_end, path};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
 use crate::Timestamp;
 use crate::fact::{Client, Excerpt, FactPath, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 fact!(
     /// The first waiter of a semaphore does not take its turn, and blocks all others.

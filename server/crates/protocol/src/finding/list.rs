@@ -6,9 +6,9 @@ use super::Explanation;
 use super::definition::{FindingType, Names, Past};
 use super::profile::Profile;
 use crate::Timestamp;
+use crate::access::redact::{Reader, Redact};
 use crate::fact::{Fact, Wording, serde_methods};
-use crate::redact::{Reader, Redact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 /// Declares the enums of facts and of codes, with one variant for each struct, and forwards their methods to it.
 macro_rules! findings {

@@ -7,7 +7,7 @@ use super::period::{Period, time_to_limit};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
 use crate::Timestamp;
 use crate::fact::{Verbatim, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 fact!(
     /// A server refuses new connections, usually those of one host.

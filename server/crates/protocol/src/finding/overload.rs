@@ -5,9 +5,9 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{SINCE, path};
 use super::profile::{Evidence, FindingRole, Profile, Threshold};
 use crate::Timestamp;
+use crate::fact::wait_cause::WaitCause;
 use crate::fact::{FactPath, Wording as _, fact};
-use crate::summary::{Phrase, Summary};
-use crate::wait_cause::WaitCause;
+use crate::finding::summary::{Phrase, Summary};
 
 fact!(
     /// Many attempts wait for a lock and then give up, although no holder is stuck.
@@ -83,7 +83,7 @@ impl FindingType for Overloaded {
 
     #[cfg(test)]
     fn examples() -> Vec<Self> {
-        use crate::wait_cause::{ClientLabel, InnerLock, SlowerLocks};
+        use crate::fact::wait_cause::{ClientLabel, InnerLock, SlowerLocks};
         use crate::wording::tests::CLIENT_NAME;
 
         let lock = path("locks/pay");

@@ -5,10 +5,10 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{ITEM, SINCE, path, protection};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
 use crate::Timestamp;
+use crate::fact::limit::Limit;
+use crate::fact::protection::Protection;
 use crate::fact::{FactPath, Wording, counted, fact};
-use crate::limit::Limit;
-use crate::protection::Protection;
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 
 fact!(
     /// No item has left a queue for longer than the threshold.

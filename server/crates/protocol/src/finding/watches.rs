@@ -5,7 +5,7 @@ use super::definition::{FindingType, Names, Past};
 use super::examples::{HOLDER, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, Profile};
 use crate::fact::{Client, FactPath, fact};
-use crate::summary::Summary;
+use crate::finding::summary::Summary;
 use crate::{SessionId, Timestamp};
 
 fact!(

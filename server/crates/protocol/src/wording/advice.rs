@@ -2,9 +2,9 @@
 
 use super::Wording;
 use crate::SessionId;
+use crate::action::remedy::{Advice, ClientPod, PodEvidence};
 use crate::action::{Effect, Warning};
 use crate::fact::Verbatim;
-use crate::remedy::{Advice, ClientPod, PodEvidence};
 
 impl Wording for Advice {
     fn sentence(&self) -> String {

@@ -2,7 +2,7 @@
 
 use super::Wording;
 use crate::FindingCode;
-use crate::audit::{AuditDetail, AuditedCluster};
+use crate::action::audit::{AuditDetail, AuditedCluster};
 use crate::fact::{FactPath, Verbatim};
 
 impl Wording for AuditDetail {

@@ -1,9 +1,9 @@
 //! The checks of a connection test. Their fixes name the fields of the form.
 
 use super::{Wording, counted};
-use crate::connection_test::{ConnectCause, ConnectionCheck};
+use crate::cluster::connection_test::{ConnectCause, ConnectionCheck};
+use crate::cluster::notice;
 use crate::fact::Verbatim;
-use crate::notice;
 
 const TREE_TOO_LARGE: &str = "The connection works, but the tree does not fit into the console's free memory. Leave out large \
     subtrees, add a chroot, or raise the memory limit. If you save the cluster and it does not fit, the Overview suggests subtrees.";

@@ -2,7 +2,7 @@
 
 use super::Wording;
 use crate::api::FreezeNotice;
-use crate::frame::CloseReason;
+use crate::stream::frame::CloseReason;
 
 impl Wording for FreezeNotice {
     fn sentence(&self) -> String {

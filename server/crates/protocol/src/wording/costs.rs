@@ -1,10 +1,10 @@
 //! The console's own costs, for the frontend and the command line.
 
-use crate::duration::format_duration_seconds;
-use crate::ensemble::{ConsoleLoad, CostFigure};
+use crate::cluster::ensemble::{ConsoleLoad, CostFigure};
+use crate::cluster::memory::LimitSource;
 use crate::history::{RecordedPeriod, RecordingForecast};
-use crate::memory::LimitSource;
-use crate::size::{format_memory, format_size};
+use crate::text::duration::format_duration_seconds;
+use crate::text::size::{format_memory, format_size};
 
 const DAY_MS: u64 = 86_400_000;
 

@@ -2,7 +2,7 @@
 
 use super::Wording;
 use crate::fact::Verbatim;
-use crate::recipe::DetectionReason;
+use crate::tree::recipe::DetectionReason;
 
 impl Wording for DetectionReason {
     fn sentence(&self) -> String {

@@ -4,8 +4,8 @@ use super::{Wording, counted};
 use crate::action::{
     AclGrant, CreateMode, Effect, JobUnit, NamedLock, ReturnPosition, SavedContent, TailPosition,
 };
-use crate::duration::format_duration;
 use crate::fact::{Client, FactPath};
+use crate::text::duration::format_duration;
 
 impl Wording for Effect {
     fn sentence(&self) -> String {

@@ -1,6 +1,6 @@
 //! The sentences about ZooKeeper's own servers.
 
-use crate::ensemble::{BlindSpot, EnsembleHealth, EnsembleMark, MarkKind, ServerRole};
+use crate::cluster::ensemble::{BlindSpot, EnsembleHealth, EnsembleMark, MarkKind, ServerRole};
 
 impl EnsembleHealth {
     /// In lower case, to follow "ZooKeeper is".

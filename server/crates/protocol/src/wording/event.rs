@@ -1,10 +1,10 @@
 //! The notes of events. They are short, and have no full stop.
 
 use super::Wording;
-use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
-use crate::duration::format_duration;
-use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
+use crate::action::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::fact::{Statement, Verbatim};
+use crate::history::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
+use crate::text::duration::format_duration;
 use crate::{ClusterStatus, LockKind};
 
 impl Wording for EventNote {

@@ -1,12 +1,12 @@
 //! The contents of a data directory, and the doubts about them.
 
 use super::{Wording, counted};
-use crate::files::{
+use crate::cluster::files::{
     Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesNote, OpeningStage, UncertainRange,
     UncommittedRange,
 };
-use crate::size::format_size;
-use crate::startup::{StartCheck, StartObstacle};
+use crate::cluster::startup::{StartCheck, StartObstacle};
+use crate::text::size::format_size;
 
 impl Certainty {
     /// For a badge, or after a moment.

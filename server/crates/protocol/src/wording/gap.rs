@@ -1,7 +1,7 @@
 //! The causes of gaps in a recording.
 
 use super::Wording;
-use crate::gap::GapCause;
+use crate::fact::gap::GapCause;
 
 impl Wording for GapCause {
     // A table with one line for each cause.

@@ -2,8 +2,8 @@
 
 use super::Wording;
 use crate::fact::Verbatim;
-use crate::mirror_error::MirrorError;
-use crate::size::format_memory;
+use crate::fact::mirror_error::MirrorError;
+use crate::text::size::format_memory;
 
 impl Wording for MirrorError {
     // A table with one line for each error.

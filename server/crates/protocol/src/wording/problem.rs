@@ -3,11 +3,11 @@
 use super::counted;
 use crate::FindingCode;
 use crate::Severity;
-use crate::address::host_of;
 use crate::finding::FindingRole;
-use crate::location::AddressSource;
-use crate::problem::{Blocker, HoldEnd, ProblemClient};
-use crate::summary::{Phrase, Summary};
+use crate::finding::summary::{Phrase, Summary};
+use crate::history::problem::{Blocker, HoldEnd, ProblemClient};
+use crate::tree::location::AddressSource;
+use crate::zookeeper::address::host_of;
 use crate::{Finding, FindingFact, FindingScope, Lock, ZnodePath};
 
 impl Lock {

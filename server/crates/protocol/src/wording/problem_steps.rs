@@ -1,11 +1,11 @@
 //! The steps in the course of a problem. Redact blockers and actions first.
 
 use super::event::{action, changes_znodes};
-use crate::audit::AuditOutcome;
-use crate::event::EventNote;
+use crate::action::audit::AuditOutcome;
 use crate::fact::Verbatim;
 use crate::finding::holds::HoldStart;
-use crate::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, ProblemStep, StepKind};
+use crate::history::event::EventNote;
+use crate::history::problem::{Blocker, HoldEnd, ProblemRow, ProblemState, ProblemStep, StepKind};
 use crate::{Event, Timestamp};
 
 impl ProblemRow {
@@ -125,8 +125,8 @@ fn action_step(event: &Event) -> Option<ProblemStep> {
 #[cfg(all(test, feature = "facts"))]
 mod tests {
     use super::*;
+    use crate::action::audit::{AuditDetail, AuditKind};
     use crate::action::refusal::ExecutionRefusal;
-    use crate::audit::{AuditDetail, AuditKind};
 
     fn step_of(kind: AuditKind, outcome: AuditOutcome, detail: Option<AuditDetail>) -> ProblemStep {
         let note = EventNote::Action {

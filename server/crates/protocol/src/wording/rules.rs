@@ -1,7 +1,7 @@
 //! Tells the user which rules lift a protection, and where to write them.
 
 use crate::Role;
-use crate::protection::{MissingRules, RulePath};
+use crate::fact::protection::{MissingRules, RulePath};
 
 impl MissingRules {
     pub(crate) fn advice(

@@ -2,15 +2,15 @@
 
 use super::counted;
 use super::session::{failed_queries, why_unknown};
-use crate::duration::format_duration;
-use crate::ensemble::{
+use crate::cluster::ensemble::{
     CheckGap, CheckResult, ClientHost, ClientHosts, Ensemble, EnsembleHealth, EnsembleServer,
     HealthCheck, MissingServer, PauseCause, PausedQuery, ServerCount, ServerRole, UnknownWatches,
     WatchCount, WatchLimit,
 };
 use crate::finding::{CheckTopic, FindingFact};
-use crate::session::QueryError;
-use crate::size::format_size;
+use crate::text::duration::format_duration;
+use crate::text::size::format_size;
+use crate::tree::session::QueryError;
 
 impl Ensemble {
     /// Without a full stop, such as `ZooKeeper is degraded: 2 of 3 servers serving`.

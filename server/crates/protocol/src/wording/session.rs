@@ -1,9 +1,9 @@
 //! Why details about the sessions of a server are missing, and which setting enables them.
 
 use super::Wording;
-use crate::ensemble::{BlindSpot, UnknownWatches, WatchLimit};
-use crate::notice::WHITELIST;
-use crate::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
+use crate::cluster::ensemble::{BlindSpot, UnknownWatches, WatchLimit};
+use crate::cluster::notice::WHITELIST;
+use crate::tree::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
 
 const NO_CLIENT_ADDRESS: &str = "/zookeeper/config has no client address for this server that the console can use. Add the address to \
                                  the connect string, and allow `conf` so that the console can tell the servers apart.";

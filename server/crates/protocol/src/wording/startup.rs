@@ -1,8 +1,10 @@
 //! Whether ZooKeeper starts from a data directory. Causes and fixes are shown beside the path of their file.
 
 use super::{Wording, counted};
+use crate::cluster::startup::{
+    CHECKED_VERSION, MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline,
+};
 use crate::fact::FactPath;
-use crate::startup::{CHECKED_VERSION, MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline};
 
 const NO_LOSS: &str = "Nothing is lost.";
 /// ZooKeeper also reads a copy such as `log.1.bak`.

@@ -1,6 +1,6 @@
 //! Why a job has ended early. Each is a clause in lower case, like a refusal.
 
-use crate::job::StopReason;
+use crate::action::job::StopReason;
 use crate::wording::Wording;
 
 impl Wording for StopReason {

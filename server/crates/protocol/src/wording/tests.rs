@@ -4,8 +4,8 @@ use std::fmt::Write;
 
 use strum::IntoEnumIterator;
 
+use crate::access::redact::{Reader, Redact};
 use crate::fact::{Client, Excerpt, Fact, FactPath, Statement};
-use crate::redact::{Reader, Redact};
 use crate::{SessionId, ZnodePath};
 
 mod advice;

@@ -1,8 +1,8 @@
 //! The causes of waiting at a lock.
 
-use crate::duration::format_short_duration;
+use crate::fact::wait_cause::{ClientLabel, InnerLock, WaitCause, format_factor};
 use crate::fact::{Wording, counted};
-use crate::wait_cause::{ClientLabel, InnerLock, WaitCause, format_factor};
+use crate::text::duration::format_short_duration;
 
 impl WaitCause {
     /// A few words without a full stop. `has_ended` puts a change into the past tense.

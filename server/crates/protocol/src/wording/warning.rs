@@ -6,10 +6,10 @@ use crate::action::{
     Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,
     ReturnPosition, SubtreeChange, Warning,
 };
-use crate::duration::format_duration;
+use crate::fact::protection::{DirectoryKind, Protection, RecipeDirectory};
 use crate::fact::{FactPath, RecipeText};
 use crate::finding::directories::QuotaUnit;
-use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
+use crate::text::duration::format_duration;
 
 impl Wording for Warning {
     fn sentence(&self) -> String {

@@ -5,7 +5,7 @@ use std::io::{self, Read as _};
 use std::path::{Path, PathBuf};
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartFix};
+use zooscope_protocol::cluster::startup::{StartCause, StartFix};
 
 use super::obstacle::{Checked, Obstacle, unreadable};
 

@@ -4,7 +4,7 @@ use std::mem::discriminant;
 use std::path::Path;
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline};
+use zooscope_protocol::cluster::startup::{StartCause, StartFix, StartHeadline};
 
 use super::epochs::{counter_of, epoch_of};
 use super::obstacle::{Checked, Obstacle, verbatim};

@@ -5,8 +5,8 @@ use std::collections::BTreeMap;
 use std::path::{Path, PathBuf};
 
 use zooscope_protocol::ZnodePath;
+use zooscope_protocol::cluster::startup::{StartCause, StartFix};
 use zooscope_protocol::fact::Excerpt;
-use zooscope_protocol::startup::{StartCause, StartFix};
 
 use super::obstacle::{Obstacle, verbatim};
 

@@ -2,8 +2,8 @@
 
 use std::path::{Path, PathBuf};
 
+use zooscope_protocol::cluster::startup::{StartCause, StartFix, StartHeadline, StartObstacle};
 use zooscope_protocol::fact::{FactPath, Verbatim};
-use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline, StartObstacle};
 use zooscope_protocol::{ZnodePath, Zxid};
 
 const MAX_BUFFER_STEP_BYTES: u64 = 1024 * 1024;

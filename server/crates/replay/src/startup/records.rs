@@ -3,7 +3,7 @@
 use std::io;
 use std::path::Path;
 
-use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline};
+use zooscope_protocol::cluster::startup::{MAX_LOADED_BYTES, StartCause, StartFix, StartHeadline};
 
 use super::obstacle::{Checked, fact_path, raise_max_buffer, unreadable, verbatim};
 use crate::damage::DamageKind;

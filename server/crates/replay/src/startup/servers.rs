@@ -5,7 +5,7 @@ use std::path::{Path, PathBuf};
 use std::{fs, io};
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartFix, StartHeadline};
+use zooscope_protocol::cluster::startup::{StartCause, StartFix, StartHeadline};
 
 use super::obstacle::{Checked, Obstacle, unreadable, verbatim};
 use crate::data_file::{DataFile, LogFile, SnapshotFile};

@@ -9,8 +9,8 @@ use std::io::{self, BufRead as _, BufReader, Read};
 use simd_adler32::Adler32;
 use zooscope_host::file::read_at;
 use zooscope_protocol::Zxid;
+use zooscope_protocol::cluster::startup::{MAX_LOADED_BYTES, StartCause, StartFix};
 use zooscope_protocol::fact::FactPath;
-use zooscope_protocol::startup::{MAX_LOADED_BYTES, StartCause, StartFix};
 
 use super::members::{CONFIG_PATH, MemberList};
 use super::missing_acls::MissingAcls;

@@ -1,7 +1,7 @@
 //! Chooses the snapshot to start from, as `FileSnap.deserialize` does: the newest that loads.
 
 use zooscope_protocol::Zxid;
-use zooscope_protocol::startup::{StartCause, StartFix};
+use zooscope_protocol::cluster::startup::{StartCause, StartFix};
 
 use super::epochs::counter_of;
 use super::members::MemberList;

@@ -2,9 +2,9 @@
 
 use zooscope_changes::{SavedTransaction, TreeDraft, marker_directory};
 use zooscope_model::{Revision, application_warning, check_change, plan};
+use zooscope_protocol::action::audit::{AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::action::{Create, CreateMode, Warning};
-use zooscope_protocol::audit::{AuditEntry, AuditKind, AuditOutcome};
 use zooscope_protocol::fact::Statement;
 use zooscope_protocol::{Action, Bytes, Refusal, Stat, ZnodePath};
 

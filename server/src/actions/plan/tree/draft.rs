@@ -3,9 +3,9 @@
 use std::collections::{BTreeMap, BTreeSet};
 
 use zooscope_changes::{Change, TreeDraft, TreeJob, to_u32};
+use zooscope_protocol::action::job::{Job, JobAction, JobPlan};
 use zooscope_protocol::action::{Confirmation, Effect, JobUnit, Prompt};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::job::{Job, JobAction, JobPlan};
 use zooscope_protocol::{Action, Permission, Refusal, ZnodePath};
 
 use crate::access::Need;

@@ -10,8 +10,8 @@ use zooscope_model::{
     CheckedTree, TreeLimit, check_mirrored, deletable_tree, left_over_locks, target,
 };
 use zooscope_protocol::action::ExcludedZnode;
+use zooscope_protocol::action::job::SelectedTrees;
 use zooscope_protocol::action::refusal::{OperationRefusal, TreeRefusal, ZnodeRefusal};
-use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::{Permission, Refusal, ZnodePath};
 
 use super::draft::finish_job;

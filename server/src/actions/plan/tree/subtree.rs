@@ -4,7 +4,7 @@ use std::sync::Arc;
 
 use zooscope_changes::{Access as _, ProtectedZnodes, plan_acl_change, plan_deletion};
 use zooscope_model::{Revision, TreeLimit, acl_tree, deletable_tree};
-use zooscope_protocol::job::JobAction;
+use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::{Action, Permission, Refusal, Target, ZnodePath};
 
 use super::draft::finish_job;

@@ -8,10 +8,10 @@ use zooscope_changes::{
     TransferKind, TransferSource, TreeDraft,
 };
 use zooscope_model::{Subtree, Znode, check_reserved};
+use zooscope_protocol::action::job::TransferPlan;
 use zooscope_protocol::action::refusal::{AccessRefusal, TreeRefusal};
 use zooscope_protocol::action::{AclSource, SurplusZnodes, Transfer};
-use zooscope_protocol::compare::TreeSource;
-use zooscope_protocol::job::TransferPlan;
+use zooscope_protocol::tree::compare::TreeSource;
 use zooscope_protocol::{Action, Permission, Refusal, ZnodePath};
 
 use super::draft::finish_job;

@@ -8,14 +8,14 @@ use zooscope_changes::{
 };
 use zooscope_cluster::Reread;
 use zooscope_model::recipe_directory;
+use zooscope_protocol::action::audit::AuditOutcome;
 use zooscope_protocol::action::refusal::{OperationRefusal, RestoreRefusal};
 use zooscope_protocol::action::{
     AclGrant, Confirmation, Effect, Guard, Preview, Prompt, Restore, Transfer,
 };
-use zooscope_protocol::audit::AuditOutcome;
-use zooscope_protocol::compare::{ShownData, TreeSource};
 use zooscope_protocol::fact::Statement;
-use zooscope_protocol::protection::DirectoryKind;
+use zooscope_protocol::fact::protection::DirectoryKind;
+use zooscope_protocol::tree::compare::{ShownData, TreeSource};
 use zooscope_protocol::{Action, Permission, Plan, Refusal, Step, ZnodePath};
 
 use super::creation::{add_sequence_number, check_undo_of_creation};

@@ -10,9 +10,9 @@ use serde::{Deserialize, Serialize};
 use zooscope_changes::TreeJob;
 use zooscope_cluster::zookeeper::{Error, SessionHandle};
 use zooscope_host::secret::{random_id, sha256_hex};
+use zooscope_protocol::action::job::SelectedTrees;
 use zooscope_protocol::action::refusal::TreeRefusal;
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::job::SelectedTrees;
 use zooscope_protocol::{Refusal, ZnodePath};
 
 use crate::actions::session::request_refusal;

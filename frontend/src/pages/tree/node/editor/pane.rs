@@ -5,7 +5,7 @@ use leptos::prelude::*;
 use wasm_bindgen_futures::{JsFuture, spawn_local};
 use zooscope_protocol::Permission;
 use zooscope_protocol::action::SetData;
-use zooscope_protocol::request::NodeDataRequest;
+use zooscope_protocol::api::request::NodeDataRequest;
 
 use crate::components::{
     CodeEditor, CopyButton, EDIT, Syntax, action_button, code_editor, dynamic, guarded_button,

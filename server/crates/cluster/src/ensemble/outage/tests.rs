@@ -1,5 +1,7 @@
 use zooscope_host::clock::ClockReading;
-use zooscope_protocol::ensemble::ServerRole::{Follower, Leader, NoAnswer, NotServing, Unknown};
+use zooscope_protocol::cluster::ensemble::ServerRole::{
+    Follower, Leader, NoAnswer, NotServing, Unknown,
+};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::finding::ensemble::ServerUnavailable;
 

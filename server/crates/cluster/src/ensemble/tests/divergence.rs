@@ -1,4 +1,4 @@
-use zooscope_protocol::ensemble::{Ensemble, EnsembleHealth};
+use zooscope_protocol::cluster::ensemble::{Ensemble, EnsembleHealth};
 use zooscope_protocol::{FindingCode, Severity};
 
 use super::{FOLLOWER, LEADER, SILENT, Servers, codes};

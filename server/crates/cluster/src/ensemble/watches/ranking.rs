@@ -5,7 +5,7 @@ use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
 use zooscope_model::Tree;
-use zooscope_protocol::ensemble::{WatchCount, WatchedDirectory, WatchingSession};
+use zooscope_protocol::cluster::ensemble::{WatchCount, WatchedDirectory, WatchingSession};
 use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::servers::{WatchList, below_chroot};

@@ -2,9 +2,9 @@
 
 use std::collections::VecDeque;
 
-use zooscope_protocol::event::Description;
-use zooscope_protocol::redact::Reader;
-use zooscope_protocol::view::{self, EventFilter};
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::history::event::Description;
+use zooscope_protocol::stream::view::{self, EventFilter};
 use zooscope_protocol::{Event, EventKind};
 
 use super::{Journal, is_in_scope};

@@ -1,9 +1,9 @@
 use std::sync::atomic::{AtomicI64, Ordering};
 
 use zooscope_model::{Record, Tree, diff};
-use zooscope_protocol::event::Description;
-use zooscope_protocol::redact::{Masks, Unrestricted};
-use zooscope_protocol::view::EventFilter;
+use zooscope_protocol::access::redact::{Masks, Unrestricted};
+use zooscope_protocol::history::event::Description;
+use zooscope_protocol::stream::view::EventFilter;
 use zooscope_protocol::{ClusterInfo, PathPattern, Stat, Timestamp};
 
 use super::*;

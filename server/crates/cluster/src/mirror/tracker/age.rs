@@ -5,7 +5,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use zooscope_protocol::ClusterStatus;
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::fact::mirror_error::MirrorError;
 
 use super::backlog::Backlog;
 use super::messages::{Health, News};

@@ -6,7 +6,7 @@ use std::time::Duration;
 
 use tokio::time::Instant;
 use zooscope_model::{LeaveOut, Place, Record, Revision, SessionReport, Tree};
-use zooscope_protocol::mirror_error::MirrorError;
+use zooscope_protocol::fact::mirror_error::MirrorError;
 use zooscope_protocol::{ClusterStatus, ZnodePath, Zxid};
 
 use crate::mirror::throttle::ReadLimits;

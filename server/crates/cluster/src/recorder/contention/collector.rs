@@ -5,7 +5,7 @@ use std::sync::Arc;
 
 use zooscope_model::contention::Profiler;
 use zooscope_model::{Revision, views};
-use zooscope_protocol::redact::Masks;
+use zooscope_protocol::access::redact::Masks;
 use zooscope_protocol::{ClusterStatus, Timestamp};
 
 use super::columns::{Column, SECOND_MS, narrowest_column};

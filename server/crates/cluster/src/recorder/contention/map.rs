@@ -4,8 +4,8 @@ use std::cmp::Reverse;
 use std::collections::{HashMap, HashSet};
 
 use zooscope_model::contention::{Cell, Place, SumsRange};
+use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::history::{ContentionBy, ContentionMap, ContentionRow};
-use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 
 /// A family with more locks in the range is shown in their place.

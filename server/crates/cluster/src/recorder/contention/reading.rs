@@ -6,9 +6,9 @@ use std::collections::hash_map::Entry;
 use rusqlite::{Connection, OptionalExtension as _};
 use zooscope_model::contention::{Cell, ClientKey, ClientName, Coverage, Place, SumsRange};
 use zooscope_model::{ClusterState, family_pattern};
-use zooscope_protocol::gap::GapCause;
+use zooscope_protocol::access::redact::Reader;
+use zooscope_protocol::fact::gap::GapCause;
 use zooscope_protocol::history::{FamilyStatistics, RecordingGap};
-use zooscope_protocol::redact::Reader;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 use super::columns::{HOUR_MS, LEVELS, MINUTE_MS, column_start};

@@ -5,9 +5,9 @@ use zooscope_model::contention::{
     ClientKey, Histogram, LockSums, ProfileQuery, SumsRange, TurnSums,
 };
 use zooscope_model::{ClusterState, Record, Revision, Tree};
-use zooscope_protocol::contention::ContentionProfile;
+use zooscope_protocol::access::redact::{Reader, Unrestricted};
+use zooscope_protocol::history::contention::ContentionProfile;
 use zooscope_protocol::history::{ContentionBy, ContentionMap};
-use zooscope_protocol::redact::{Reader, Unrestricted};
 use zooscope_protocol::{
     ClusterInfo, ClusterStatus, PathPattern, Stat, Timestamp, ZnodePath, Zxid,
 };

@@ -6,9 +6,9 @@ use std::sync::atomic::{AtomicI64, Ordering};
 use zooscope_host::clock::Clock;
 use zooscope_host::retention::RetentionClock;
 use zooscope_model::{Record, Revision, Tree, views};
+use zooscope_protocol::access::redact::{Masks, Unrestricted};
 use zooscope_protocol::history::LockTimeline;
-use zooscope_protocol::item_history::{ItemAction, LeftItem};
-use zooscope_protocol::redact::{Masks, Unrestricted};
+use zooscope_protocol::history::item_history::{ItemAction, LeftItem};
 use zooscope_protocol::{ActionKind, ClusterInfo, ClusterStatus, PathPattern, Stat, Zxid};
 
 use super::super::{RecordingThread, thinning};

@@ -4,8 +4,8 @@
 use std::time::{Duration, Instant};
 
 use tokio::time::timeout;
-use zooscope_protocol::ensemble::{StatusQuery, WatchLimit};
-use zooscope_protocol::session::QueryError;
+use zooscope_protocol::cluster::ensemble::{StatusQuery, WatchLimit};
+use zooscope_protocol::tree::session::QueryError;
 
 use super::{OwnSession, PolledServer, ServerWatches};
 use crate::servers::admin_server::AdminServer;

@@ -5,7 +5,7 @@ use std::ops::Range;
 use std::time::Duration;
 
 use tokio::time::timeout;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 use super::{HEADER_BYTES, Upstream, read_frame, sasl, write_frame};
 use crate::zookeeper::kerberos::LoginError;

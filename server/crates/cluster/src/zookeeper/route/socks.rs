@@ -12,7 +12,7 @@ use tokio::time::{sleep, timeout};
 use tokio_socks::Error;
 use tokio_socks::tcp::Socks5Stream;
 use tokio_util::io::InspectReader;
-use zooscope_protocol::connection_test::ConnectCause;
+use zooscope_protocol::cluster::connection_test::ConnectCause;
 
 use crate::zookeeper::Server;
 

@@ -3,6 +3,7 @@
 use std::cmp::Reverse;
 
 use zooscope_protocol::fact::Excerpt;
+use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::finding::holders::{HolderDisconnected, HolderWithoutSession};
 use zooscope_protocol::finding::holds::HoldStart;
 use zooscope_protocol::finding::holds::{
@@ -10,7 +11,6 @@ use zooscope_protocol::finding::holds::{
 };
 use zooscope_protocol::finding::leases::{BlockedSemaphore, PossiblyAbandoned, WedgedSemaphore};
 use zooscope_protocol::finding::overload::Overloaded;
-use zooscope_protocol::limit::Limit;
 use zooscope_protocol::{Finding, FindingFact, Member, Severity, ZnodePath};
 
 use super::Check;

@@ -1,5 +1,7 @@
 //! Stalled and growing queues, items that are taken for too long, and poison items.
 
+use zooscope_protocol::fact::limit::{Limit, TimeLimit};
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::finding::Period;
 use zooscope_protocol::finding::items::{
     ConsumerActivity, ConsumerDisconnected, ItemClaim, OrphanedClaim, PoisonLoop, RetryEvidence,
@@ -8,8 +10,6 @@ use zooscope_protocol::finding::items::{
 use zooscope_protocol::finding::queues::{
     ItemWaitsLong, NoConsumer, QueueGrows, QueueTooDeep, StuckHead,
 };
-use zooscope_protocol::limit::{Limit, TimeLimit};
-use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{
     ClientInfo, Confidence, Finding, FindingFact, FindingScope, Item, QueueKind, Severity,
     Timestamp, ZnodePath,

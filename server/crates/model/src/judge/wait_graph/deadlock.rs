@@ -7,7 +7,7 @@ use std::iter::successors;
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::DiGraph;
 use zooscope_protocol::finding::deadlocks::{self, DeadlockAdvice, DeadlockWait};
-use zooscope_protocol::view::{Deadlock, DeadlockMember, Victim};
+use zooscope_protocol::stream::view::{Deadlock, DeadlockMember, Victim};
 use zooscope_protocol::{Action, Finding, FindingScope, Severity, Timestamp, Zxid};
 
 use super::KnownDeadlocks;

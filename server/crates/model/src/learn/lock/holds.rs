@@ -1,6 +1,6 @@
 //! Learns from each hold that ends.
 
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{LockKind, ZnodePath, Zxid};
 
 use super::LockStep;

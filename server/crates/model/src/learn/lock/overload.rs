@@ -1,6 +1,6 @@
 //! Follows the share of a lock's attempts that wait and then give up, while the lock keeps changing hands.
 
-use zooscope_protocol::limit::Limit;
+use zooscope_protocol::fact::limit::Limit;
 use zooscope_protocol::{Timestamp, ZnodePath, Zxid};
 
 use super::LockStep;

@@ -3,8 +3,8 @@
 use std::sync::Arc;
 
 use zooscope_protocol::fact::Client;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{LockKind, LockMode, Timestamp, ZnodePath, Zxid};
 
 use super::LockTrack;

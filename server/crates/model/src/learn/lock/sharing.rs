@@ -7,7 +7,7 @@
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
 
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, Member, Timestamp, ZnodePath};
 
 use super::LockStep;

@@ -8,8 +8,8 @@ use std::sync::Arc;
 
 use regex::{Regex, RegexBuilder};
 use serde_json::Value;
-use zooscope_protocol::path_pattern::PatternProgress;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{Declaration, LockMode, PathPattern, RecipeNames, ZnodePath};
 
 use super::identity::{as_text, displayable};

@@ -1,7 +1,7 @@
 //! Protocol buffers of Hadoop, HBase and Mesos. Without the definition of the message only its texts and small numbers can be
 //! read, which are names, hosts and ports.
 
-use zooscope_protocol::protobuf::{Value, read_field, strip_hbase_header};
+use zooscope_protocol::text::protobuf::{Value, read_field, strip_hbase_header};
 
 const MAX_VALUES: usize = 8;
 const MAX_DEPTH: usize = 4;

@@ -3,8 +3,8 @@
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
 
-use zooscope_protocol::memory::{SubtreeSize, SuggestedPattern};
-use zooscope_protocol::path_pattern::glob_matches;
+use zooscope_protocol::cluster::memory::{SubtreeSize, SuggestedPattern};
+use zooscope_protocol::zookeeper::path_pattern::glob_matches;
 
 use super::{Directory, Outline};
 use crate::recognize::family_patterns::without_ids;

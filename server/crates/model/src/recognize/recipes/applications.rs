@@ -5,8 +5,8 @@
 
 use super::{Evidence, Recipe};
 use crate::tree::{Tree, Znode};
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::fact::{Guidance, RecipeText, Verbatim};
-use zooscope_protocol::protection::Protection;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
 mod pattern;

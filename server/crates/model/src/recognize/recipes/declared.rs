@@ -6,7 +6,7 @@
 //! A kind without names corrects what the console recognises by itself, so that a known library keeps its recipe.
 
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::recipe::DeclaredKind;
+use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Confidence, LockKind, LockMode, QueueKind};
 
 use super::release::{IdentityPin, NO_UNIQUE_NAMES, ReleaseRule};

@@ -4,10 +4,10 @@ use std::borrow::Cow;
 use std::collections::BTreeSet;
 use std::sync::Arc;
 
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::fact::{Guidance, RecipeText, Verbatim};
-use zooscope_protocol::lock::KindEvidence;
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::recipe::DetectionReason;
+use zooscope_protocol::tree::lock::KindEvidence;
+use zooscope_protocol::tree::recipe::DetectionReason;
 use zooscope_protocol::{
     Confidence, Finding, LockKind, QueueKind, RecipeNames, SessionId, Stat, Timestamp, ZnodePath,
     Zxid,

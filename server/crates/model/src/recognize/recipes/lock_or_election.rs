@@ -2,7 +2,7 @@
 //!
 //! `ClusterState::kind_of` adds the evidence of the recent holds and of the counters.
 
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, LockMode};
 
 use super::DetectedLock;

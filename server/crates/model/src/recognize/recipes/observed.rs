@@ -1,6 +1,6 @@
 //! Locks that only the behaviour of their clients has shown. `learn/handovers.rs` collects that evidence.
 
-use zooscope_protocol::lock::KindEvidence;
+use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
 
 use super::lock_or_election::says_election;

@@ -3,7 +3,7 @@
 use std::collections::BTreeSet;
 
 use zooscope_protocol::fact::Guidance;
-use zooscope_protocol::recipe::RecipeKind;
+use zooscope_protocol::tree::recipe::RecipeKind;
 use zooscope_protocol::{Confidence, LockKind};
 
 use super::applications::{APPLICATIONS, KnownApplication};

@@ -2,8 +2,10 @@
 
 use std::collections::HashMap;
 
-use zooscope_protocol::event::{Consumer, Count, Meaning, Step, Successor, Successors, Value};
 use zooscope_protocol::fact::Client;
+use zooscope_protocol::history::event::{
+    Consumer, Count, Meaning, Step, Successor, Successors, Value,
+};
 use zooscope_protocol::{EventKind, LockKind, Member, MemberState, ZnodePath};
 
 use super::{Change, value};

@@ -1,6 +1,6 @@
 //! Shortens the data of a znode, or the difference between two versions of it, to a part of a line.
 
-use zooscope_protocol::event::Value;
+use zooscope_protocol::history::event::Value;
 
 use crate::saturating_u32;
 

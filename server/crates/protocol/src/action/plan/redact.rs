@@ -1,8 +1,8 @@
 //! Removes hidden paths and masked data from plans.
 
 use super::{ExcludedZnode, ExpectedZnode, OperationPlan, Step, Transaction};
+use crate::access::redact::{Reader, Redact};
 use crate::action::{Job, TransferPlan};
-use crate::redact::{Reader, Redact};
 
 // The patterns name every field, so that a new one is not forgotten.
 

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::redact::nothing_to_redact;
+use crate::access::redact::nothing_to_redact;
 
 /// The `code` of every problem and of every refused frame.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, PartialOrd, Ord, Serialize, Deserialize)]

@@ -3,8 +3,8 @@
 use serde::{Deserialize, Serialize};
 
 use super::RefusalCode;
+use crate::access::redact::nothing_to_redact;
 use crate::fact::{Fact, Wording};
-use crate::redact::nothing_to_redact;
 
 /// It has variants only with the feature `facts`.
 #[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]

@@ -10,8 +10,8 @@ use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use super::{Refusal, RefusalCode};
+use crate::access::redact::{Reader, Redact};
 use crate::fact::{Excerpt, Fact, FactPath, RecipeText, Verbatim, Wording};
-use crate::redact::{Reader, Redact};
 
 /// Declares a group of reasons. Each variant needs `#[refusal(CODE, "sentence", arguments…)]`.
 ///

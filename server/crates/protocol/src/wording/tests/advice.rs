@@ -2,10 +2,10 @@ use super::warning::from_recipe;
 use super::{assert_sentences, path, session};
 use crate::LockKind;
 use crate::action::refusal::LockRefusal;
+use crate::action::remedy::{Advice, ClientPod, PodEvidence};
 use crate::action::{Blockage, MissingWatches, Warning};
 use crate::fact::Verbatim;
-use crate::location::Pod;
-use crate::remedy::{Advice, ClientPod, PodEvidence};
+use crate::tree::location::Pod;
 
 #[test]
 fn remedies() {

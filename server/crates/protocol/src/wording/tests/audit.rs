@@ -1,7 +1,7 @@
 use super::{assert_sentences, client, path};
+use crate::action::audit::AuditDetail::{self, *};
+use crate::action::audit::AuditedCluster;
 use crate::action::refusal::ExecutionRefusal;
-use crate::audit::AuditDetail::{self, *};
-use crate::audit::AuditedCluster;
 use crate::fact::Verbatim;
 use crate::{ActionKind, AuthMode, Refusal, Timestamp};
 

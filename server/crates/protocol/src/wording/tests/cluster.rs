@@ -2,7 +2,7 @@ use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
 use super::refusal::assert_refusals;
-use crate::connection_test::ConnectCause;
+use crate::cluster::connection_test::ConnectCause;
 use crate::fact::Verbatim;
 
 fn text(text: &str) -> Verbatim {
@@ -53,7 +53,7 @@ fn cluster_refusals() {
 
 #[test]
 fn connection_checks() {
-    use crate::connection_test::ConnectionCheck::*;
+    use crate::cluster::connection_test::ConnectionCheck::*;
 
     let mut examples = vec![
         ServersAnswer {

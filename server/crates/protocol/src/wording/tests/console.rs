@@ -1,7 +1,7 @@
 use super::assert_sentences;
 use crate::api::FreezeNotice;
 use crate::fact::Verbatim;
-use crate::frame::CloseReason;
+use crate::stream::frame::CloseReason;
 
 #[test]
 fn freeze_notices() {

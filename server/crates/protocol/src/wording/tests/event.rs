@@ -1,11 +1,11 @@
 use strum::IntoEnumIterator as _;
 
 use super::assert_sentences;
+use crate::action::audit::{AuditDetail, AuditKind, AuditOutcome};
 use crate::action::refusal::ExecutionRefusal;
-use crate::audit::{AuditDetail, AuditKind, AuditOutcome};
-use crate::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
+use crate::fact::mirror_error::MirrorError;
 use crate::fact::{Client, Verbatim};
-use crate::mirror_error::MirrorError;
+use crate::history::event::{ContenderEnd, ContenderStep, EventNote, ZxidRollback};
 use crate::{ActionKind, ClusterStatus, LockKind, SessionId, ZnodePath, Zxid};
 
 fn gaps_and_statuses() -> Vec<EventNote> {

@@ -1,6 +1,6 @@
 use strum::IntoEnumIterator as _;
 
-use crate::files::{
+use crate::cluster::files::{
     Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesSummary, LogMoment, UncertainRange,
     UncommittedRange,
 };

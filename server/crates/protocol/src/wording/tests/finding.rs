@@ -4,9 +4,9 @@ use super::{CLIENT_NAME, assert_numbers_apart, assert_sentences, client, path, z
 use crate::fact::{Client, Fact as _, Guidance, RecipeText, Verbatim};
 use crate::finding::deadlocks::DeadlockAdvice;
 use crate::finding::examples::{OTHER_SESSION, SINCE, WAITER, unnamed_client};
+use crate::finding::summary::{Phrase, Summary};
 use crate::finding::{Explanation, Names};
-use crate::recipe::DetectionReason;
-use crate::summary::{Phrase, Summary};
+use crate::tree::recipe::DetectionReason;
 use crate::{Finding, FindingCode, FindingFact, FindingScope, Severity, Timestamp};
 
 const NOW: Timestamp = Timestamp(SINCE.0 + 723_000);

@@ -1,6 +1,6 @@
 use super::assert_sentences;
 use crate::fact::Verbatim;
-use crate::gap::GapCause;
+use crate::fact::gap::GapCause;
 
 #[test]
 fn gap_causes() {

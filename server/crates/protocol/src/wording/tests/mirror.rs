@@ -1,8 +1,8 @@
 use super::assert_sentences;
 use crate::Timestamp;
 use crate::fact::Verbatim;
-use crate::gap::GapCause;
-use crate::mirror_error::MirrorError;
+use crate::fact::gap::GapCause;
+use crate::fact::mirror_error::MirrorError;
 
 #[test]
 fn mirror_errors() {

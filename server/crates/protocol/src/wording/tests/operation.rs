@@ -1,9 +1,9 @@
 use super::refusal::assert_refusals;
 use super::{assert_sentences, path};
 use crate::action::Prompt;
+use crate::action::job::StopReason;
 use crate::action::refusal::{ExecutionRefusal, OperationRefusal};
 use crate::fact::Verbatim;
-use crate::job::StopReason;
 use crate::{Refusal, Role};
 
 fn cause() -> Refusal {

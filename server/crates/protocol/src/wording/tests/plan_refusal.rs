@@ -7,7 +7,7 @@ use crate::action::refusal::{
     TargetChange, TreeRefusal, ZnodeRefusal,
 };
 use crate::fact::Verbatim;
-use crate::protection::{DirectoryKind, Protection};
+use crate::fact::protection::{DirectoryKind, Protection};
 
 #[test]
 fn lock_refusals() {

@@ -1,7 +1,7 @@
 use super::warning::{directory, from_recipe};
 use super::{assert_sentences, path};
+use crate::fact::protection::{DirectoryKind, Protection};
 use crate::fact::{Guidance, RecipeText, Verbatim};
-use crate::protection::{DirectoryKind, Protection};
 
 #[test]
 fn protections() {

@@ -1,8 +1,8 @@
 use strum::IntoEnumIterator;
 
 use super::{assert_fact_keeps_its_bytes, assert_sentences, path, session};
+use crate::fact::protection::{MissingRules, Protection, RulePath};
 use crate::fact::{Fact, Verbatim};
-use crate::protection::{MissingRules, Protection, RulePath};
 use crate::{AuthMode, Permission, Refusal, RefusalCode, Role, Timestamp};
 
 /// Also checks that JSON returns each reason to its own group, which fails if two groups use the same name.

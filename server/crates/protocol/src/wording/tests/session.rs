@@ -1,6 +1,6 @@
 use super::assert_sentences;
 use crate::fact::Verbatim;
-use crate::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
+use crate::tree::session::{AddressOrigin, AdminProblem, FailedQuery, QueryError, SourceProblem};
 
 fn failure(command: &str, error: QueryError) -> FailedQuery {
     FailedQuery {

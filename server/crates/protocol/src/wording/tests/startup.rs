@@ -1,10 +1,10 @@
 use super::{Everything, ROOT, assert_sentences, excerpt, path, session};
 use crate::Zxid;
-use crate::fact::Verbatim;
-use crate::redact::Redact as _;
-use crate::startup::{
+use crate::access::redact::Redact as _;
+use crate::cluster::startup::{
     StartCause, StartCheck, StartFix, StartHeadline, StartObstacle, StartVerdict,
 };
+use crate::fact::Verbatim;
 
 const LAST: Zxid = Zxid(0x2_0000_002a);
 const LATER: Zxid = Zxid(0x2_0000_0040);

@@ -3,11 +3,11 @@ use crate::action::{
     Blockage, ConsumerLibrary, EphemeralOwner, IrreversibleChange, ItemMessages, MissingWatches,
     ReturnPosition, SubtreeChange, Warning,
 };
+use crate::cluster::files::Certainty;
+use crate::fact::protection::{DirectoryKind, Protection, RecipeDirectory};
 use crate::fact::{Guidance, RecipeText, Verbatim};
-use crate::files::Certainty;
 use crate::finding::directories::QuotaUnit;
-use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
-use crate::queue::MessageCount;
+use crate::tree::queue::MessageCount;
 use crate::{LockKind, Timestamp};
 
 pub(super) const TIME: Timestamp = Timestamp(1_769_860_800_000);

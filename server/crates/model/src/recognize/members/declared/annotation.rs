@@ -4,9 +4,9 @@
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::limit::Limit;
-use zooscope_protocol::protection::Protection;
-use zooscope_protocol::recipe::{DeclaredKind, IdentityDecoder};
+use zooscope_protocol::fact::limit::Limit;
+use zooscope_protocol::fact::protection::Protection;
+use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder};
 use zooscope_protocol::{Declaration, LockKind, TeamNote, ZnodePath};
 
 use super::{DeclarationError, Declarations, DeclaredRecipe};

@@ -5,7 +5,7 @@ use std::sync::LazyLock;
 
 use imbl::{OrdMap, OrdSet};
 use zooscope_protocol::fact::Verbatim;
-use zooscope_protocol::protection::Protection;
+use zooscope_protocol::fact::protection::Protection;
 use zooscope_protocol::{LeftOut, LockKind, PathPattern, Timestamp, ZnodePath};
 
 use super::{APPLICATIONS, KnownApplication, Mark, pattern};

@@ -1,8 +1,8 @@
 //! Why the role of the user, the policy or a freeze does not allow a request.
 
 use super::GET_ACCESS;
+use crate::fact::protection::{MissingRules, Protection};
 use crate::fact::{FactPath, Verbatim};
-use crate::protection::{MissingRules, Protection};
 use crate::{Permission, Role, Timestamp};
 
 reasons! {

@@ -2,8 +2,8 @@
 
 use serde::{Deserialize, Serialize};
 
+use crate::access::redact::{Reader, Redact};
 use crate::fact::{Client, Excerpt, FactPath, RecipeText, Verbatim};
-use crate::redact::{Reader, Redact};
 use crate::{Refusal, RefusalCode, SessionId};
 
 reasons! {

@@ -3,8 +3,8 @@
 use super::GET_ACCESS;
 use crate::SessionId;
 use crate::action::{CreateMode, SetData};
+use crate::fact::protection::{DirectoryKind, Protection, RecipeDirectory};
 use crate::fact::{FactPath, fact};
-use crate::protection::{DirectoryKind, Protection, RecipeDirectory};
 
 const CHANGE_LEAVE_OUT: &str = "change `leave_out` for this cluster first";
 

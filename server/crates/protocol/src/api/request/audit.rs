@@ -1,0 +1,81 @@
+//! The audit log.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::Timestamp;
+use crate::action::audit::{AuditAction, AuditPage};
+
+/// A page of entries, the newest first. An empty filter matches all; none may be longer than 200 characters.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct AuditRequest {
+    /// `next` of the page before.
+    pub after: Option<u64>,
+    /// The maximum number of entries, 1 to 10,000. By default 100.
+    pub limit: Option<u32>,
+    /// The name of a user.
+    pub who: Option<String>,
+    /// Kinds of entries, separated by commas.
+    pub kind: Option<String>,
+    pub cluster: Option<String>,
+    /// Only entries at or below this znode.
+    pub path: Option<String>,
+    /// An outcome, or `open`.
+    pub outcome: Option<String>,
+    pub from: Option<Timestamp>,
+    pub to: Option<Timestamp>,
+    /// A text to search for.
+    pub q: Option<String>,
+    /// By default `line`.
+    pub each: Option<AuditGranularity>,
+    /// Only for the export.
+    pub format: Option<AuditFormat>,
+}
+
+impl Request for AuditRequest {
+    const PATH: &str = "/audit";
+    type Answer = AuditPage;
+}
+
+impl AuditRequest {
+    /// The route that returns all matching entries as a file. It needs `format`, and has no pages.
+    pub const EXPORT_PATH: &str = "/audit/export";
+
+    /// Like [`Request::url`], for [`Self::EXPORT_PATH`].
+    pub fn export_url(&self) -> String {
+        super::url(Self::EXPORT_PATH, "", &super::query(self))
+    }
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum AuditGranularity {
+    /// All entries.
+    Line,
+    /// The newest entry of each action.
+    Action,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum AuditFormat {
+    Csv,
+    Json,
+    Ndjson,
+}
+
+/// One action with all its entries, and the znodes that it has saved.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct AuditActionRequest {
+    pub id: String,
+}
+
+impl Request for AuditActionRequest {
+    const PATH: &str = "/audit/{id}";
+    type Answer = AuditAction;
+}

@@ -1,0 +1,315 @@
+//! The recorded past.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::access::redact::{Reader, Redact, nothing_to_redact};
+use crate::cluster::ensemble::{EnsembleMark, LoadHistory};
+use crate::history::contention::ContentionProfile;
+use crate::history::item_history::{ItemWaits, LeftItems};
+use crate::history::problem::ProblemRow;
+use crate::history::{
+    ContentionBy, ContentionMap, Direction, FamilyStatistics, HistoryStep, LockTimeline,
+    NearbyChanges, QueueHistory, RecordedPeriod, RecordingGap,
+};
+use crate::{Timestamp, ZnodePath};
+
+/// The start, the size, the gaps and the thinned periods of the recording.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RecordedPeriodRequest {}
+
+impl Request for RecordedPeriodRequest {
+    const PATH: &str = "/clusters/{cluster}/history";
+    type Answer = RecordedPeriod;
+}
+
+/// The incidents, the elections of ZooKeeper and the gaps in a time range.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct HistorySummaryRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default `at`.
+    pub to: Option<Timestamp>,
+    /// Incidents have the state of this time. By default now.
+    pub at: Option<Timestamp>,
+    /// Only incidents with this text in their title, or in a client's name, address or session.
+    pub q: Option<String>,
+}
+
+impl Request for HistorySummaryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/summary";
+    type Answer = HistorySummary;
+}
+
+/// Each list has at most 200 entries, the newest first.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct HistorySummary {
+    /// One row for each incident, without its clients, symptoms and item. Those that have not ended come first.
+    pub incidents: Vec<ProblemRow>,
+    pub elections: Vec<EnsembleMark>,
+    pub gaps: Vec<RecordingGap>,
+    /// Whether a list lacks older entries.
+    pub truncated: bool,
+    /// The start of the recording. `None` if nothing was recorded.
+    pub recorded_since: Option<Timestamp>,
+}
+
+/// The time of the nearest change of a lock.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct HistoryStepRequest {
+    /// Where the search starts.
+    pub at: Timestamp,
+    pub to: Direction,
+    /// The path of a lock, or of a queue for the changes of its claims and its depth. By default all locks.
+    pub path: Option<ZnodePath>,
+}
+
+impl Request for HistoryStepRequest {
+    const PATH: &str = "/clusters/{cluster}/history/step";
+    type Answer = HistoryStep;
+}
+
+/// The changes of locks before and after a moment.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct NearbyChangesRequest {
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+    /// The path of a lock. By default all locks.
+    pub path: Option<ZnodePath>,
+    /// The maximum number of changes on each side, 1 to 10,000. By default 10.
+    pub limit: Option<u32>,
+}
+
+impl Request for NearbyChangesRequest {
+    const PATH: &str = "/clusters/{cluster}/history/changes";
+    type Answer = NearbyChanges;
+}
+
+/// The holders and waiters of a lock in a time range, or the claims of a queue.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LockTimelineRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    /// The maximum number of contenders, 1 to 10,000. By default 1,000.
+    pub limit: Option<u32>,
+}
+
+impl Request for LockTimelineRequest {
+    const PATH: &str = "/clusters/{cluster}/history/lock";
+    type Answer = LockTimeline;
+}
+
+/// The rate and the percentiles of a family of locks in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FamilyStatisticsRequest {
+    /// The pattern of the family, such as `/locks/order-*`, or the path of one of its locks.
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for FamilyStatisticsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/family";
+    type Answer = FamilyStatistics;
+}
+
+/// The depth, the age of the oldest item, the rates and the consumers of a queue in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueueHistoryRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for QueueHistoryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/queue";
+    type Answer = QueueHistory;
+}
+
+/// The items that left a queue last.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LeftItemsRequest {
+    pub path: ZnodePath,
+    /// Only those whose name contains this text, ignoring case.
+    #[serde(default)]
+    pub q: String,
+    /// Only the znodes of one returning item.
+    pub chain: Option<u64>,
+    /// Only those that had left by this time. By default now.
+    pub at: Option<Timestamp>,
+    /// The maximum number of items, 1 to 10,000. By default 100.
+    pub limit: Option<u32>,
+}
+
+impl Request for LeftItemsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/items";
+    type Answer = LeftItems;
+}
+
+/// The waits of the items that left a queue in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ItemWaitsRequest {
+    pub path: ZnodePath,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for ItemWaitsRequest {
+    const PATH: &str = "/clusters/{cluster}/history/waits";
+    type Answer = ItemWaits;
+}
+
+/// The latency, requests, connections, watches, znodes and file sizes of each server in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LoadHistoryRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+}
+
+impl Request for LoadHistoryRequest {
+    const PATH: &str = "/clusters/{cluster}/history/ensemble";
+    type Answer = LoadHistory;
+}
+
+/// How long clients were blocked, and how often they acquired locks, in a time range.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ContentionRequest {
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    #[serde(default)]
+    pub by: ContentionBy,
+    /// Counts only the locks of this family, such as `/locks/order-*`.
+    pub family: Option<ZnodePath>,
+    /// The maximum number of rows, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for ContentionRequest {
+    const PATH: &str = "/clusters/{cluster}/history/contention";
+    type Answer = ContentionMap;
+}
+
+/// Which locks cost the most waiting in a time range, who waits, who causes it, and why.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct ContentionProfileRequest {
+    /// The path of a lock, or the pattern of a family, such as `/locks/order-*`. By default all locks.
+    pub path: Option<ZnodePath>,
+    /// By default one hour before `to`.
+    pub from: Option<Timestamp>,
+    /// By default now.
+    pub to: Option<Timestamp>,
+    /// The start of a part of the range to which the figures and the ranking are limited. It is widened to whole bars of the chart.
+    /// If it is outside the range, the figures are unknown.
+    pub selected_from: Option<Timestamp>,
+    /// The end of that part. By default `to`.
+    pub selected_to: Option<Timestamp>,
+    /// Counts only the locks whose path, or one of whose clients or sessions, contains this text, ignoring case. The locks of a family
+    /// are then ranked one by one, unless the text has a `*`. With a `path`, it only limits the ranked keys.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub q: String,
+    /// Ranks the locks by the waiting that the client with this name has caused and suffered.
+    pub client: Option<String>,
+    /// Whether to add the waiting over time.
+    #[serde(default)]
+    pub chart: bool,
+    /// The maximum number of locks, and of clients, 1 to 10,000. By default 50.
+    pub limit: Option<u32>,
+}
+
+impl Request for ContentionProfileRequest {
+    const PATH: &str = "/clusters/{cluster}/history/profile";
+    type Answer = ContentionProfile;
+}
+
+nothing_to_redact!(HistoryStep);
+
+// The pattern follows from the request, and a family with hidden members has no values.
+nothing_to_redact!(FamilyStatistics);
+
+impl Redact for RecordedPeriod {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Incidents are redacted before they become rows.
+impl Redact for HistorySummary {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+impl Redact for QueueHistory {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Hidden locks were left out before the rows were counted.
+impl Redact for ContentionMap {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Hidden locks and masked names were left out before anything was added up.
+impl Redact for ContentionProfile {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+/// Its contenders are only those that the reader may see.
+impl Redact for LockTimeline {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.gaps.redact(reader);
+    }
+}
+
+impl Redact for NearbyChanges {
+    fn redact(&mut self, reader: &dyn Reader) {
+        for changes in [&mut self.before, &mut self.after] {
+            changes.retain(|change| reader.can_see(&change.lock));
+            for change in changes {
+                change.note.redact(reader);
+            }
+        }
+    }
+}

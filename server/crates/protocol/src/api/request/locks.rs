@@ -1,0 +1,93 @@
+//! Locks, their families and their deadlocks.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::access::redact::{Reader, Redact};
+use crate::api::{LockBody, Page};
+use crate::stream::view::Deadlock;
+use crate::tree::lock::LockSort;
+use crate::{LockFamily, Timestamp, ZnodePath};
+
+/// A page of locks, each with its first 100 holders and waiters.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LocksRequest {
+    /// Only those whose path, identity or session contains this text, ignoring case.
+    #[serde(default)]
+    pub q: String,
+    /// Leave out the groups of members, which have nothing to hold.
+    #[serde(default)]
+    pub without_groups: bool,
+    /// Leave out the members of families, unless they have a problem. `locks/families` lists the families.
+    #[serde(default)]
+    pub fold_families: bool,
+    /// Only the members of the family with this pattern, such as `/locks/order-*`.
+    pub family: Option<ZnodePath>,
+    #[serde(default)]
+    pub sort: LockSort,
+    /// The maximum number of rows, 1 to 10,000. By default 500.
+    pub limit: Option<u32>,
+    /// `next` of the page before.
+    pub after: Option<String>,
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for LocksRequest {
+    const PATH: &str = "/clusters/{cluster}/locks";
+    type Answer = Page<LockBody>;
+}
+
+/// The families of locks by pattern: ten or more siblings whose names differ only in a number or an id.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct FamiliesRequest {
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for FamiliesRequest {
+    const PATH: &str = "/clusters/{cluster}/locks/families";
+    type Answer = Vec<LockFamily>;
+}
+
+/// One lock with all its members.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct LockRequest {
+    pub path: ZnodePath,
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for LockRequest {
+    const PATH: &str = "/clusters/{cluster}/locks/at";
+    type Answer = LockBody;
+}
+
+/// The cycles of the wait graph.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct DeadlocksRequest {
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for DeadlocksRequest {
+    const PATH: &str = "/clusters/{cluster}/deadlocks";
+    type Answer = Vec<Deadlock>;
+}
+
+impl Redact for LockBody {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.lock.redact(reader);
+        self.detection_reason.redact(reader);
+        self.remedies.redact(reader);
+        self.fixes.redact(reader);
+    }
+}

@@ -1,0 +1,74 @@
+//! Queues and their items.
+
+use serde::{Deserialize, Serialize};
+
+use super::Request;
+use crate::access::redact::{Reader, Redact};
+use crate::api::{Page, QueueBody};
+use crate::tree::queue::QueueSort;
+use crate::{Item, Timestamp, ZnodePath};
+
+/// A page of queues.
+#[derive(Debug, Clone, Default, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueuesRequest {
+    /// Only those whose path contains this text, ignoring case.
+    #[serde(default)]
+    pub q: String,
+    #[serde(default)]
+    pub sort: QueueSort,
+    /// The maximum number of rows, 1 to 10,000. By default 500.
+    pub limit: Option<u32>,
+    /// `next` of the page before.
+    pub after: Option<String>,
+    /// A time in the past. By default now.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for QueuesRequest {
+    const PATH: &str = "/clusters/{cluster}/queues";
+    type Answer = Page<QueueBody>;
+}
+
+/// One queue without its items.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueueRequest {
+    pub path: ZnodePath,
+    /// A time in the past, if the source has the capability `past_tree`.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for QueueRequest {
+    const PATH: &str = "/clusters/{cluster}/queues/at";
+    type Answer = QueueBody;
+}
+
+/// A page of items, in the order in which consumers take them.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct QueueItemsRequest {
+    pub path: ZnodePath,
+    /// The name of the last item of the page before.
+    pub after: Option<String>,
+    /// The maximum number of rows, 1 to 10,000. By default 100.
+    pub limit: Option<u32>,
+    /// A time in the past, if the source has the capability `past_tree`.
+    pub at: Option<Timestamp>,
+}
+
+impl Request for QueueItemsRequest {
+    const PATH: &str = "/clusters/{cluster}/queues/items";
+    type Answer = Page<Item>;
+}
+
+impl Redact for QueueBody {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.queue.redact(reader);
+        self.claims.redact(reader);
+        self.detection_reason.redact(reader);
+    }
+}

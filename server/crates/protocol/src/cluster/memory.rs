@@ -1,0 +1,154 @@
+//! The console's memory limit, and the sizes of a tree that does not fit into it.
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::redact::already_restricted;
+use crate::{Timestamp, ZnodePath};
+
+/// The memory of the whole console, with all its clusters.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MemoryUse {
+    /// The resident set. `None` if the system does not report it.
+    pub used_bytes: Option<u64>,
+    /// `None` if there is no setting, and the system reports no limit.
+    pub limit: Option<MemoryLimit>,
+}
+
+/// The lowest of the limits that the console knows.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct MemoryLimit {
+    pub bytes: u64,
+    pub source: LimitSource,
+}
+
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum LimitSource {
+    /// `limits.memory_mib`.
+    Setting,
+    /// The control group of a container or a service.
+    Container,
+    /// All memory of the machine.
+    Machine,
+}
+
+/// What the console knows about a tree that does not fit into its memory.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(tag = "state", rename_all = "snake_case")]
+pub enum Oversize {
+    /// The console reads the tree once more, and keeps only its sizes.
+    Measuring {
+        /// Those that it has read so far.
+        znodes: u64,
+    },
+    Measured {
+        sizes: Box<TreeSizes>,
+    },
+    /// Sizes and patterns would reveal znodes that are hidden from the caller.
+    Withheld,
+}
+
+/// The result of a measurement. Subtrees that are left out already are not included.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TreeSizes {
+    pub measured_at: Timestamp,
+    pub limit: MemoryLimit,
+    /// The part of the limit that this tree may take.
+    pub room_bytes: u64,
+    /// A limit with which the whole tree would fit, and could grow.
+    pub sufficient_limit_bytes: u64,
+    pub total: SubtreeSize,
+    /// The largest first. One may be below another.
+    pub largest: Vec<LargeSubtree>,
+    /// With all of these left out, the rest fits. Empty if the console has found no such patterns.
+    pub suggestion: Vec<SuggestedPattern>,
+}
+
+/// Totals of the znodes below one or more directories.
+#[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SubtreeSize {
+    pub znodes: u64,
+    /// An estimate of their memory in the console.
+    pub memory_bytes: u64,
+    /// Locks, elections and queues. One without members cannot be recognised.
+    pub locks: u64,
+    pub ephemerals: u64,
+    /// The znodes in directories that are too large to list. They count in `znodes` and `memory_bytes`, but nothing else is known
+    /// about them or their children. Unless this is 0, the other totals are lower bounds.
+    pub unlisted: u64,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct LargeSubtree {
+    pub path: ZnodePath,
+    pub size: SubtreeSize,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct SuggestedPattern {
+    /// As in `leave_out`.
+    pub pattern: String,
+    /// What it leaves out in addition to the patterns before it.
+    pub size: SubtreeSize,
+    /// Whether it may also match small directories that the measurement has not kept. `size` is then a lower bound.
+    pub may_match_more: bool,
+    /// Whether such directories have locks.
+    pub may_match_more_locks: bool,
+}
+
+/// The body that accepts a suggestion.
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct AcceptedPatterns {
+    /// All patterns of the suggestion, in its order.
+    pub patterns: Vec<String>,
+}
+
+already_restricted!(Oversize);
+
+impl Oversize {
+    /// Empty unless there is a suggestion.
+    pub fn suggested_patterns(&self) -> Vec<String> {
+        let Self::Measured { sizes } = self else {
+            return Vec::new();
+        };
+
+        let suggestion = sizes.suggestion.iter();
+        suggestion.map(|row| row.pattern.clone()).collect()
+    }
+}
+
+impl TreeSizes {
+    /// The memory of the znodes that the suggestion keeps.
+    pub fn remaining_bytes(&self) -> u64 {
+        let saved = self.suggestion.iter().map(|row| row.size.memory_bytes);
+        self.total.memory_bytes.saturating_sub(saved.sum())
+    }
+}
+
+impl SubtreeSize {
+    pub fn add(&mut self, other: Self) {
+        self.znodes += other.znodes;
+        self.memory_bytes += other.memory_bytes;
+        self.locks += other.locks;
+        self.ephemerals += other.ephemerals;
+        self.unlisted += other.unlisted;
+    }
+
+    pub fn subtract(&mut self, part: Self) {
+        self.znodes = self.znodes.saturating_sub(part.znodes);
+        self.memory_bytes = self.memory_bytes.saturating_sub(part.memory_bytes);
+        self.locks = self.locks.saturating_sub(part.locks);
+        self.ephemerals = self.ephemerals.saturating_sub(part.ephemerals);
+        self.unlisted = self.unlisted.saturating_sub(part.unlisted);
+    }
+}

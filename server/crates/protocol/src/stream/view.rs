@@ -1,0 +1,299 @@
+//! Queries and their answers, one file for each topic. The model answers them.
+//!
+//! [`View`] and [`Content`] are their envelopes in the frames of the stream: a page of the frontend subscribes to a view and shows its
+//! content.
+
+mod applications;
+mod findings;
+mod list;
+mod locks;
+mod overview;
+mod problems;
+mod queues;
+mod sessions;
+mod waits;
+mod znodes;
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::redact::{Reader, Redact};
+use crate::action::operation::Operation;
+use crate::cluster::ensemble::Ensemble;
+use crate::history::problem::{ProblemKey, ProblemList, ProblemRow};
+use crate::tree::lock::LockSort;
+use crate::tree::queue::QueueSort;
+use crate::tree::znode::Watchers;
+use crate::{ClusterInfo, Event, Node, SessionId, ZnodePath};
+
+pub use applications::{
+    Application, ApplicationDetail, ApplicationList, ApplicationQuery, ApplicationsQuery, Process,
+    Usage,
+};
+pub use findings::{FindingList, FindingsQuery, SeveritiesQuery};
+pub use list::{ListCursor, ListPage, ListQuery, SortedList};
+pub use locks::{
+    FamiliesQuery, IsLockQuery, LockDetail, LockList, LockListQuery, LockQuery, LockScope,
+    LocksQuery, MemberQuery, SectionCounts,
+};
+pub use overview::{Overview, OverviewQuery, QueueTotals, StatusQuery};
+pub use problems::ProblemFilter;
+pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
+pub use sessions::{
+    LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
+};
+pub use waits::{
+    Deadlock, DeadlockMember, DeadlocksQuery, Victim, WaitEdge, WaitGraph, WaitNode, WaitsQuery,
+};
+pub use znodes::{
+    ChildList, ChildPage, ChildPageQuery, ChildRange, LeftOutQuery, NodeQuery, WatchersQuery,
+};
+
+/// A part of a cluster that a page shows.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case", deny_unknown_fields)]
+pub enum View {
+    /// The state of the cluster's mirror.
+    Status,
+    /// The most urgent problems, locks and queues.
+    Overview,
+    /// The same for the locks and queues that a filter of [`View::Locks`] or [`View::Queues`] leaves. It has all findings and deadlocks.
+    FilteredOverview {
+        query: String,
+    },
+    /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
+    /// of members belong to [`View::Application`].
+    Locks {
+        /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
+        query: String,
+        sort: LockSort,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
+    Family {
+        pattern: ZnodePath,
+        /// Only the locks whose path, identity or session contains this text, ignoring case. Empty for all.
+        query: String,
+        sort: LockSort,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
+    ChosenLocks {
+        /// At most [`View::MAX_CHOSEN_LOCKS`].
+        paths: Vec<ZnodePath>,
+    },
+    /// One lock with its members.
+    Lock {
+        path: ZnodePath,
+    },
+    Queues {
+        /// Only those whose path contains this text, ignoring case. Empty for all.
+        query: String,
+        sort: QueueSort,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    /// One queue with a range of its items.
+    Queue {
+        path: ZnodePath,
+        /// The index of the first item.
+        start: u32,
+        /// The maximum number of items, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    /// A range of the children of a znode.
+    Children(ChildRange),
+    /// The sessions with ephemeral znodes, the holders of stuck locks first.
+    Sessions {
+        /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
+        query: String,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    Session {
+        session: SessionId,
+    },
+    Waits,
+    /// The known applications, then the other subtrees at the top.
+    Applications {
+        /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
+        query: String,
+        /// The maximum number of rows, up to [`View::MAX_ROWS`].
+        limit: u32,
+    },
+    Application {
+        key: String,
+    },
+    /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
+    Problems(ProblemFilter),
+    /// One problem. The key of a symptom leads to its cause.
+    Problem {
+        key: ProblemKey,
+    },
+    /// The health of the servers. It also changes while ZooKeeper is down.
+    Ensemble,
+    /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
+    Node {
+        path: ZnodePath,
+    },
+    /// The sessions that watch a znode.
+    Watchers {
+        path: ZnodePath,
+    },
+    /// The newest events.
+    Journal(EventFilter),
+    /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
+    Operations {
+        /// Only this one, with the first results of a job. `None` for all, without results.
+        id: Option<String>,
+    },
+}
+
+impl View {
+    /// The maximum number of rows of a view.
+    pub const MAX_ROWS: u32 = 10_000;
+    pub const MAX_CHOSEN_LOCKS: usize = 100;
+
+    /// The znode that the view shows or is limited to.
+    pub fn path(&self) -> Option<&ZnodePath> {
+        match self {
+            Self::Lock { path }
+            | Self::Family { pattern: path, .. }
+            | Self::Queue { path, .. }
+            | Self::Node { path }
+            | Self::Watchers { path }
+            | Self::Children(ChildRange { path, .. }) => Some(path),
+            Self::Journal(EventFilter { path, .. })
+            | Self::Problems(ProblemFilter { path, .. }) => path.as_ref(),
+            Self::Status
+            | Self::Overview
+            | Self::FilteredOverview { .. }
+            | Self::Locks { .. }
+            | Self::ChosenLocks { .. }
+            | Self::Queues { .. }
+            | Self::Sessions { .. }
+            | Self::Session { .. }
+            | Self::Waits
+            | Self::Applications { .. }
+            | Self::Application { .. }
+            | Self::Problem { .. }
+            | Self::Ensemble
+            | Self::Operations { .. } => None,
+        }
+    }
+
+    /// The same view with another limit, if it has one.
+    #[must_use]
+    pub fn with_limit(mut self, max_rows: u32) -> Self {
+        match &mut self {
+            Self::Locks { limit, .. }
+            | Self::Family { limit, .. }
+            | Self::Queues { limit, .. }
+            | Self::Queue { limit, .. }
+            | Self::Children(ChildRange { limit, .. })
+            | Self::Sessions { limit, .. }
+            | Self::Applications { limit, .. }
+            | Self::Problems(ProblemFilter { limit, .. })
+            | Self::Journal(EventFilter { limit, .. }) => *limit = max_rows,
+            Self::Status
+            | Self::Overview
+            | Self::FilteredOverview { .. }
+            | Self::ChosenLocks { .. }
+            | Self::Lock { .. }
+            | Self::Session { .. }
+            | Self::Waits
+            | Self::Application { .. }
+            | Self::Problem { .. }
+            | Self::Ensemble
+            | Self::Node { .. }
+            | Self::Watchers { .. }
+            | Self::Operations { .. } => {}
+        }
+
+        self
+    }
+}
+
+/// The content of a view at one revision.
+#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
+#[serde(rename_all = "snake_case")]
+pub enum Content {
+    Status(Box<ClusterInfo>),
+    Overview(Box<Overview>),
+    Locks(LockList),
+    Lock(LockDetail),
+    Queues(QueueList),
+    Queue(QueueDetail),
+    Children(ChildList),
+    Sessions(SessionList),
+    Session(SessionDetail),
+    Waits(WaitGraph),
+    Applications(ApplicationList),
+    /// `None` if no application has the key.
+    Application(Option<Box<ApplicationDetail>>),
+    Problems(ProblemList),
+    /// `None` if no problem has the key.
+    Problem(Option<Box<ProblemRow>>),
+    Ensemble(Box<Ensemble>),
+    /// `None` if the znode does not exist.
+    Node(Option<Box<Node>>),
+    /// `None` until the servers have been asked.
+    Watchers(Option<Watchers>),
+    Journal(Journal),
+    /// Ordered by ID.
+    Operations(Vec<Operation>),
+}
+
+impl Redact for Content {
+    fn redact(&mut self, reader: &dyn Reader) {
+        match self {
+            Self::Status(info) => info.redact(reader),
+            Self::Overview(overview) => overview.redact(reader),
+            Self::Locks(list) => list.redact(reader),
+            Self::Lock(detail) => detail.redact(reader),
+            Self::Queues(list) => list.redact(reader),
+            Self::Queue(detail) => detail.redact(reader),
+            Self::Children(list) => list.redact(reader),
+            Self::Sessions(list) => list.redact(reader),
+            Self::Session(detail) => detail.redact(reader),
+            Self::Waits(graph) => graph.redact(reader),
+            Self::Applications(list) => list.redact(reader),
+            Self::Application(detail) => detail.redact(reader),
+            Self::Node(node) => node.redact(reader),
+            Self::Watchers(watchers) => watchers.redact(reader),
+            // Not part of a revision. Their sources redact them.
+            Self::Problems(_)
+            | Self::Problem(_)
+            | Self::Ensemble(_)
+            | Self::Journal(_)
+            | Self::Operations(_) => {}
+        }
+    }
+}
+
+/// Selects events.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct EventFilter {
+    /// Only those at or below this znode. `None` for all.
+    pub path: Option<ZnodePath>,
+    /// Only those whose kind, path, session or description contains each of these words, ignoring case. Gaps always match.
+    #[serde(default)]
+    pub query: String,
+    /// The maximum number of events, up to [`View::MAX_ROWS`].
+    pub limit: u32,
+}
+
+/// The newest events that match a filter.
+#[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
+pub struct Journal {
+    /// The maximum number of events that are kept here.
+    pub limit: u32,
+    /// Whether the console no longer has all events since its start.
+    pub has_dropped: bool,
+    /// The number of matches: those that the console kept when the subscription began, and all since.
+    pub total: u64,
+    /// The events, the oldest first.
+    pub events: Vec<Event>,
+}

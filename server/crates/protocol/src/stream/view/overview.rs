@@ -1,0 +1,97 @@
+//! The queries for a cluster as a whole, their answers, and the redaction of these.
+
+use serde::{Deserialize, Serialize};
+
+use super::Deadlock;
+use crate::access::redact::{Reader, Redact};
+use crate::finding::FindingCount;
+use crate::{ClusterInfo, Finding, Lock, LockFamily, Queue, QueueState, Timestamp, ZnodePath};
+
+/// The state of the cluster's mirror.
+#[derive(Debug, Clone, Copy)]
+pub struct StatusQuery;
+
+/// The most urgent problems, locks and queues.
+#[derive(Debug, Clone, Copy, Default)]
+pub struct OverviewQuery<'a> {
+    /// Limits the locks and queues like the filter of their lists. Empty for all.
+    pub text: &'a str,
+}
+
+/// The most urgent problems, locks and queues.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct Overview {
+    /// Including elections and the members of families, without groups of members.
+    pub locks: u32,
+    /// The number of known elections.
+    pub elections: u32,
+    /// The number of locks that are held, without elections.
+    pub held: u32,
+    /// The acquisitions per second of all locks; see [`Lock::rate`]. Also `None` with a filter, and if the policy may hide locks from
+    /// the reader.
+    pub rate: Option<f64>,
+    /// Whether a lock, an election or a queue belongs to no application.
+    pub has_own_locks: bool,
+    /// The number of locks with waiting clients.
+    pub contended: u32,
+    /// The number of clients that wait, without the standbys of elections. One that waits for several locks counts once.
+    pub waiter_count: u32,
+    /// The number of locks and elections that have a problem.
+    pub with_problem: u32,
+    /// The number of those that have waiting clients.
+    pub blocking: u32,
+    /// The number of clients that wait for those.
+    pub blocked: u32,
+    pub queues: u32,
+    /// The number of items in all queues.
+    pub items: u64,
+    pub queue_totals: QueueTotals,
+    pub deadlocks: Vec<Deadlock>,
+    /// The worst findings, at most 20.
+    pub findings: Vec<Finding>,
+    /// The number of findings of each code, the worst code first.
+    pub finding_counts: Vec<FindingCount>,
+    /// The locks that block the most, then others that are held, at most 10. Those with problems are first. Known elections and
+    /// members of families are included only with a problem.
+    pub top_locks: Vec<Lock>,
+    /// The busiest families, at most 5, by pattern.
+    pub top_families: Vec<LockFamily>,
+    /// The worst queues, at most 10.
+    pub top_queues: Vec<Queue>,
+}
+
+/// The figures of all queues that the reader can see.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct QueueTotals {
+    /// The number of queues that have a problem.
+    pub with_problem: u32,
+    /// The state of the worst of them.
+    pub worst_state: Option<QueueState>,
+    /// How many of them are in that state.
+    pub in_worst_state: u32,
+    /// When the oldest item was created, and its queue. Without dead letters, and queues whose items are not due.
+    pub oldest: Option<(Timestamp, ZnodePath)>,
+    /// New items per second, without dead letters. `None` if no queue has a rate.
+    pub in_rate: Option<f64>,
+    /// The same for removed items.
+    pub out_rate: Option<f64>,
+    pub dead_letters: u64,
+    /// The number of directories that contain them.
+    pub dead_letter_queues: u32,
+}
+
+impl Redact for ClusterInfo {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.error.redact(reader);
+    }
+}
+
+impl Redact for Overview {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.deadlocks.redact(reader);
+        self.findings.redact(reader);
+        self.top_locks.redact(reader);
+        self.top_families.redact(reader);
+        self.top_queues.redact(reader);
+    }
+}

@@ -1,0 +1,64 @@
+//! The filter for the list of problems. The cluster crate answers it, because problems outlive revisions.
+
+use serde::{Deserialize, Serialize};
+
+use crate::history::problem::{ProblemRow, ProblemState};
+use crate::{FindingCode, Severity, ZnodePath};
+
+/// Selects problems. `None` and an empty text match all.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[serde(deny_unknown_fields)]
+pub struct ProblemFilter {
+    pub open: Option<bool>,
+    /// The code of the cause or of a symptom.
+    pub code: Option<FindingCode>,
+    /// The lowest severity.
+    pub severity: Option<Severity>,
+    /// Only those with a finding at or below this znode.
+    pub path: Option<ZnodePath>,
+    /// A part of the title, or of a client's name, address or session. Ignores case.
+    pub query: String,
+    /// The maximum number of rows, up to [`View::MAX_ROWS`](super::View::MAX_ROWS).
+    pub limit: u32,
+}
+
+impl ProblemFilter {
+    /// The first problems of all states.
+    pub fn first(limit: u32) -> Self {
+        Self {
+            open: None,
+            code: None,
+            severity: None,
+            path: None,
+            query: String::new(),
+            limit,
+        }
+    }
+
+    /// Ignores the limit.
+    pub fn matches(&self, row: &ProblemRow) -> bool {
+        let findings = || std::iter::once(&row.finding).chain(&row.symptoms);
+        let has_code = |code| findings().any(|finding| finding.code() == code);
+        let is_within = |within: &ZnodePath| {
+            findings().any(|finding| finding.paths().any(|path| path.is_within(within)))
+        };
+        let is_open = row.state == ProblemState::Open;
+
+        self.open.is_none_or(|open| is_open == open)
+            && self.code.is_none_or(has_code)
+            && self.severity.is_none_or(|min| row.finding.severity >= min)
+            && self.path.as_ref().is_none_or(is_within)
+            && (self.query.is_empty() || mentions(row, &self.query))
+    }
+}
+
+fn mentions(row: &ProblemRow, text: &str) -> bool {
+    let text = text.to_lowercase();
+    let clients = row.clients.iter().flat_map(|client| {
+        let session = client.session.map(|session| session.to_string());
+        [client.name.clone(), client.address.clone(), session]
+    });
+
+    let mut texts = clients.flatten().chain([row.title.clone()]);
+    texts.any(|own| own.to_lowercase().contains(&text))
+}

@@ -1,0 +1,96 @@
+//! The queries for queues, their answers, and the redaction of these.
+
+use serde::{Deserialize, Serialize};
+
+use super::{ListQuery, SortedList};
+use crate::access::redact::{Reader, Redact};
+use crate::action::remedy::HolderRemedies;
+use crate::fact::Statement;
+use crate::tree::queue::{Claim, QueueSort};
+use crate::tree::recipe::DetectionReason;
+use crate::{Item, Queue, ZnodePath};
+
+/// A page of queues. The text matches their paths.
+pub type QueuesQuery<'a> = ListQuery<'a, QueueSort>;
+
+/// One queue with some of its items, in the order in which consumers take them.
+#[derive(Debug, Clone, Copy)]
+pub struct QueueQuery<'a> {
+    pub path: &'a ZnodePath,
+    pub start: ItemStart<'a>,
+    /// The maximum number of items.
+    pub limit: usize,
+}
+
+/// The first item of an answer.
+#[derive(Debug, Clone, Copy)]
+pub enum ItemStart<'a> {
+    /// Counted from 0.
+    Index(u32),
+    /// The item after the one with this name, which may be gone.
+    After(&'a str),
+}
+
+/// The queues that match a query.
+pub type QueueList = SortedList<Queue, QueueSort>;
+
+/// One queue with a range of its items.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+pub struct QueueDetail {
+    /// The queue. `None` if the path is not a queue.
+    pub queue: Option<Box<Queue>>,
+    /// The index of the first item in `items`. 0 if the query gave a name instead.
+    pub start: u32,
+    /// The items, in the order in which consumers take them.
+    pub items: Vec<Item>,
+    /// The 500 oldest claims, the oldest first, whatever the range of `items`.
+    pub claims: Vec<Claim>,
+    /// Remedies for the five oldest claims, sorted by the path of the claim: `Stop`, and then `Release`, whose target is the item
+    /// and whose action is `give_back`. A recording has none.
+    pub remedies: Vec<HolderRemedies>,
+    /// How it was recognised. `None` if the path is not a queue.
+    pub detection_reason: Option<Statement<DetectionReason>>,
+}
+
+impl Redact for Queue {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.protection.redact(reader);
+        self.findings.redact(reader);
+    }
+}
+
+/// Removes the origin of a dead letter if it is hidden. The restricted revision has removed masked data.
+impl Redact for Item {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.dead_letter_origin.take_if(|origin| {
+            let paths = [&origin.queue, &origin.origin, &origin.prefix];
+            !paths.into_iter().all(|path| reader.can_see(path))
+        });
+    }
+}
+
+/// The restricted revision has removed hidden claims and masked names.
+impl Redact for Claim {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.item.redact(reader);
+    }
+}
+
+impl Redact for QueueDetail {
+    fn redact(&mut self, reader: &dyn Reader) {
+        let Self {
+            queue,
+            start: _,
+            items,
+            claims,
+            remedies,
+            detection_reason,
+        } = self;
+
+        queue.redact(reader);
+        items.redact(reader);
+        claims.redact(reader);
+        remedies.redact(reader);
+        detection_reason.redact(reader);
+    }
+}

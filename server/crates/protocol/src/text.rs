@@ -1,0 +1,8 @@
+//! Formats and parses text, so that the server, the command line and the frontend agree.
+
+pub mod diff;
+pub mod duration;
+pub mod escape;
+pub mod moment;
+pub mod protobuf;
+pub mod size;

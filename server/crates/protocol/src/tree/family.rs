@@ -1,0 +1,58 @@
+//! Families: many sibling locks whose names differ only in a number or an id, such as one lock for each order.
+
+use std::cmp::Ordering;
+
+use serde::{Deserialize, Serialize};
+
+use crate::access::redact::{Reader, Redact};
+use crate::finding::HarmLevel;
+use crate::tree::lock::LockSort;
+use crate::{Lock, Timestamp, ZnodePath};
+
+/// The locks of a family as one row. Its figures include only the members that the reader may see.
+#[derive(Debug, Clone, PartialEq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct LockFamily {
+    /// The path of the members with `*` in place of each number or id in their name, such as `/locks/order-*`.
+    pub pattern: ZnodePath,
+    /// The number of members that exist, including the empty directories that lists omit. 0 if ZooKeeper has just removed all empty directories.
+    pub locks: u32,
+    /// The number of members that are held.
+    pub held: u32,
+    /// The number of members with waiters.
+    pub contended: u32,
+    /// The number of waiters of all members. Not meaningful unless `waiters_are_known`.
+    pub waiter_count: u32,
+    /// False if the waiters of its locks create no znodes.
+    pub waiters_are_known: bool,
+    /// When the oldest waiter of any member queued.
+    pub waiting_since: Option<Timestamp>,
+    /// Acquisitions per second of all members, also of those that no longer exist. Measured like the rate of a lock. Also `None` if
+    /// the policy may hide members from the reader.
+    pub rate: Option<f64>,
+    /// The level of the worst problem of a member.
+    pub harm_level: HarmLevel,
+    /// The 5 members with the longest waits, in that order, each with its first holder and waiter.
+    pub contended_members: Vec<Lock>,
+}
+
+impl LockFamily {
+    /// The order of two families in a list. Never equal, because the pattern decides last.
+    pub fn order(&self, other: &Self, sort: LockSort) -> Ordering {
+        (self.sort_key(sort), &self.pattern).cmp(&(other.sort_key(sort), &other.pattern))
+    }
+
+    fn sort_key(&self, sort: LockSort) -> i64 {
+        match sort {
+            LockSort::Worst => self.harm_level.rank(),
+            LockSort::Waiting => self.waiting_since.map_or(i64::MAX, |time| time.0),
+            LockSort::Held | LockSort::Path => 0,
+        }
+    }
+}
+
+impl Redact for LockFamily {
+    fn redact(&mut self, reader: &dyn Reader) {
+        self.contended_members.redact(reader);
+    }
+}

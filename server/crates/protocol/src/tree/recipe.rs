@@ -1,0 +1,329 @@
+//! Recipes: the built-in ones, and the settings in which users declare what a path is and how long its work may take.
+
+use serde::{Deserialize, Serialize};
+
+use crate::fact::limit::Limit;
+use crate::fact::protection::Protection;
+use crate::fact::team_note::TeamNote;
+use crate::fact::{RecipeText, Statement, Verbatim, fact};
+use crate::{Confidence, LockKind, Member, QueueKind, RecipeNames, ZnodePath};
+
+fact!(
+    #[code(DetectionReasonCode)]
+    /// Why a directory is considered a lock or queue.
+    pub enum DetectionReason {
+        /// It has the layout of a built-in recipe.
+        Layout {
+            libraries: Vec<Verbatim>,
+            /// The recipe's description of its znodes.
+            layout: RecipeText,
+        },
+        /// It has changed hands like a lock.
+        Handovers,
+        /// Its items have left like those of a queue.
+        ItemsLeftInOrder,
+        /// A declared recipe matches it.
+        Declared {
+            recipe: Verbatim,
+            /// The pattern for directories.
+            path: Verbatim,
+            /// The regular expression for the names of members.
+            members: Verbatim,
+        },
+        /// A setting states its kind, but not the names of its znodes.
+        Stated,
+    }
+);
+
+/// The setting of a path or a pattern: a `[[recipe]]` of the configuration, or the body of `POST /recipes`.
+///
+/// If several match, each field comes from the configuration file first, and then from the most specific path.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(deny_unknown_fields)]
+pub struct Declaration {
+    /// 1 to 64 letters, digits, `-`, `_` and `.`. By default it is made from the path. With `members`, the recipe is called
+    /// `declared.NAME`.
+    #[serde(default, skip_serializing_if = "String::is_empty")]
+    pub name: String,
+    /// Without it, a setting of the configuration applies to all clusters. A new one needs it if the console has several.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub cluster: Option<String>,
+    /// The paths of the directories. `*` matches one segment or a part of one, `**` any number of segments.
+    pub path: String,
+    /// Required with `members`. Without them, it can be `mutex`, `election`, `queue` or `none`.
+    #[serde(default)]
+    pub kind: Option<DeclaredKind>,
+    /// After how many seconds a hold is a warning, if others want the lock. It can be critical at one and a half times that.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub hold_s: Option<u32>,
+    /// From which share of a lock's attempts, 1 to 100, it is a warning if they wait and then give up. By default 10. With 100 it never is.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub give_up_percent: Option<u32>,
+    /// Like `hold_s`, for the time that a consumer has an item.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claim_s: Option<u32>,
+    /// The same for the time in which no item leaves although one is due.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub pause_s: Option<u32>,
+    /// After how many seconds an item that is due but not taken is a warning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub wait_s: Option<u32>,
+    /// A queue with more items is a warning.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub max_depth: Option<u32>,
+    /// A regular expression for the whole names of the members. They are sorted by the number in the group `sequence`.
+    /// Priority queues sort by the group `priority` first. Without a number they are sorted by creation.
+    #[serde(default)]
+    pub members: Option<String>,
+    /// For a read/write lock: a regular expression for the names of readers.
+    #[serde(default)]
+    pub readers: Option<String>,
+    /// Whether the members of a lock are persistent. It has no effect on queues.
+    #[serde(default)]
+    pub persistent: bool,
+    /// For a semaphore: the maximum number of holders.
+    #[serde(default)]
+    pub capacity: Option<u32>,
+    /// For a queue: the directory in which a consumer creates an ephemeral znode with the name of its item, such as Curator's lock
+    /// path. `{parent}` and `{name}` stand for the parent and the name of the queue.
+    #[serde(default, skip_serializing_if = "Option::is_none")]
+    pub claims: Option<String>,
+    /// How the identity of a member is read from its data.
+    #[serde(default)]
+    pub identity: IdentityDecoder,
+    /// Whether names are never used twice, for example because they contain a UUID. If not, the directory is pinned during a
+    /// release.
+    #[serde(default)]
+    pub unique_names: bool,
+    /// If false, actions at and below `path` are refused. Direct changes of znodes then need a rule of the policy.
+    #[serde(default = "enabled")]
+    pub actions: bool,
+    /// A text for operators, at most 1,000 characters. Plans, findings and alerts at and below `path` show it.
+    #[serde(default)]
+    pub note: Option<String>,
+    /// An `http` or `https` URL that is shown with the note.
+    #[serde(default)]
+    pub runbook: Option<String>,
+}
+
+fn enabled() -> bool {
+    true
+}
+
+impl Declaration {
+    /// All other fields have the defaults of the configuration.
+    pub fn new(name: String, path: String) -> Self {
+        Self {
+            name,
+            path,
+            cluster: None,
+            kind: None,
+            hold_s: None,
+            give_up_percent: None,
+            claim_s: None,
+            pause_s: None,
+            wait_s: None,
+            max_depth: None,
+            members: None,
+            readers: None,
+            persistent: false,
+            capacity: None,
+            claims: None,
+            identity: IdentityDecoder::default(),
+            unique_names: false,
+            actions: true,
+            note: None,
+            runbook: None,
+        }
+    }
+
+    /// In seconds, in items for the depth, or in percent.
+    pub fn limit(&self, limit: Limit) -> Option<u32> {
+        match limit {
+            Limit::Hold => self.hold_s,
+            Limit::GiveUps => self.give_up_percent,
+            Limit::Claim => self.claim_s,
+            Limit::Pause => self.pause_s,
+            Limit::Wait => self.wait_s,
+            Limit::Depth => self.max_depth,
+        }
+    }
+
+    pub fn set_limit(&mut self, limit: Limit, value: Option<u32>) {
+        match limit {
+            Limit::Hold => self.hold_s = value,
+            Limit::GiveUps => self.give_up_percent = value,
+            Limit::Claim => self.claim_s = value,
+            Limit::Pause => self.pause_s = value,
+            Limit::Wait => self.wait_s = value,
+            Limit::Depth => self.max_depth = value,
+        }
+    }
+
+    /// Whether it says nothing about its path.
+    pub fn is_empty(&self) -> bool {
+        *self == self.emptied()
+    }
+
+    /// Only its name, its cluster and its path.
+    pub fn emptied(&self) -> Self {
+        Self {
+            cluster: self.cluster.clone(),
+            ..Self::new(self.name.clone(), self.path.clone())
+        }
+    }
+
+    pub fn applies_to(&self, cluster: &str) -> bool {
+        self.cluster.as_ref().is_none_or(|own| own == cluster)
+    }
+
+    /// The directory of the claims of a queue. `None` if none is declared, or if the result is not a path.
+    pub fn claims_of(&self, queue: &ZnodePath) -> Option<ZnodePath> {
+        let (parent, name) = queue.as_str().rsplit_once('/')?;
+        let path = self
+            .claims
+            .as_ref()?
+            .replace("{parent}", parent)
+            .replace("{name}", name);
+        ZnodePath::parse(&path).ok()
+    }
+
+    /// `None` if it has neither a note nor a runbook.
+    pub fn team_note(&self) -> Option<TeamNote> {
+        (self.note.is_some() || self.runbook.is_some()).then(|| TeamNote {
+            text: self.note.clone(),
+            runbook: self.runbook.clone(),
+        })
+    }
+}
+
+/// The kind of a declared directory.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum DeclaredKind {
+    /// The first member holds. `lock` means the same.
+    #[serde(alias = "lock")]
+    Mutex,
+    /// Readers and writers.
+    ReadWrite,
+    /// The first `capacity` members hold.
+    Semaphore,
+    /// The first member leads.
+    Election,
+    /// Group membership, without holders.
+    Group,
+    /// Items in the order of their creation.
+    Queue,
+    /// Items sorted by priority. The lowest is taken first.
+    PriorityQueue,
+    /// A lock or lease of one znode: its creator holds. `path` matches that znode, and `members` its name.
+    SingleZnode,
+    /// Neither a lock, an election nor a queue, whatever it looks like.
+    #[serde(rename = "none")]
+    Plain,
+}
+
+impl DeclaredKind {
+    pub fn is_queue(self) -> bool {
+        matches!(self, Self::Queue | Self::PriorityQueue)
+    }
+
+    pub fn has(self, limit: Limit) -> bool {
+        match self {
+            Self::Mutex | Self::ReadWrite | Self::Semaphore => limit.is_of_lock(),
+            Self::SingleZnode => limit == Limit::Hold,
+            Self::Queue | Self::PriorityQueue => !limit.is_of_lock(),
+            Self::Election | Self::Group | Self::Plain => false,
+        }
+    }
+
+    /// Completes the words "It is".
+    pub fn phrase(self) -> &'static str {
+        match self {
+            Self::Mutex => "a lock",
+            Self::ReadWrite => "a read-write lock",
+            Self::Semaphore => "a semaphore",
+            Self::Election => "an election",
+            Self::Group => "a group",
+            Self::Queue => "a queue",
+            Self::PriorityQueue => "a priority queue",
+            Self::SingleZnode => "a lock of one znode",
+            Self::Plain => "not a lock or a queue",
+        }
+    }
+}
+
+/// How the identity of a member is read from its data.
+#[derive(Debug, Clone, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum IdentityDecoder {
+    /// The data contains no identity.
+    None,
+    /// The data is a text.
+    #[default]
+    Utf8,
+    /// The data is JSON, and this JSON pointer (RFC 6901) leads to the text, for example `/owner/host`.
+    Json(String),
+    /// The data is binary and shown in hexadecimal.
+    Hex,
+}
+
+/// The locks and queues that a declaration would recognise.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct RecipeTrial {
+    /// The number of directories that match the path.
+    pub paths: u32,
+    /// The number of them that have at least one member, or are empty.
+    pub recognised: u32,
+    /// The number of matches in protected applications.
+    pub protected: u32,
+    /// The first matching directories.
+    pub matches: Vec<TrialMatch>,
+    /// The declaration in the format of the configuration.
+    pub toml: String,
+}
+
+/// One directory that a declaration matches.
+#[derive(Debug, Clone, PartialEq, Eq, Default, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct TrialMatch {
+    pub path: ZnodePath,
+    /// The number of children that are members.
+    pub members: u32,
+    /// The number of other children.
+    pub others: u32,
+    /// The first 3 holders. Empty for a queue.
+    pub holders: Vec<Member>,
+    /// The number of waiters, or the depth of the queue.
+    pub waiting: u32,
+    /// The recipe that is recognised without the declaration.
+    pub today: Option<RecipeNames>,
+    /// Why actions on it are disabled without the declaration.
+    pub protection: Option<Box<Statement<Protection>>>,
+}
+
+#[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+pub struct BuiltInRecipe {
+    /// The libraries and classes.
+    pub recipe: RecipeNames,
+    /// The kind of lock or queue.
+    pub kind: RecipeKind,
+    /// How certain the recognition can be.
+    pub confidence: Confidence,
+    /// The layout, in a sentence.
+    pub layout: String,
+}
+
+/// The kind of lock or queue that a recipe creates.
+#[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Serialize, Deserialize)]
+#[cfg_attr(test, derive(schemars::JsonSchema))]
+#[serde(rename_all = "snake_case")]
+pub enum RecipeKind {
+    Lock(LockKind),
+    Queue(QueueKind),
+}
