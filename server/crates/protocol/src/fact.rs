@@ -17,10 +17,12 @@ mod statement;
 pub mod team_note;
 mod values;
 pub mod wait_cause;
+mod worded;
 
 pub use guidance::Guidance;
 pub use statement::Statement;
 pub use values::{Client, Excerpt, FactPath, NameSources, RecipeText, Verbatim};
+pub(crate) use worded::{Field, sentence, worded_fact};
 
 /// One kind of fact, such as the warnings of plans.
 pub trait Fact: Redact + Wording + Debug + Clone + Eq + Serialize {

@@ -1,4 +1,4 @@
-//! The English sentences for facts. Those of findings stand beside their evidence, and those of refusals beside their variants.
+//! The longer texts that the server, the command line and the frontend share, such as the summary of an ensemble. Most facts have their sentence beside their declaration instead.
 //!
 //! A fact is redacted for its reader first. A hidden path or a masked name then becomes a placeholder, and the rest of the
 //! sentence stays the same.
@@ -9,13 +9,9 @@ mod connection_test;
 mod console;
 mod costs;
 mod detection;
-mod effect;
 mod ensemble;
 mod event;
 mod files;
-mod gap;
-mod guard;
-mod mirror;
 mod problem;
 mod problem_steps;
 #[cfg(feature = "facts")]
@@ -23,10 +19,8 @@ mod rules;
 mod servers;
 mod session;
 mod startup;
-mod stop_reason;
 #[cfg(all(test, feature = "facts"))]
 pub(crate) mod tests;
 mod wait_cause;
-mod warning;
 
 use crate::fact::{Wording, counted};

@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Statement, fact};
+use crate::fact::{Statement, worded_fact};
 #[cfg(feature = "facts")]
 use crate::text::escape::escape_invisible;
 
@@ -16,30 +16,51 @@ pub struct Confirmation {
     pub expected: String,
 }
 
-fact!(
+worded_fact! {
     #[code(PromptCode)]
-    /// The text that the operator must type.
+    /// The text that the operator must type. Its sentence is a noun phrase, which can follow "Type".
     #[derive(Copy)]
     pub enum Prompt {
+        #[sentence("the name of the lock")]
         LockName,
+
+        #[sentence("the name of the queue")]
         QueueName,
+
         /// Only in the audit entries of older versions.
+        #[sentence("the name of the item")]
         ItemName,
+
+        #[sentence("the name of the znode")]
         ZnodeName,
+
         /// The first characters of a very long name.
+        #[sentence("the start of the name")]
         NameStart,
+
         /// The word `blank`, for a name of only spaces.
+        #[sentence("the word blank, which stands for a name of only spaces")]
         BlankName,
+
+        #[sentence("the number of items")]
         ItemCount,
+
+        #[sentence("the number of znodes")]
         ZnodeCount,
+
         /// The last 8 digits of the evicted session.
+        #[sentence("the last 8 digits of the session ID")]
         SessionDigits,
+
         /// The last 8 digits of the session that has taken the item. Only in the audit entries of older versions.
+        #[sentence("the last 8 digits of the consumer's session ID")]
         ConsumerDigits,
+
         /// Stands in for a prompt that has lost its fact.
+        #[sentence("the expected text")]
         Unknown,
     }
-);
+}
 
 impl Confirmation {
     /// Asks for a name. Invisible characters must be typed as they are shown, in their escaped form, so that a similar name does

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use crate::action::audit::AuditDetail;
-use crate::fact::{Statement, fact};
+use crate::fact::{Statement, worded_fact};
 use crate::tree::compare::ZnodeContent;
 use crate::{Refusal, RefusalCode, Timestamp, ZnodePath};
 
@@ -101,26 +101,34 @@ pub enum JobState {
     Done,
 }
 
-fact!(
+worded_fact! {
     #[code(StopReasonCode)]
     /// Why a job ended before all items were processed.
     pub enum StopReason {
+        #[sentence("a user stopped the job")]
         StoppedByUser,
+
+        #[sentence("the console was stopped")]
         ConsoleStopped,
+
+        #[sentence("the cluster was not live for a minute")]
         NotLive,
+
         /// The connection was lost during a transaction.
+        #[sentence("the outcome of a batch is unknown; see the audit log")]
         OutcomeUnknown,
+
         /// The next batches would be refused too, for example after a freeze.
-        Refused {
-            refusal: Refusal,
-        },
-        RepeatedFailures {
-            count: u32,
-            last: Refusal,
-        },
+        #[sentence(refusal.to_string())]
+        Refused { refusal: Refusal },
+
+        #[sentence("{count} items failed in a row; the last error: {last}")]
+        RepeatedFailures { count: u32, last: Refusal },
+
+        #[sentence("the job crashed; see the server's log")]
         Crashed,
     }
-);
+}
 
 /// The result for one item.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]

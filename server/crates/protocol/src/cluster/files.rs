@@ -85,6 +85,36 @@ pub enum Certainty {
     Gap,
 }
 
+impl Certainty {
+    /// For a badge, or after a moment.
+    pub fn label(self) -> &'static str {
+        match self {
+            Self::Exact => "exact",
+            Self::TimeOccursTwice => "time occurs twice",
+            Self::NotConfirmed => "not confirmed",
+            Self::Fuzzy => "inside a fuzzy snapshot",
+            Self::WrongDigest => "wrong digest",
+            Self::Gap => "in a gap",
+        }
+    }
+
+    /// What this means for the shown tree, as a sentence.
+    pub fn explanation(self) -> &'static str {
+        match self {
+            Self::Exact => "The tree is as clients saw it.",
+            Self::TimeOccursTwice => {
+                "This time occurs twice, because the leader's clock went back. Only a zxid is unambiguous."
+            }
+            Self::NotConfirmed => "The last changes were logged, but perhaps never committed.",
+            Self::Fuzzy => {
+                "The tree may include later changes, made while the snapshot was being written."
+            }
+            Self::WrongDigest => "The tree differs from ZooKeeper's digest, so it may be wrong.",
+            Self::Gap => "Transactions are missing at this point, so the tree is unknown.",
+        }
+    }
+}
+
 /// One transaction on the timeline.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Hash, Default, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]

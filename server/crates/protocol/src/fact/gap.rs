@@ -2,49 +2,79 @@
 
 use serde::{Deserialize, Serialize};
 
-use crate::fact::{Verbatim, fact};
+use crate::fact::{Verbatim, worded_fact};
 
-fact!(
+worded_fact! {
     #[code(GapCauseCode)]
     /// Why a time has no recording.
     pub enum GapCause {
         /// The time is before the start of the recording.
+        #[sentence("The recording starts later.")]
         BeforeRecording,
+
+        #[sentence("The console was not running.")]
         ConsoleNotRunning,
+
         /// The mirror has started again with new settings.
+        #[sentence("The settings of the cluster changed, so the console read its tree again.")]
         Reconfigured,
+
+        #[sentence("The console was not connected to ZooKeeper.")]
         Disconnected,
+
         /// The cluster has started again after a crash of one of its tasks.
+        #[sentence("A task of the console crashed.")]
         TaskFailed,
+
         /// The process was stopped, or got no processor time.
+        #[sentence("The console was suspended or overloaded.")]
         Paused,
+
         /// The mirror has dropped its tree.
+        #[sentence("The console had too little memory for the tree.")]
         MemoryShort,
+
         /// A data directory lacks transactions, or its tree may never have existed.
+        #[sentence("The files do not show the exact tree of this time.")]
         FilesNotExact,
+
         /// The console is still reading a data directory.
+        #[sentence("This time is still being computed.")]
         NotComputedYet,
+
         /// `revisions` were dropped.
-        DiskTooSlow {
-            revisions: u64,
-        },
-        WriteFailed {
-            error: Verbatim,
-        },
+        #[sentence("The disk was too slow to record {revisions} revisions.")]
+        DiskTooSlow { revisions: u64 },
+
+        #[sentence("The recording could not be written: {error}.")]
+        WriteFailed { error: Verbatim },
+
+        #[sentence("A file of the recording is missing or damaged.")]
         FileDamaged,
+
+        #[sentence("The file with the contention map was damaged.")]
         ContentionMapDamaged,
+
         /// An upgrade of the console has discarded the recording of this time.
+        #[sentence(
+            "An earlier version of Zooscope recorded this time, in a format that this one cannot \
+             read."
+        )]
         OlderFormat,
+
         /// Only in the history of one lock or queue.
+        #[sentence("This path was in a subtree that the console left out.")]
         LeftOut,
+
         /// ZooKeeper went back to an earlier state.
+        #[sentence("ZooKeeper went back to an earlier state.")]
         Rollback,
+
         /// `drift_ms` is negative if the console's clock was set back. A suspended machine looks like a clock that was set forward.
-        ClockSet {
-            drift_ms: i64,
-        },
+        #[sentence(clock_set(*drift_ms))]
+        ClockSet { drift_ms: i64 },
     }
-);
+}
 
 /// The holds that remain in a thinned period, each with the clients that waited meanwhile. Members of groups do not remain.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
@@ -71,5 +101,14 @@ impl KeptHolds {
                 "Only holds that had waiters or lasted at least 10\u{a0}s were kept, so a lock without a holder may have been held briefly."
             }
         }
+    }
+}
+
+fn clock_set(drift_ms: i64) -> String {
+    let seconds = drift_ms.unsigned_abs() / 1_000;
+
+    match drift_ms > 0 {
+        true => format!("The console was suspended for {seconds} s, or its clock jumped."),
+        false => format!("The clock of the console was set back by {seconds} s."),
     }
 }

@@ -1,50 +1,67 @@
 //! Why actions on a znode, a lock or a queue are restricted.
 
 use crate::Permission;
-use crate::fact::{FactPath, RecipeText, Verbatim, fact};
+use crate::fact::{FactPath, RecipeText, Verbatim, fact, worded_fact};
 
-fact!(
+worded_fact! {
     #[code(ProtectionCode)]
     /// Why actions are disabled, or need a rule of the policy that allows them by name.
     pub enum Protection {
         /// The znode belongs to an application such as Kafka. `fix` says what to do instead.
-        OtherApplication {
-            application: Verbatim,
-            fix: RecipeText,
-        },
+        #[sentence(fix.text().to_owned())]
+        OtherApplication { application: Verbatim, fix: RecipeText },
+
         /// The znodes that would show whether an application owns the znode are left out below `top`. `application` is `None` if it can
         /// be any.
-        PossibleApplication {
-            application: Option<Verbatim>,
-            top: FactPath,
-        },
+        #[sentence(
+            "It may belong to {}. The console cannot tell, because the znodes below `{top}` are \
+             left out.",
+            application .as_ref() .map_or("an application such as Kafka", |name| name.text())
+        )]
+        PossibleApplication { application: Option<Verbatim>, top: FactPath },
+
         /// The recipe forbids actions, and no known application owns the znode.
-        ProtectedRecipe {
-            description: RecipeText,
-        },
+        #[sentence(description.text().to_owned())]
+        ProtectedRecipe { description: RecipeText },
+
         /// `protection` is that of `path`, which is inside the subtree.
-        ContainsProtected {
-            path: FactPath,
-            protection: Box<Protection>,
-        },
+        #[sentence("The subtree contains `{path}`. {}", protection.sentence())]
+        ContainsProtected { path: FactPath, protection: Box<Protection> },
+
         /// The znode is a member of a directory whose recipe is only likely.
-        LikelyMember {
-            owner: RecipeDirectory,
-        },
-        ContainsLikelyInUse {
-            directory: RecipeDirectory,
-        },
-        LikelyQueue {
-            queue: FactPath,
-        },
+        #[sentence(
+            "`{}` only looks like a {}, and its clients may fail if a member changes.",
+            owner.path.text(),
+            owner.kind.noun()
+        )]
+        LikelyMember { owner: RecipeDirectory },
+
+        #[sentence(
+            "The subtree contains `{}`, which looks like a {} in use.",
+            directory.path.text(),
+            directory.kind.noun()
+        )]
+        ContainsLikelyInUse { directory: RecipeDirectory },
+
+        #[sentence(
+            "`{queue}` only looks like a queue: other applications create the same layout, and \
+             may react differently if an item moves."
+        )]
+        LikelyQueue { queue: FactPath },
+
         /// The declaration `recipe` has `actions = false` for `path`.
-        ActionsOff {
-            path: FactPath,
-            recipe: Verbatim,
-            note: Option<Verbatim>,
-        },
+        #[sentence({
+            let note = note.as_ref().map(|note| format!(" {}", note.text()));
+            format!(
+                "The setting `{}` disables actions on `{}`.{}",
+                recipe.text(),
+                path.text(),
+                note.unwrap_or_default()
+            )
+        })]
+        ActionsOff { path: FactPath, recipe: Verbatim, note: Option<Verbatim> },
     }
-);
+}
 
 fact!(
     /// The rules that would lift a protection in one cluster: one for each path, and each with all of the permissions.
@@ -81,3 +98,19 @@ fact!(
         Queue,
     }
 );
+
+impl RecipeDirectory {
+    pub(crate) fn phrase(&self) -> String {
+        format!("the {} `{}`", self.kind.noun(), self.path.text())
+    }
+}
+
+impl DirectoryKind {
+    fn noun(self) -> &'static str {
+        match self {
+            Self::Lock => "lock",
+            Self::Group => "group",
+            Self::Queue => "queue",
+        }
+    }
+}

@@ -1,89 +1,153 @@
 //! The preconditions of plans.
 
-use crate::fact::{FactPath, fact};
+use crate::fact::{FactPath, fact, worded_fact};
 use crate::{SessionId, Zxid};
 
-fact!(
+worded_fact! {
     #[code(GuardCode)]
     /// A precondition that is checked again right before the execution.
     ///
     /// The digest of a plan covers its guards, so they contain no data of a znode.
     pub enum Guard {
-        SameCzxid {
-            czxid: Zxid,
-        },
+        #[sentence("The znode was created in transaction {czxid}.")]
+        SameCzxid { czxid: Zxid },
+
         /// `session` is `null` for a persistent znode.
-        SameOwner {
-            session: Option<SessionId>,
-        },
-        SameVersion {
-            version: i32,
-        },
-        SameAclVersion {
-            version: i32,
-        },
+        #[sentence(match session {
+            Some(session) => format!("Its owner is session {session}."),
+            None => "It is persistent.".into(),
+        })]
+        SameOwner { session: Option<SessionId> },
+
+        #[sentence("Its data version is {version}.")]
+        SameVersion { version: i32 },
+
+        #[sentence("Its ACL version is {version}.")]
+        SameAclVersion { version: i32 },
+
         /// No ACL has changed since the action that is undone.
+        #[sentence("No ACL has changed since the action that you undo.")]
         SameAcls,
+
         /// The item is identified by its data, because its znode may be replaced.
+        #[sentence(
+            "The item may have a new znode by then, in the same queue and with exactly the same \
+             data."
+        )]
         SameData,
+
         /// The znodes of a batch are unchanged.
-        EachZnodeUnchanged {
-            compared: ComparedVersion,
-        },
+        #[sentence(match compared {
+            ComparedVersion::Data => "Each znode has the listed czxid, owner and data \
+                version.".into(),
+            ComparedVersion::Acl => "Each znode has the listed czxid and ACL version.".into(),
+        })]
+        EachZnodeUnchanged { compared: ComparedVersion },
+
         /// The znodes of an evicted session are unchanged.
-        SameSessionZnodes {
-            session: SessionId,
-        },
+        #[sentence(
+            "Each znode has the listed czxid and version, and its owner is session {session}."
+        )]
+        SameSessionZnodes { session: SessionId },
+
+        #[sentence("The subtree contains exactly the listed znodes.")]
         SameSubtree,
-        SameQueue {
-            queue: FactPath,
-        },
+
+        #[sentence("`{queue}` is still the same queue.")]
+        SameQueue { queue: FactPath },
+
         /// The consumer's claim on the item is unchanged.
-        SameClaim {
-            claim: FactPath,
-            session: Option<SessionId>,
-            czxid: Zxid,
-        },
-        StillHolder {
-            znode: FactPath,
-        },
+        #[sentence({
+            let owner = session.map_or_else(String::new, |id| format!(" by session {id}"));
+            format!("Its claim `{}` was created{owner} in transaction {czxid}.", claim.text())
+        })]
+        SameClaim { claim: FactPath, session: Option<SessionId>, czxid: Zxid },
+
+        #[sentence("`{}` still holds the lock.", znode.name())]
+        StillHolder { znode: FactPath },
+
+        #[sentence("Each znode is still a holder.")]
         AllStillHolders,
+
         /// The problem that the fix resolves still exists.
-        StillBlocked {
-            finding: FixableFinding,
-        },
+        #[sentence(match finding {
+            FixableFinding::WedgedSemaphore => "The semaphore is still wedged.".into(),
+            FixableFinding::WatchesSuccessor => "The reader still waits for the later \
+                writer.".into(),
+            FixableFinding::BlockedSemaphore => "The first waiter still has not taken its \
+                turn.".into(),
+            FixableFinding::HolderWithoutSession => "No server reports the holder's \
+                session.".into(),
+        })]
+        StillBlocked { finding: FixableFinding },
+
+        #[sentence(
+            "All locks are released in one transaction. If one has changed, none is released."
+        )]
         AtomicRelease,
+
         /// The znode cannot be confused with a later one. `declared` is true if only a declared recipe says so.
-        UniqueName {
-            declared: bool,
-        },
+        #[sentence(match declared {
+            true => "The declared recipe says that the name is never used twice.".into(),
+            false => "The name contains a UUID that is never used twice.".into(),
+        })]
+        UniqueName { declared: bool },
+
         /// A write detects that the znode was replaced by one of the same name.
-        StatVerified {
-            znode: TouchedZnode,
-        },
+        #[sentence({
+            let znode = match znode {
+                TouchedZnode::Holder => "znode",
+                TouchedZnode::Claim => "claim",
+            };
+            format!("The {znode}'s own data is written back to it first, and the returned stat is compared with the plan.")
+        })]
+        StatVerified { znode: TouchedZnode },
+
         /// Only a read detects that the znode was replaced by one of the same name.
+        #[sentence(
+            "The znode is read again right before its deletion. A client that takes the lock in \
+             the milliseconds between loses it."
+        )]
         ReadAgain,
+
+        #[sentence(
+            "The directory's own data is written back to it first, so that a recreated directory \
+             is noticed."
+        )]
         ParentPinned,
+
         /// A znode that has become readable could be saved, and may be another one.
+        #[sentence("The console still cannot read it.")]
         StillUnreadable,
+
         /// Stands in for the czxid of a znode whose stat is withheld. It has no count, which would reveal hidden znodes.
-        NoSiblingDeleted {
-            parent: FactPath,
-        },
+        #[sentence(
+            "No child of `{parent}` was deleted since this plan, so it is still the same znode."
+        )]
+        NoSiblingDeleted { parent: FactPath },
+
         /// ZooKeeper itself checks this.
+        #[sentence("It has no children.")]
         NoChildren,
+
         /// The consumer that has the item is disconnected.
+        #[sentence("The session that has taken the item is not connected to any server.")]
         ConsumerDisconnected,
+
         /// `claims` is the directory in which consumers claim items.
-        NotTaken {
-            claims: FactPath,
-        },
-        NameIsFree {
-            path: FactPath,
-        },
+        #[sentence(
+            "No consumer has taken the item: its claim in `{claims}` is created and deleted in \
+             the same transaction."
+        )]
+        NotTaken { claims: FactPath },
+
+        #[sentence("`{path}` does not exist.")]
+        NameIsFree { path: FactPath },
+
+        #[sentence("No znode of the same name exists.")]
         NamesAreFree,
     }
-);
+}
 
 fact!(
     /// The version of a znode that must not change.

@@ -2,20 +2,17 @@
 //!
 //! A sentence starts in lower case and has no final full stop, so that it can follow a colon.
 
-use std::fmt;
-use std::ops::Deref;
-
 use serde::de::Error as _;
 use serde::{Deserialize, Deserializer, Serialize, Serializer};
 use serde_json::Value;
 
 use super::{Refusal, RefusalCode};
 use crate::access::redact::{Reader, Redact};
-use crate::fact::{Excerpt, Fact, FactPath, RecipeText, Verbatim, Wording};
+use crate::fact::{Fact, Wording};
 
 /// Declares a group of reasons. Each variant needs `#[refusal(CODE, "sentence", arguments…)]`.
 ///
-/// `CODE` is a [`RefusalCode`]. The rest is passed to `format!`, with each field in scope as a [`Field`].
+/// `CODE` is a [`RefusalCode`]. The rest becomes the variant's `#[sentence(…)]` in `worded_fact!`.
 macro_rules! reasons {
     (
         #[code($kind:ident)]
@@ -28,11 +25,17 @@ macro_rules! reasons {
             ),* $(,)?
         }
     ) => {
-        $crate::fact::fact!(
+        $crate::fact::worded_fact! {
             #[code($kind)]
             $(#[$meta])*
-            pub enum $name { $($(#[doc = $doc])* $variant $({ $($field: $type),* })?),* }
-        );
+            pub enum $name {
+                $(
+                    $(#[doc = $doc])*
+                    #[sentence($($sentence)+)]
+                    $variant $({ $($field: $type),* })?
+                ),*
+            }
+        }
 
         impl $name {
             #[allow(unused_variables, reason = "few codes depend on a field")]
@@ -41,51 +44,8 @@ macro_rules! reasons {
                 match self { $(Self::$variant $({ $($field),* })? => $code),* }
             }
         }
-
-        impl $crate::fact::Wording for $name {
-            #[allow(unused_variables, reason = "some fields are only for the code or for JSON")]
-            fn sentence(&self) -> String {
-                match self {
-                    $(Self::$variant $({ $($field),* })? => {
-                        $($(let $field = $crate::action::refusal::reasons::Field { value: $field };)*)?
-                        format!($($sentence)+)
-                    })*
-                }
-            }
-        }
     };
 }
-
-/// A field of a reason inside its sentence. It displays paths and excerpts, which have no `Display` anywhere else.
-struct Field<'a, T> {
-    value: &'a T,
-}
-
-impl<T> Deref for Field<'_, T> {
-    type Target = T;
-
-    fn deref(&self) -> &T {
-        self.value
-    }
-}
-
-impl<T: fmt::Display> fmt::Display for Field<'_, T> {
-    fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-        self.value.fmt(f)
-    }
-}
-
-macro_rules! display_text {
-    ($($type:ty),*) => {$(
-        impl fmt::Display for Field<'_, $type> {
-            fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.text())
-            }
-        }
-    )*};
-}
-
-display_text!(Excerpt, FactPath, RecipeText, Verbatim);
 
 /// What to do if an ACL keeps the console out. It follows a semicolon.
 const GET_ACCESS: &str = "give the console credentials that the ACL names, or use `zkCli.sh` with such credentials or as ZooKeeper's \
