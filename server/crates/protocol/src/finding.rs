@@ -36,7 +36,7 @@ mod period;
 mod profile;
 
 pub use definition::Names;
-use definition::Past;
+use definition::Tense;
 pub use harm::{Harm, HarmLevel};
 pub use list::{FindingCode, FindingFact};
 pub use period::Period;
@@ -134,7 +134,10 @@ impl Finding {
 
     /// The current facts in at most 25 words, without advice. Redact the finding first, as for all its texts.
     pub fn summary(&self) -> Summary {
-        let summary = self.statement.fact().map(FindingFact::summary);
+        let summary = self
+            .statement
+            .fact()
+            .map(|fact| fact.summary(Tense::Present));
         summary.unwrap_or_else(|| self.statement.to_string().into())
     }
 
@@ -148,20 +151,18 @@ impl Finding {
 
     /// What happened, in the past tense. Without a fact it has only the name of the problem.
     pub fn past_sentence(&self) -> String {
-        self.past().sentence
+        let sentence = self.statement.fact().and_then(FindingFact::past_sentence);
+        // A summary in the past tense has no running clock, so any time will do.
+        sentence.unwrap_or_else(|| self.past_summary().text(Timestamp(0)))
     }
 
     /// What happened, in at most 25 words.
     pub fn past_summary(&self) -> Summary {
-        self.past().summary
-    }
-
-    fn past(&self) -> Past {
         let Some(fact) = self.statement.fact() else {
             let name = self.code().names().singular;
-            return Past::brief(format!("Zooscope reported a problem: {name}."));
+            return format!("Zooscope reported a problem: {name}.").into();
         };
-        fact.past()
+        fact.summary(Tense::Past)
     }
 
     /// The name of the client, item or server that causes it. A client that merely waits is no blocker.

@@ -1,7 +1,7 @@
 //! The members and leaders of known applications. The field `fix` comes from the description of
 //! the application.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{
     ITEM, OTHER_SESSION, SINCE, client, client_name, excerpt, kafka, path, restart, znode,
@@ -26,12 +26,7 @@ fact!(
 );
 
 impl FindingType for NoLeader {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Outage));
     const NAMES: Names = Names {
         singular: "missing leader",
         plural: "missing leaders",
@@ -56,20 +51,9 @@ impl FindingType for NoLeader {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("{} has no {}.", self.application.text(), self.role.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had no {}.",
-            self.application.text(),
-            self.role.text()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        format!("{} {has} no {}.", self.application.text(), self.role.text())
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -105,12 +89,10 @@ fact!(
 );
 
 impl FindingType for PublishedLeaderDiffers {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::DoubtsHolders,
+        Evidence::Changes(Threshold::Outage),
+    );
     const NAMES: Names = Names {
         singular: "leader mismatch",
         plural: "leader mismatches",
@@ -146,22 +128,15 @@ impl FindingType for PublishedLeaderDiffers {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_acting = tense.pick("is acting", "acted");
+        let is = tense.pick("is", "was");
         format!(
-            "{} is acting as the {} {} but is not the first candidate.",
+            "{} {is_acting} as the {} {} but {is} not the first candidate.",
             self.published.label(),
             self.application.text(),
             self.role.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} acted as the {} {} but was not the first candidate.",
-            self.published.label(),
-            self.application.text(),
-            self.role.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -202,12 +177,7 @@ fact!(
 );
 
 impl FindingType for SecondLeader {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::DoubtsHolders, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "second leader",
         plural: "second leaders",
@@ -232,24 +202,13 @@ impl FindingType for SecondLeader {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         format!(
-            "{} has a second {}.",
+            "{} {has} a second {}.",
             self.application.text(),
             self.role.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had a second {}.",
-            self.application.text(),
-            self.role.text()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -284,12 +243,10 @@ fact!(
 );
 
 impl FindingType for FailedTakeover {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::DoubtsHolders,
+        Evidence::Changes(Threshold::Outage),
+    );
     const NAMES: Names = Names {
         singular: "failed takeover",
         plural: "failed takeovers",
@@ -317,12 +274,9 @@ impl FindingType for FailedTakeover {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("No candidate has taken over from {}.", self.leader())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("No candidate took over from {}.", self.leader()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has_taken = tense.pick("has taken", "took");
+        format!("No candidate {has_taken} over from {}.", self.leader())
     }
 
     fn blocker(&self) -> Option<String> {
@@ -375,12 +329,7 @@ fact!(
 );
 
 impl FindingType for PartWithoutLeader {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Outage));
     const NAMES: Names = Names {
         singular: "leaderless partition or shard",
         plural: "leaderless partitions or shards",
@@ -402,26 +351,14 @@ impl FindingType for PartWithoutLeader {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         format!(
-            "{} has {} without a leader, including {}.",
+            "{} {has} {} without a leader, including {}.",
             self.application.text(),
             self.parts(),
             self.name.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had {} without a leader, including {}.",
-            self.application.text(),
-            self.parts(),
-            self.name.text()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -461,12 +398,8 @@ fact!(
 );
 
 impl FindingType for InactiveMember {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Abandoned),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Abandoned));
     const NAMES: Names = Names {
         singular: "inactive member",
         plural: "inactive members",
@@ -491,20 +424,13 @@ impl FindingType for InactiveMember {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
         format!(
-            "{} is registered with {} but is not running.",
+            "{} {is} registered with {} but {is} not running.",
             self.member.name(),
             self.application.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} was registered with {} but was not running.",
-            self.member.name(),
-            self.application.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -540,12 +466,10 @@ fact!(
 );
 
 impl FindingType for FailedMember {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::Outage),
+    );
     const NAMES: Names = Names {
         singular: "failed member",
         plural: "failed members",
@@ -570,20 +494,14 @@ impl FindingType for FailedMember {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let reports = tense.pick("reports", "reported");
+        let has = tense.pick("has", "had");
         format!(
-            "The {} member {} reports that it has failed.",
+            "The {} member {} {reports} that it {has} failed.",
             self.application.text(),
             self.member.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "The {} member {} reported that it had failed.",
-            self.application.text(),
-            self.member.name()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -617,12 +535,7 @@ fact!(
 );
 
 impl FindingType for PersistentRegistration {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "persistent registration",
         plural: "persistent registrations",
@@ -650,26 +563,13 @@ impl FindingType for PersistentRegistration {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        let are = tense.pick("are", "were");
         format!(
-            "{} has members that are registered with persistent znodes.",
+            "{} {has} members that {are} registered with persistent znodes.",
             self.application.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had members that were registered with persistent znodes.",
-            self.application.text()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -700,12 +600,7 @@ fact!(
 );
 
 impl FindingType for NoProvider {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Outage));
     const NAMES: Names = Names {
         singular: "service without a provider",
         plural: "services without a provider",
@@ -732,15 +627,9 @@ impl FindingType for NoProvider {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("{} has consumers but no provider.", self.service.name())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had consumers but no provider.",
-            self.service.name()
-        ))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        format!("{} {has} consumers but no provider.", self.service.name())
     }
 
     fn blocker(&self) -> Option<String> {

@@ -1,7 +1,7 @@
 //! Work that waits in a known application. The field `fix` comes from the description of the
 //! application.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, client_name, kafka, path, restart};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
@@ -26,12 +26,8 @@ fact!(
 );
 
 impl FindingType for Backlog {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Routine,
-        evidence: Evidence::Changes(Threshold::Queue),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Routine, Evidence::Changes(Threshold::Queue));
     const NAMES: Names = Names {
         singular: "backlog",
         plural: "backlogs",
@@ -57,20 +53,13 @@ impl FindingType for Backlog {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         format!(
-            "{} has a backlog of {}.",
+            "{} {has} a backlog of {}.",
             self.application.text(),
             self.size()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had a backlog of {}.",
-            self.application.text(),
-            self.size()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -122,12 +111,8 @@ fact!(
 );
 
 impl FindingType for BlockedQueue {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: Some(Figure::OldestItem),
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::ExplainsStall, Evidence::Tree).with_figure(Figure::OldestItem);
     const NAMES: Names = Names {
         singular: "queue blocked by a host",
         plural: "queues blocked by a host",
@@ -158,20 +143,14 @@ impl FindingType for BlockedQueue {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        let is_blocking = tense.pick("is blocking", "blocked");
         format!(
-            "{} has not finished {} and is blocking later items.",
+            "{} {has} not finished {} and {is_blocking} later items.",
             self.host.text(),
             self.item.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had not finished {} and blocked later items.",
-            self.host.text(),
-            self.item.name()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -212,12 +191,7 @@ fact!(
 );
 
 impl FindingType for DeadMemberHasWork {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Outage));
     const NAMES: Names = Names {
         singular: "shard on a dead member",
         plural: "shards on dead members",
@@ -239,20 +213,13 @@ impl FindingType for DeadMemberHasWork {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
         format!(
-            "{} is gone, but shard {} is still assigned to it.",
+            "{} {is} gone, but shard {} {is} still assigned to it.",
             self.member.text(),
             self.shard.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} was gone, but shard {} was still assigned to it.",
-            self.member.text(),
-            self.shard.name()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -288,12 +255,7 @@ fact!(
 );
 
 impl FindingType for JobBlocked {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Queue),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Queue));
     const NAMES: Names = Names {
         singular: "blocked job",
         plural: "blocked jobs",
@@ -318,20 +280,14 @@ impl FindingType for JobBlocked {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        let is_blocking = tense.pick("is blocking", "blocked");
         format!(
-            "{} has not finished shard {} and is blocking the whole job.",
+            "{} {has} not finished shard {} and {is_blocking} the whole job.",
             self.member.text(),
             self.shard.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} had not finished shard {} and blocked the whole job.",
-            self.member.text(),
-            self.shard.name()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {

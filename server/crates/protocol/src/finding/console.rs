@@ -1,6 +1,6 @@
 //! Whether the console itself still watches a cluster, and can save its data and deliver its alerts.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::SINCE;
 use super::profile::{Evidence, FindingRole, Profile};
@@ -10,12 +10,7 @@ use crate::fact::{Verbatim, Wording as _, fact};
 use crate::finding::summary::Summary;
 
 /// These are found also while the mirror is not live, and say nothing about ZooKeeper's health.
-const CONSOLE_FAULT: Profile = Profile {
-    role: FindingRole::Fault,
-    evidence: Evidence::Ensemble(None),
-    fix: None,
-    figure: None,
-};
+const CONSOLE_FAULT: Profile = Profile::new(FindingRole::Fault, Evidence::Ensemble(None));
 
 fact!(
     /// The mirror is not live for much of the time, and no outage explains that.
@@ -78,30 +73,29 @@ impl FindingType for NoLiveData {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let sentence = if self.is_too_large() {
-            "Not enough memory: locks and queues are not watched."
-        } else if self.is_intermittent {
-            "Often no live data: problems are found late or not at all."
-        } else {
-            "No live data: locks and queues are not watched."
-        };
-        sentence.to_owned()
-    }
-
-    fn past(&self) -> Past {
-        let sentence = if self.is_too_large() {
-            "The tree did not fit into the console's memory."
-        } else if self.is_intermittent {
-            "The console often had no live data."
-        } else {
-            "The console had no live data."
-        };
-        Past::brief(sentence.to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let sentence = if self.is_too_large() {
+                    "Not enough memory: locks and queues are not watched."
+                } else if self.is_intermittent {
+                    "Often no live data: problems are found late or not at all."
+                } else {
+                    "No live data: locks and queues are not watched."
+                };
+                sentence.to_owned()
+            }
+            Tense::Past => {
+                let sentence = if self.is_too_large() {
+                    "The tree did not fit into the console's memory."
+                } else if self.is_intermittent {
+                    "The console often had no live data."
+                } else {
+                    "The console had no live data."
+                };
+                sentence.to_owned()
+            }
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -165,20 +159,13 @@ impl FindingType for AuditLogUnwritable {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The console cannot write its audit log: all actions are refused.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("The console could not write its audit log.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                "The console cannot write its audit log: all actions are refused.".to_owned()
+            }
+            Tense::Past => "The console could not write its audit log.".to_owned(),
+        }
     }
 
     #[cfg(test)]
@@ -218,20 +205,13 @@ impl FindingType for RecordingFailed {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The console cannot write its recording: the history will have a gap.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("The console could not write its recording.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                "The console cannot write its recording: the history will have a gap.".to_owned()
+            }
+            Tense::Past => "The console could not write its recording.".to_owned(),
+        }
     }
 
     #[cfg(test)]
@@ -278,20 +258,9 @@ impl FindingType for LowDiskSpace {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The disk of the console's data folder is nearly full.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("The disk of the console's data folder was nearly full.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
+        format!("The disk of the console's data folder {is} nearly full.")
     }
 
     #[cfg(test)]
@@ -342,12 +311,11 @@ impl FindingType for ReceiverFailing {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("Alerts do not reach {}.", self.host.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("Alerts did not reach {}.", self.host.text()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => format!("Alerts do not reach {}.", self.host.text()),
+            Tense::Past => format!("Alerts did not reach {}.", self.host.text()),
+        }
     }
 
     fn blocker(&self) -> Option<String> {

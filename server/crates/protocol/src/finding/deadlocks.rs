@@ -1,6 +1,6 @@
 //! Sessions that wait for each other, or for themselves.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{HOLDER, SINCE, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, FixKind, Profile};
@@ -20,12 +20,8 @@ fact!(
 );
 
 impl FindingType for Deadlock {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Deadlock,
-        evidence: Evidence::Tree,
-        fix: Some(FixKind::Release),
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Deadlock, Evidence::Tree).with_fix(FixKind::Release);
     const NAMES: Names = Names {
         singular: "deadlock",
         plural: "deadlocks",
@@ -61,22 +57,20 @@ impl FindingType for Deadlock {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let mut summary = self.headline("are");
-        summary.add_sentence(self.lock_phrases("They are waiting for each other at "));
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let mut summary = self.headline(tense.pick("are", "were"));
+        if tense == Tense::Present {
+            summary.add_sentence(self.lock_phrases("They are waiting for each other at "));
+        }
         summary
     }
 
-    fn past(&self) -> Past {
+    fn past_sentence(&self) -> Option<String> {
         let waits = self.waits("held", "waited for").join("; ");
-
-        Past {
-            sentence: format!(
-                "{} sessions waited for each other: {waits}.",
-                self.session_count
-            ),
-            summary: self.headline("were"),
-        }
+        Some(format!(
+            "{} sessions waited for each other: {waits}.",
+            self.session_count
+        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -256,12 +250,7 @@ fact!(
 );
 
 impl FindingType for LeakedContender {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "leaked contender",
         plural: "leaked contenders",
@@ -293,22 +282,16 @@ impl FindingType for LeakedContender {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let client = Client::label_or_session(self.client.as_ref(), self.session);
-        format!("{client} has created two znodes for one lock object.")
-    }
-
-    fn past(&self) -> Past {
-        let client = Client::label_or_session(self.client.as_ref(), self.session);
-        Past::brief(format!("{client} created two znodes for one lock object."))
+        match tense {
+            Tense::Present => format!("{client} has created two znodes for one lock object."),
+            Tense::Past => format!("{client} created two znodes for one lock object."),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
         Some(Client::label_or_session(self.client.as_ref(), self.session))
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]

@@ -4,7 +4,7 @@ use super::profile::Profile;
 use crate::Timestamp;
 use crate::finding::summary::Summary;
 
-/// Implemented by the struct with the evidence of a finding. It has no defaults, so a new finding must answer every question.
+/// Implemented by the struct with the evidence of a finding.
 ///
 /// The evidence has start times and rounded numbers, so that it does not change every second. It is redacted before any of these
 /// methods is called.
@@ -19,17 +19,25 @@ pub(super) trait FindingType: Sized {
     /// Who is doing what, the consequence, and what to do about it.
     fn sentence(&self) -> String;
 
-    /// The current facts in at most 25 words, without advice. One sentence as a `String` is enough.
-    fn summary(&self) -> impl Into<Summary>;
+    /// The facts in at most 25 words, without advice. One sentence as a `String` is enough.
+    ///
+    /// In the past tense it tells what happened, and has no running clock.
+    fn summary(&self, tense: Tense) -> impl Into<Summary>;
 
-    /// What happened, once the problem has ended.
-    fn past(&self) -> Past;
+    /// What happened, if that needs other words than the summary in the past tense.
+    fn past_sentence(&self) -> Option<String> {
+        None
+    }
 
-    /// The name of the client, item or server that causes it. A client that merely waits is no blocker.
-    fn blocker(&self) -> Option<String>;
+    /// The name of the client, item or server that causes the problem. A client that merely waits is no blocker.
+    fn blocker(&self) -> Option<String> {
+        None
+    }
 
     /// When the fault began, if the evidence tells.
-    fn began(&self) -> Option<Timestamp>;
+    fn began(&self) -> Option<Timestamp> {
+        None
+    }
 
     /// One example for each form of its texts. The snapshots list them.
     #[cfg(test)]
@@ -46,18 +54,19 @@ pub struct Names {
     pub label: &'static str,
 }
 
-/// The texts of a problem that has ended. They have no running clock and give no advice.
-pub(super) struct Past {
-    pub(super) sentence: String,
-    pub(super) summary: Summary,
+/// Whether a text is about an open problem, or about one that has ended.
+#[derive(Debug, Clone, Copy, PartialEq, Eq)]
+pub(super) enum Tense {
+    Present,
+    Past,
 }
 
-impl Past {
-    /// A sentence that is short enough to be its own summary.
-    pub(super) fn brief(sentence: String) -> Self {
-        Self {
-            summary: sentence.clone().into(),
-            sentence,
+impl Tense {
+    /// Chooses the form of a verb: `tense.pick("has", "had")`.
+    pub(super) fn pick(self, present: &'static str, past: &'static str) -> &'static str {
+        match self {
+            Self::Present => present,
+            Self::Past => past,
         }
     }
 }

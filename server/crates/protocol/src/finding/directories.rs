@@ -1,6 +1,6 @@
 //! Directories with unexpected children, or near one of their limits.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, path};
 use super::period::{Period, time_to_limit};
@@ -22,12 +22,7 @@ fact!(
 );
 
 impl FindingType for ForeignChild {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::DoubtsHolders, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "directory with unexpected children",
         plural: "directories with unexpected children",
@@ -110,23 +105,23 @@ impl FindingType for ForeignChild {
         format!("This directory has {children} that no {creator} created{example}. {consequence}")
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        if self.effect.stops_queue() {
-            return "A child that is not an item keeps consumers from taking items.".to_owned();
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                if self.effect.stops_queue() {
+                    return "A child that is not an item keeps consumers from taking items."
+                        .to_owned();
+                }
+                "This directory has children that its clients did not create.".to_owned()
+            }
+            Tense::Past => {
+                "This directory had children that its clients did not create.".to_owned()
+            }
         }
-        "This directory has children that its clients did not create.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("This directory had children that its clients did not create.".to_owned())
     }
 
     fn blocker(&self) -> Option<String> {
         self.example.as_ref().map(|child| child.name().to_owned())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -222,12 +217,7 @@ fact!(
 );
 
 impl FindingType for LeftOverDirectories {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "path with leftover directories",
         plural: "paths with leftover directories",
@@ -252,24 +242,10 @@ impl FindingType for LeftOverDirectories {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are = tense.pick("are", "were");
         let count = self.count;
-        format!("There are {count} empty directories here, including those of unused locks.")
-    }
-
-    fn past(&self) -> Past {
-        let count = self.count;
-        Past::brief(format!(
-            "There were {count} empty directories here, including those of unused locks."
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+        format!("There {are} {count} empty directories here, including those of unused locks.")
     }
 
     #[cfg(test)]
@@ -295,12 +271,7 @@ fact!(
 );
 
 impl FindingType for ListSize {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "directory near the listing limit",
         plural: "directories near the listing limit",
@@ -332,28 +303,18 @@ impl FindingType for ListSize {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let percent = self.percent;
-        format!(
-            "This directory's list of children has reached {percent} % of the Java client's size \
+        match tense {
+            Tense::Present => format!(
+                "This directory's list of children has reached {percent} % of the Java client's size \
              limit."
-        )
-    }
-
-    fn past(&self) -> Past {
-        let percent = self.percent;
-        Past::brief(format!(
-            "This directory's list of children reached {percent} % of the Java client's size \
+            ),
+            Tense::Past => format!(
+                "This directory's list of children reached {percent} % of the Java client's size \
              limit."
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+            ),
+        }
     }
 
     #[cfg(test)]
@@ -403,12 +364,7 @@ impl DataSize {
 }
 
 impl FindingType for DataSize {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "znode near the size limit",
         plural: "znodes near the size limit",
@@ -446,24 +402,17 @@ impl FindingType for DataSize {
         format!("{} {effect}", self.size_sentence())
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        self.size_sentence()
-    }
-
-    fn past(&self) -> Past {
-        let limit = self.limit_name();
-        Past::brief(match self.percent {
-            percent @ ..100 => format!("This znode's data reached {percent} % of {limit}."),
-            _ => format!("This znode's data exceeded {limit}."),
-        })
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => self.size_sentence(),
+            Tense::Past => {
+                let limit = self.limit_name();
+                match self.percent {
+                    percent @ ..100 => format!("This znode's data reached {percent} % of {limit}."),
+                    _ => format!("This znode's data exceeded {limit}."),
+                }
+            }
+        }
     }
 
     #[cfg(test)]
@@ -493,12 +442,7 @@ fact!(
 );
 
 impl FindingType for SequenceEnd {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "sequence number near its limit",
         plural: "sequence numbers near their limit",
@@ -542,24 +486,14 @@ impl FindingType for SequenceEnd {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let Self { next, last, .. } = *self;
-        format!("This directory's sequence numbers have reached {next} of {last}.")
-    }
-
-    fn past(&self) -> Past {
-        let Self { next, last, .. } = *self;
-        Past::brief(format!(
-            "This directory's sequence numbers reached {next} of {last}."
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+        match tense {
+            Tense::Present => {
+                format!("This directory's sequence numbers have reached {next} of {last}.")
+            }
+            Tense::Past => format!("This directory's sequence numbers reached {next} of {last}."),
+        }
     }
 
     #[cfg(test)]
@@ -591,12 +525,7 @@ fact!(
 );
 
 impl FindingType for QuotaNearlyFull {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(None),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Ensemble(None));
     const NAMES: Names = Names {
         singular: "nearly full quota",
         plural: "nearly full quotas",
@@ -629,25 +558,10 @@ impl FindingType for QuotaNearlyFull {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_using = tense.pick("is using", "used");
         let percent = self.percent;
-        format!("{} is using {percent} % of its quota.", self.znode.text())
-    }
-
-    fn past(&self) -> Past {
-        let percent = self.percent;
-        Past::brief(format!(
-            "{} used {percent} % of its quota.",
-            self.znode.text()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+        format!("{} {is_using} {percent} % of its quota.", self.znode.text())
     }
 
     #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Whether ZooKeeper's servers form one ensemble with one state.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, path, server, servers, session};
 use super::profile::{CheckTopic, Evidence, FindingRole, Profile};
@@ -94,12 +94,7 @@ impl EnsembleDown {
 }
 
 impl FindingType for EnsembleDown {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Outage,
-        evidence: Evidence::Ensemble(None),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Outage, Evidence::Ensemble(None));
     const NAMES: Names = Names {
         singular: "ZooKeeper outage",
         plural: "ZooKeeper outages",
@@ -136,32 +131,35 @@ impl FindingType for EnsembleDown {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let sentence = match (self.doubt, self.answering) {
-            (Some(OutageDoubt::UnseenServers), _) => "No reachable server is in a quorum.",
-            (Some(OutageDoubt::Dns), _) => "Cannot resolve the servers' host names.",
-            (Some(_), _) => "Cannot open a session. The fault may be on the console's side.",
-            (None, 0) => "Cannot reach any ZooKeeper server.",
-            (None, _) => "ZooKeeper has no leader.",
-        };
-        sentence.to_owned()
-    }
-
-    fn past(&self) -> Past {
-        let sentence = match (self.doubt, self.answering) {
-            (Some(OutageDoubt::UnseenServers), _) => "No reachable server was in a quorum.",
-            (Some(OutageDoubt::Dns), _) => "The console could not resolve the servers' host names.",
-            (Some(_), _) => {
-                "The console could not open a session. The fault may have been on its side."
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let sentence = match (self.doubt, self.answering) {
+                    (Some(OutageDoubt::UnseenServers), _) => "No reachable server is in a quorum.",
+                    (Some(OutageDoubt::Dns), _) => "Cannot resolve the servers' host names.",
+                    (Some(_), _) => {
+                        "Cannot open a session. The fault may be on the console's side."
+                    }
+                    (None, 0) => "Cannot reach any ZooKeeper server.",
+                    (None, _) => "ZooKeeper has no leader.",
+                };
+                sentence.to_owned()
             }
-            (None, 0) => "The console could not reach any ZooKeeper server.",
-            (None, _) => "ZooKeeper had no leader.",
-        };
-        Past::brief(sentence.to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+            Tense::Past => {
+                let sentence = match (self.doubt, self.answering) {
+                    (Some(OutageDoubt::UnseenServers), _) => "No reachable server was in a quorum.",
+                    (Some(OutageDoubt::Dns), _) => {
+                        "The console could not resolve the servers' host names."
+                    }
+                    (Some(_), _) => {
+                        "The console could not open a session. The fault may have been on its side."
+                    }
+                    (None, 0) => "The console could not reach any ZooKeeper server.",
+                    (None, _) => "ZooKeeper had no leader.",
+                };
+                sentence.to_owned()
+            }
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -205,12 +203,10 @@ impl QuorumAtRisk {
 }
 
 impl FindingType for QuorumAtRisk {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::FollowsLostServer,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::FollowsLostServer,
+        Evidence::Ensemble(Some(CheckTopic::Servers)),
+    );
     const NAMES: Names = Names {
         singular: "quorum at risk",
         plural: "quorums at risk",
@@ -237,20 +233,9 @@ impl FindingType for QuorumAtRisk {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("{} are available.", self.subject())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("{} were available.", self.subject()))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are = tense.pick("are", "were");
+        format!("{} {are} available.", self.subject())
     }
 
     #[cfg(test)]
@@ -279,12 +264,7 @@ fact!(
 );
 
 impl FindingType for OutdatedConnectString {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(None),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Ensemble(None));
     const NAMES: Names = Names {
         singular: "outdated connect string",
         plural: "outdated connect strings",
@@ -306,16 +286,9 @@ impl FindingType for OutdatedConnectString {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The console's connect string has only removed servers.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("The console's connect string had only removed servers.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        format!("The console's connect string {has} only removed servers.")
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -346,6 +319,15 @@ fact!(
 );
 
 impl ServerUnavailable {
+    fn state(&self, tense: Tense) -> String {
+        let server = self.server.text();
+        let is = tense.pick("is", "was");
+        match self.is_running {
+            true => format!("{server} {is} outside the quorum."),
+            false => format!("{server} {is} not responding."),
+        }
+    }
+
     /// A sentence with a space before it, or nothing.
     fn leadership(&self) -> String {
         match self.leaderless_ms {
@@ -368,12 +350,7 @@ impl ServerUnavailable {
 }
 
 impl FindingType for ServerUnavailable {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::LostServer,
-        evidence: Evidence::Ensemble(None),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::LostServer, Evidence::Ensemble(None));
     const NAMES: Names = Names {
         singular: "unavailable server",
         plural: "unavailable servers",
@@ -405,27 +382,12 @@ impl FindingType for ServerUnavailable {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let server = self.server.text();
-        let sentence = if self.is_running {
-            format!("{server} is outside the quorum.")
-        } else {
-            format!("{server} is not responding.")
-        };
-        self.summarize(sentence)
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        self.summarize(self.state(tense))
     }
 
-    fn past(&self) -> Past {
-        let server = self.server.text();
-        let sentence = if self.is_running {
-            format!("{server} was outside the quorum.")
-        } else {
-            format!("{server} was not responding.")
-        };
-        Past {
-            sentence: format!("{sentence}{}", self.leadership()),
-            summary: self.summarize(sentence),
-        }
+    fn past_sentence(&self) -> Option<String> {
+        Some(format!("{}{}", self.state(Tense::Past), self.leadership()))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -464,12 +426,10 @@ fact!(
 );
 
 impl FindingType for FollowerLags {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Servers)),
+    );
     const NAMES: Names = Names {
         singular: "lagging follower",
         plural: "lagging followers",
@@ -490,12 +450,9 @@ impl FindingType for FollowerLags {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("{} is lagging behind the leader.", self.server.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("{} lagged behind the leader.", self.server.text()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_lagging = tense.pick("is lagging", "lagged");
+        format!("{} {is_lagging} behind the leader.", self.server.text())
     }
 
     fn blocker(&self) -> Option<String> {
@@ -523,12 +480,10 @@ fact!(
 );
 
 impl FindingType for MixedVersions {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Servers)),
+    );
     const NAMES: Names = Names {
         singular: "version mismatch",
         plural: "version mismatches",
@@ -546,20 +501,9 @@ impl FindingType for MixedVersions {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The servers are running different versions.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("The servers ran different versions.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are_running = tense.pick("are running", "ran");
+        format!("The servers {are_running} different versions.")
     }
 
     #[cfg(test)]
@@ -580,12 +524,10 @@ fact!(
 );
 
 impl FindingType for SeparateServers {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::OneEnsemble)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::OneEnsemble)),
+    );
     const NAMES: Names = Names {
         singular: "split ensemble",
         plural: "split ensembles",
@@ -617,15 +559,17 @@ impl FindingType for SeparateServers {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        "The servers do not form a single ensemble, so a lock can have several holders.".to_owned()
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(
-            "The servers did not form a single ensemble, so a lock could have several holders."
-                .to_owned(),
-        )
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                "The servers do not form a single ensemble, so a lock can have several holders."
+                    .to_owned()
+            }
+            Tense::Past => {
+                "The servers did not form a single ensemble, so a lock could have several holders."
+                    .to_owned()
+            }
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -675,12 +619,10 @@ fact!(
 );
 
 impl FindingType for ServersDisagree {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Servers)),
+    );
     const NAMES: Names = Names {
         singular: "data inconsistency",
         plural: "data inconsistencies",
@@ -714,18 +656,13 @@ impl FindingType for ServersDisagree {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let differs = tense.pick("differs", "differed");
+        let have = tense.pick("have", "had");
         match self.blocker() {
-            Some(outliers) => format!("The tree on {outliers} differs from the majority's."),
-            None => "The servers have different trees.".to_owned(),
+            Some(outliers) => format!("The tree on {outliers} {differs} from the majority's."),
+            None => format!("The servers {have} different trees."),
         }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(match self.blocker() {
-            Some(outliers) => format!("The tree on {outliers} differed from the majority's."),
-            None => "The servers had different trees.".to_owned(),
-        })
     }
 
     fn blocker(&self) -> Option<String> {
@@ -756,12 +693,10 @@ fact!(
 );
 
 impl FindingType for DigestMismatch {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Servers)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Servers)),
+    );
     const NAMES: Names = Names {
         singular: "digest mismatch",
         plural: "digest mismatches",
@@ -784,19 +719,12 @@ impl FindingType for DigestMismatch {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("{} is counting digest mismatches.", self.server.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("{} counted digest mismatches.", self.server.text()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_counting = tense.pick("is counting", "counted");
+        format!("{} {is_counting} digest mismatches.", self.server.text())
     }
 
     /// The fault may be the leader's.
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
     fn began(&self) -> Option<Timestamp> {
         Some(self.since)
     }
@@ -832,12 +760,7 @@ impl ZxidWentBack {
 }
 
 impl FindingType for ZxidWentBack {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "ZooKeeper rollback",
         plural: "ZooKeeper rollbacks",
@@ -861,16 +784,8 @@ impl FindingType for ZxidWentBack {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, _: Tense) -> impl Into<Summary> {
         format!("ZooKeeper rolled back {}.", self.states())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("ZooKeeper rolled back {}.", self.states()))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -899,12 +814,10 @@ fact!(
 );
 
 impl FindingType for UnlistedZnode {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Listings)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Listings)),
+    );
     const NAMES: Names = Names {
         singular: "unlisted znode",
         plural: "unlisted znodes",
@@ -929,26 +842,17 @@ impl FindingType for UnlistedZnode {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let exists = tense.pick("exists", "existed");
+        let does = tense.pick("does", "did");
         format!(
-            "{} exists, but its directory does not list it.",
+            "{} {exists}, but its directory {does} not list it.",
             self.znode.name()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} existed, but its directory did not list it.",
-            self.znode.name()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.znode.name().to_owned())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]

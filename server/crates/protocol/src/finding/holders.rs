@@ -1,6 +1,6 @@
 //! Holders and leaders that are gone, or are not the only ones.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{HOLDER, SINCE, client, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
@@ -17,12 +17,7 @@ fact!(
 );
 
 impl FindingType for HolderDisconnected {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Sessions,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Sessions);
     const NAMES: Names = Names {
         singular: "disconnected holder",
         plural: "disconnected holders",
@@ -49,26 +44,17 @@ impl FindingType for HolderDisconnected {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let holds = tense.pick("holds", "held");
+        let but_is = tense.pick("but is", "while");
         format!(
-            "{} holds this lock but is disconnected.",
+            "{} {holds} this lock {but_is} disconnected.",
             self.holder.label()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} held this lock while disconnected.",
-            self.holder.label()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.holder.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -91,12 +77,7 @@ fact!(
 );
 
 impl FindingType for HolderWithoutSession {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Sessions,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Sessions);
     const NAMES: Names = Names {
         singular: "holder without a session",
         plural: "holders without a session",
@@ -121,25 +102,16 @@ impl FindingType for HolderWithoutSession {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let session = self.session;
-        format!("{} has outlived its session {session}.", self.znode.name())
-    }
-
-    fn past(&self) -> Past {
-        let session = self.session;
-        Past::brief(format!(
-            "{} outlived its session {session}.",
-            self.znode.name()
-        ))
+        match tense {
+            Tense::Present => format!("{} has outlived its session {session}.", self.znode.name()),
+            Tense::Past => format!("{} outlived its session {session}.", self.znode.name()),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
         Some(self.znode.name().to_owned())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -159,12 +131,7 @@ fact!(
 );
 
 impl FindingType for PersistentContender {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "persistent contender",
         plural: "persistent contenders",
@@ -186,23 +153,18 @@ impl FindingType for PersistentContender {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} is persistent, so it will stay even if its client dies.",
-            self.znode.name()
-        )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("{} was a persistent contender.", self.znode.name()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => format!(
+                "{} is persistent, so it will stay even if its client dies.",
+                self.znode.name()
+            ),
+            Tense::Past => format!("{} was a persistent contender.", self.znode.name()),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
         Some(self.znode.name().to_owned())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -232,12 +194,8 @@ fact!(
 );
 
 impl FindingType for ReleasedHolderAlive {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Sessions,
-        fix: Some(FixKind::Dismiss),
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Sessions).with_fix(FixKind::Dismiss);
     const NAMES: Names = Names {
         singular: "previous holder may still be running",
         plural: "previous holders may still be running",
@@ -299,21 +257,24 @@ impl FindingType for ReleasedHolderAlive {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let state = match self.has_reacquired {
-            _ if self.pause_s.is_some() => "and two clients may now be working at once",
-            true => "and has acquired the lock again since",
-            false => "but may still be acting as the holder",
-        };
-        format!("{} was force-released {state}.", self.holder.label())
-    }
-
-    fn past(&self) -> Past {
-        let released = self.released;
-        Past::brief(format!(
-            "{} may have kept acting as the holder after it was force-released at {released:#}.",
-            self.holder.label()
-        ))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let state = match self.has_reacquired {
+                    _ if self.pause_s.is_some() => "and two clients may now be working at once",
+                    true => "and has acquired the lock again since",
+                    false => "but may still be acting as the holder",
+                };
+                format!("{} was force-released {state}.", self.holder.label())
+            }
+            Tense::Past => {
+                let released = self.released;
+                format!(
+                    "{} may have kept acting as the holder after it was force-released at {released:#}.",
+                    self.holder.label()
+                )
+            }
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -366,12 +327,10 @@ fact!(
 );
 
 impl FindingType for LeaderFlapping {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::LeaderChanges),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::LeaderChanges),
+    );
     const NAMES: Names = Names {
         singular: "unstable leader",
         plural: "unstable leaders",
@@ -395,23 +354,17 @@ impl FindingType for LeaderFlapping {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let min_terms = self.min_terms;
-        format!(
-            "The leader has changed at least {min_terms} times in a row, each time within a \
+        match tense {
+            Tense::Present => format!(
+                "The leader has changed at least {min_terms} times in a row, each time within a \
              minute."
-        )
-    }
-
-    fn past(&self) -> Past {
-        let min_terms = self.min_terms;
-        Past::brief(format!(
-            "The leader changed at least {min_terms} times in a row, each time within a minute."
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+            ),
+            Tense::Past => format!(
+                "The leader changed at least {min_terms} times in a row, each time within a minute."
+            ),
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -437,12 +390,7 @@ fact!(
 );
 
 impl FindingType for TwoHolders {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::DoubtsHolders, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "lock with two holders",
         plural: "locks with two holders",
@@ -484,28 +432,21 @@ impl FindingType for TwoHolders {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        match self.overlap {
-            Overlap::PossibleDowngrade => format!("{} may both hold this lock.", self.clients()),
-            _ => format!("{} both hold this lock.", self.clients()),
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => match self.overlap {
+                Overlap::PossibleDowngrade => {
+                    format!("{} may both hold this lock.", self.clients())
+                }
+                _ => format!("{} both hold this lock.", self.clients()),
+            },
+            Tense::Past => match self.overlap {
+                Overlap::PossibleDowngrade => {
+                    format!("{} may both have held this lock.", self.clients())
+                }
+                _ => format!("{} both held this lock.", self.clients()),
+            },
         }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(match self.overlap {
-            Overlap::PossibleDowngrade => {
-                format!("{} may both have held this lock.", self.clients())
-            }
-            _ => format!("{} both held this lock.", self.clients()),
-        })
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -556,12 +497,7 @@ fact!(
 );
 
 impl FindingType for TwoLibraries {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::DoubtsHolders, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "lock shared by two libraries",
         plural: "locks shared by two libraries",
@@ -606,26 +542,16 @@ impl FindingType for TwoLibraries {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are_using = tense.pick("are using", "used");
         format!(
-            "{} are using this lock through different libraries.",
+            "{} {are_using} this lock through different libraries.",
             self.clients()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} used this lock through different libraries.",
-            self.clients()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.second.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -676,12 +602,10 @@ fact!(
 );
 
 impl FindingType for LeaderExpired {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Outage),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::Outage),
+    );
     const NAMES: Names = Names {
         singular: "election without a leader",
         plural: "elections without a leader",
@@ -705,22 +629,17 @@ impl FindingType for LeaderExpired {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "{} lost its session, and no candidate has taken over.",
-            self.leader.label()
-        )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} lost its session, which left this election without a leader.",
-            self.leader.label()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => format!(
+                "{} lost its session, and no candidate has taken over.",
+                self.leader.label()
+            ),
+            Tense::Past => format!(
+                "{} lost its session, which left this election without a leader.",
+                self.leader.label()
+            ),
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {

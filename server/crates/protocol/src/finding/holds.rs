@@ -2,7 +2,7 @@
 
 use serde::{Deserialize, Serialize};
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, client, path};
 use super::profile::{Evidence, Figure, FindingRole, FixKind, Profile};
@@ -21,12 +21,9 @@ fact!(
 );
 
 impl FindingType for HeldLong {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Hold,
-        evidence: Evidence::Tree,
-        fix: Some(FixKind::Release),
-        figure: Some(Figure::TimeHeld),
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Hold, Evidence::Tree)
+        .with_fix(FixKind::Release)
+        .with_figure(Figure::TimeHeld);
     const NAMES: Names = Names {
         singular: "lock held too long",
         plural: "locks held too long",
@@ -66,7 +63,18 @@ impl FindingType for HeldLong {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            let holders = self.hold.holders();
+            return Summary::from(match self.hold.is_blocking() {
+                true => format!(
+                    "{holders} held this lock and blocked {}.",
+                    self.hold.waiters()
+                ),
+                false => format!("{holders} held this lock for a long time."),
+            });
+        }
+
         let hold = &self.hold;
         let mut detail = hold.detail();
         detail.extend(hold.short_remark().map(Phrase::from));
@@ -97,21 +105,6 @@ impl FindingType for HeldLong {
             clients.into(),
         ];
         Summary { headline, detail }
-    }
-
-    fn past(&self) -> Past {
-        if !self.hold.is_blocking() {
-            return Past::brief(format!(
-                "{} held this lock for a long time.",
-                self.hold.holders()
-            ));
-        }
-
-        Past::brief(format!(
-            "{} held this lock and blocked {}.",
-            self.hold.holders(),
-            self.hold.waiters()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -178,12 +171,8 @@ fact!(
 );
 
 impl FindingType for HeldLongOrElection {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Hold,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: Some(Figure::TimeHeld),
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Hold, Evidence::Tree).with_figure(Figure::TimeHeld);
     const NAMES: Names = Names {
         singular: "stuck lock or election",
         plural: "stuck locks or elections",
@@ -213,7 +202,15 @@ impl FindingType for HeldLongOrElection {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            return Summary::from(format!(
+                "{} held this lock while {} waited.",
+                self.hold.holder.label(),
+                self.hold.waiters()
+            ));
+        }
+
         let hold = &self.hold;
         let mut headline = match hold.start.time_held(hold.since) {
             Some(held) => vec!["Held for ".into(), Phrase::TimeHeld(held), ", ".into()],
@@ -232,14 +229,6 @@ impl FindingType for HeldLongOrElection {
             .into(),
         ];
         Summary { headline, detail }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} held this lock while {} waited.",
-            self.hold.holder.label(),
-            self.hold.waiters()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -522,12 +511,8 @@ fact!(
 );
 
 impl FindingType for WaitingLong {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Wait,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: Some(Figure::LongestWait),
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Wait, Evidence::Tree).with_figure(Figure::LongestWait);
     const NAMES: Names = Names {
         singular: "long wait",
         plural: "long waits",
@@ -551,7 +536,14 @@ impl FindingType for WaitingLong {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            return Summary::from(format!(
+                "{} waited a long time for this lock.",
+                self.waiter.label()
+            ));
+        }
+
         let bound = if self.is_private {
             Bound::AtLeast
         } else {
@@ -566,17 +558,6 @@ impl FindingType for WaitingLong {
             ],
             detail: Vec::new(),
         }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} waited a long time for this lock.",
-            self.waiter.label()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {

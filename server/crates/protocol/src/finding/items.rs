@@ -1,6 +1,6 @@
 //! Single items of a queue, and the claims on them.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, session};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
@@ -19,12 +19,8 @@ fact!(
 );
 
 impl FindingType for TakenLong {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Tree,
-        fix: Some(FixKind::GiveBack),
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::ExplainsStall, Evidence::Tree).with_fix(FixKind::GiveBack);
     const NAMES: Names = Names {
         singular: "stuck item",
         plural: "stuck items",
@@ -48,7 +44,16 @@ impl FindingType for TakenLong {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            return Summary::from(format!(
+                "{} took {} at {:#} and held on to it.",
+                self.claim.consumer_name().unwrap_or("A consumer"),
+                self.claim.item.name(),
+                self.claim.since
+            ));
+        }
+
         let consumer = self
             .claim
             .consumer_name()
@@ -65,15 +70,6 @@ impl FindingType for TakenLong {
                 .into(),
             ],
         }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} took {} at {:#} and held on to it.",
-            self.claim.consumer_name().unwrap_or("A consumer"),
-            self.claim.item.name(),
-            self.claim.since
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -111,12 +107,8 @@ fact!(
 );
 
 impl FindingType for ConsumerDisconnected {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Sessions,
-        fix: Some(FixKind::GiveBack),
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Sessions).with_fix(FixKind::GiveBack);
     const NAMES: Names = Names {
         singular: "disconnected consumer",
         plural: "disconnected consumers",
@@ -134,20 +126,19 @@ impl FindingType for ConsumerDisconnected {
         self.claim.sentence("is unfinished")
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "The consumer that took {} is disconnected.",
-            self.claim.item.name()
-        )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} took {} at {:#} and held on to it.",
-            self.claim.consumer_name().unwrap_or("A consumer"),
-            self.claim.item.name(),
-            self.claim.since
-        ))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => format!(
+                "The consumer that took {} is disconnected.",
+                self.claim.item.name()
+            ),
+            Tense::Past => format!(
+                "{} took {} at {:#} and held on to it.",
+                self.claim.consumer_name().unwrap_or("A consumer"),
+                self.claim.item.name(),
+                self.claim.since
+            ),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -261,12 +252,7 @@ fact!(
 );
 
 impl FindingType for OrphanedClaim {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "claim without an item",
         plural: "claims without an item",
@@ -295,26 +281,13 @@ impl FindingType for OrphanedClaim {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
+        let exists = tense.pick("exists", "existed");
         format!(
-            "{} is marked as taken but no longer exists.",
+            "{} {is} marked as taken but no longer {exists}.",
             self.example.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} was marked as taken but no longer existed.",
-            self.example.name()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -340,12 +313,11 @@ fact!(
 );
 
 impl FindingType for PoisonLoop {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Returns),
-        fix: Some(FixKind::DeadLetter),
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::Returns),
+    )
+    .with_fix(FixKind::DeadLetter);
     const NAMES: Names = Names {
         singular: "poison item",
         plural: "poison items",
@@ -390,29 +362,35 @@ impl FindingType for PoisonLoop {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let min_retries = self.min_retries;
-        match self.evidence {
-            RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => format!(
-                "{} has been retried at least {min_retries} times.",
-                self.item.name()
-            ),
-            RetryEvidence::SameDataAtOnce | RetryEvidence::SameDataLater => {
-                format!("An item with the same data has come back at least {min_retries} times.")
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let min_retries = self.min_retries;
+                match self.evidence {
+                    RetryEvidence::Claims | RetryEvidence::ClaimsBesideItem => format!(
+                        "{} has been retried at least {min_retries} times.",
+                        self.item.name()
+                    ),
+                    RetryEvidence::SameDataAtOnce | RetryEvidence::SameDataLater => {
+                        format!(
+                            "An item with the same data has come back at least {min_retries} times."
+                        )
+                    }
+                }
             }
-        }
-    }
-
-    fn past(&self) -> Past {
-        Past {
-            sentence: format!("An item was retried at least {} times.", self.min_retries),
-            summary: format!(
+            Tense::Past => format!(
                 "{} was retried at least {} times.",
                 self.item.name(),
                 self.min_retries
-            )
-            .into(),
+            ),
         }
+    }
+
+    fn past_sentence(&self) -> Option<String> {
+        Some(format!(
+            "An item was retried at least {} times.",
+            self.min_retries
+        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -464,12 +442,7 @@ fact!(
 );
 
 impl FindingType for GrowingName {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "item with a growing name",
         plural: "items with growing names",
@@ -489,26 +462,16 @@ impl FindingType for GrowingName {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         format!(
-            "The name of {} has several sequence numbers.",
+            "The name of {} {has} several sequence numbers.",
             self.item.name()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "The name of {} had several sequence numbers.",
-            self.item.name()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.item.name().to_owned())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]

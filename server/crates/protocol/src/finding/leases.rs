@@ -1,6 +1,6 @@
 //! Semaphores, and leases with a fixed end.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, WAITER, client, client_name, lease_end, path};
 use super::profile::{Evidence, FindingRole, FixKind, Profile, Threshold};
@@ -18,12 +18,10 @@ fact!(
 );
 
 impl FindingType for BlockedSemaphore {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Wedged),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::Wedged),
+    );
     const NAMES: Names = Names {
         singular: "blocked semaphore",
         plural: "blocked semaphores",
@@ -49,18 +47,12 @@ impl FindingType for BlockedSemaphore {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_blocking = tense.pick("is blocking", "blocked");
         format!(
-            "{} is blocking this semaphore by not taking its turn.",
+            "{} {is_blocking} this semaphore by not taking its turn.",
             self.waiter.label()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} blocked this semaphore by not taking its turn.",
-            self.waiter.label()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -90,12 +82,10 @@ fact!(
 );
 
 impl FindingType for WedgedSemaphore {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Changes(Threshold::Wedged),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::ExplainsStall,
+        Evidence::Changes(Threshold::Wedged),
+    );
     const NAMES: Names = Names {
         singular: "wedged semaphore",
         plural: "wedged semaphores",
@@ -122,18 +112,17 @@ impl FindingType for WedgedSemaphore {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!(
-            "This semaphore is not granting leases while {} is pending.",
-            self.lease.name()
-        )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "This semaphore was stuck while {} was pending.",
-            self.lease.name()
-        ))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => format!(
+                "This semaphore is not granting leases while {} is pending.",
+                self.lease.name()
+            ),
+            Tense::Past => format!(
+                "This semaphore was stuck while {} was pending.",
+                self.lease.name()
+            ),
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -163,12 +152,8 @@ fact!(
 );
 
 impl FindingType for PossiblyAbandoned {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Tree,
-        fix: Some(FixKind::Release),
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::ExplainsStall, Evidence::Tree).with_fix(FixKind::Release);
     const NAMES: Names = Names {
         singular: "possibly abandoned lease",
         plural: "possibly abandoned leases",
@@ -193,18 +178,12 @@ impl FindingType for PossiblyAbandoned {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let may_be = tense.pick("may be", "looked");
         format!(
-            "The persistent lease {} may be abandoned.",
+            "The persistent lease {} {may_be} abandoned.",
             self.lease.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "The persistent lease {} looked abandoned.",
-            self.lease.name()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -235,12 +214,7 @@ fact!(
 );
 
 impl FindingType for LeaseEnded {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "expired lease",
         plural: "expired leases",
@@ -261,20 +235,8 @@ impl FindingType for LeaseEnded {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, _: Tense) -> impl Into<Summary> {
         format!("The lease was valid until {}.", self.end.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("The lease was valid until {}.", self.end.text()))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -291,12 +253,7 @@ fact!(
 );
 
 impl FindingType for LeaseValid {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "valid lease",
         plural: "valid leases",
@@ -318,20 +275,9 @@ impl FindingType for LeaseValid {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("The lease is valid until {}.", self.end.text())
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("The lease was valid until {}.", self.end.text()))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
+        format!("The lease {is} valid until {}.", self.end.text())
     }
 
     #[cfg(test)]

@@ -3,7 +3,7 @@
 use serde::{Deserialize, Serialize};
 
 use super::Explanation;
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 use super::profile::Profile;
 use crate::Timestamp;
 use crate::access::redact::{Reader, Redact};
@@ -54,12 +54,12 @@ macro_rules! findings {
         }
 
         impl FindingFact {
-            pub(super) fn summary(&self) -> Summary {
-                match self { $(Self::$name(evidence) => evidence.summary().into()),* }
+            pub(super) fn summary(&self, tense: Tense) -> Summary {
+                match self { $(Self::$name(evidence) => evidence.summary(tense).into()),* }
             }
 
-            pub(super) fn past(&self) -> Past {
-                match self { $(Self::$name(evidence) => evidence.past()),* }
+            pub(super) fn past_sentence(&self) -> Option<String> {
+                match self { $(Self::$name(evidence) => evidence.past_sentence()),* }
             }
 
             pub(super) fn blocker(&self) -> Option<String> {

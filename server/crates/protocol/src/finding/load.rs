@@ -1,6 +1,6 @@
 //! ZooKeeper servers that are overloaded, or run out of a resource.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, server, servers};
 use super::period::{Period, time_to_limit};
@@ -19,12 +19,10 @@ fact!(
 );
 
 impl FindingType for ConnectionLimit {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::ConnectionLimit)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::ConnectionLimit)),
+    );
     const NAMES: Names = Names {
         singular: "connection limit reached",
         plural: "connection limits reached",
@@ -71,20 +69,13 @@ impl FindingType for ConnectionLimit {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_refusing = tense.pick("is refusing", "refused");
         format!(
-            "{} is refusing {}.",
+            "{} {is_refusing} {}.",
             self.server.text(),
             self.host.connections()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} refused {}.",
-            self.server.text(),
-            self.host.connections()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -163,12 +154,10 @@ fact!(
 );
 
 impl FindingType for FilesRunOut {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::OpenFiles)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::OpenFiles)),
+    );
     const NAMES: Names = Names {
         singular: "file descriptor shortage",
         plural: "file descriptor shortages",
@@ -191,20 +180,13 @@ impl FindingType for FilesRunOut {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_using = tense.pick("is using", "used");
         let limit = self.limit;
         format!(
-            "{} is using nearly all of its {limit} file descriptors.",
+            "{} {is_using} nearly all of its {limit} file descriptors.",
             self.server.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        let limit = self.limit;
-        Past::brief(format!(
-            "{} used nearly all of its {limit} file descriptors.",
-            self.server.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -236,12 +218,10 @@ fact!(
 );
 
 impl FindingType for NeverPurged {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::DiskGrowth)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::DiskGrowth)),
+    );
     const NAMES: Names = Names {
         singular: "unpurged data directory",
         plural: "unpurged data directories",
@@ -265,20 +245,14 @@ impl FindingType for NeverPurged {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
+        let is = tense.pick("is", "was");
         let size_gb = self.size_gb;
         format!(
-            "{} has {size_gb} GB of snapshots and logs and is not purging them.",
+            "{} {has} {size_gb} GB of snapshots and logs and {is} not purging them.",
             self.server.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        let size_gb = self.size_gb;
-        Past::brief(format!(
-            "{} had {size_gb} GB of snapshots and logs and was not purging them.",
-            self.server.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -309,12 +283,10 @@ fact!(
 );
 
 impl FindingType for RequestsPileUp {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Load)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Load)),
+    );
     const NAMES: Names = Names {
         singular: "overloaded server",
         plural: "overloaded servers",
@@ -340,20 +312,13 @@ impl FindingType for RequestsPileUp {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         let min_outstanding = self.min_outstanding;
         format!(
-            "{} has at least {min_outstanding} outstanding requests.",
+            "{} {has} at least {min_outstanding} outstanding requests.",
             self.server.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        let min_outstanding = self.min_outstanding;
-        Past::brief(format!(
-            "{} had at least {min_outstanding} outstanding requests.",
-            self.server.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -383,12 +348,10 @@ fact!(
 );
 
 impl FindingType for RequestsThrottled {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::Load)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::Load)),
+    );
     const NAMES: Names = Names {
         singular: "throttling server",
         plural: "throttling servers",
@@ -411,18 +374,13 @@ impl FindingType for RequestsThrottled {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is = tense.pick("is", "was");
+        let is_rejecting = tense.pick("is rejecting", "rejected");
         format!(
-            "{} is overloaded and is rejecting requests.",
+            "{} {is} overloaded and {is_rejecting} requests.",
             self.server.text()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} was overloaded and rejected requests.",
-            self.server.text()
-        ))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -455,12 +413,10 @@ fact!(
 );
 
 impl FindingType for SlowWrites {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::WriteSpeed)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::WriteSpeed)),
+    );
     const NAMES: Names = Names {
         singular: "write slowdown",
         plural: "write slowdowns",
@@ -493,15 +449,9 @@ impl FindingType for SlowWrites {
         }
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        format!("Writes are slow on {}.", Verbatim::join(&self.servers))
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "Writes were slow on {}.",
-            Verbatim::join(&self.servers)
-        ))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are = tense.pick("are", "were");
+        format!("Writes {are} slow on {}.", Verbatim::join(&self.servers))
     }
 
     fn blocker(&self) -> Option<String> {
@@ -534,12 +484,10 @@ fact!(
 );
 
 impl FindingType for SessionsLost {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::SessionExpiry)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::SessionExpiry)),
+    );
     const NAMES: Names = Names {
         singular: "mass session expiry",
         plural: "mass session expiries",
@@ -562,18 +510,12 @@ impl FindingType for SessionsLost {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
         let count = self.count;
-        format!("{count} sessions have expired at once.")
-    }
-
-    fn past(&self) -> Past {
-        let count = self.count;
-        Past::brief(format!("{count} sessions expired at once."))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+        match tense {
+            Tense::Present => format!("{count} sessions have expired at once."),
+            Tense::Past => format!("{count} sessions expired at once."),
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -599,12 +541,10 @@ fact!(
 );
 
 impl FindingType for ZxidRunsOut {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Ensemble(Some(CheckTopic::ZxidCounter)),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(
+        FindingRole::Fault,
+        Evidence::Ensemble(Some(CheckTopic::ZxidCounter)),
+    );
     const NAMES: Names = Names {
         singular: "zxid near its limit",
         plural: "zxids near their limit",
@@ -628,22 +568,10 @@ impl FindingType for ZxidRunsOut {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let has = tense.pick("has", "had");
         let percent = self.percent;
-        format!("The leader has used {percent} % of its zxids.")
-    }
-
-    fn past(&self) -> Past {
-        let percent = self.percent;
-        Past::brief(format!("The leader had used {percent} % of its zxids."))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+        format!("The leader {has} used {percent} % of its zxids.")
     }
 
     #[cfg(test)]

@@ -1,6 +1,6 @@
 //! A lock that keeps changing hands, but turns its clients away.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{SINCE, path};
 use super::profile::{Evidence, FindingRole, Profile, Threshold};
@@ -23,12 +23,8 @@ fact!(
 );
 
 impl FindingType for Overloaded {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Overload),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Overload));
     const NAMES: Names = Names {
         singular: "overloaded lock",
         plural: "overloaded locks",
@@ -55,7 +51,11 @@ impl FindingType for Overloaded {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            return Summary::from("Many clients waited for this lock and gave up.".to_owned());
+        }
+
         let mut summary = Summary {
             headline: vec![format!("{}% of the attempts time out", self.percent).into()],
             detail: vec![
@@ -67,14 +67,6 @@ impl FindingType for Overloaded {
             summary.add_sentence([format!("{}.", cause.headline(false)).into()]);
         }
         summary
-    }
-
-    fn past(&self) -> Past {
-        Past::brief("Many clients waited for this lock and gave up.".to_owned())
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {

@@ -13,6 +13,28 @@ pub struct Profile {
     pub figure: Option<Figure>,
 }
 
+impl Profile {
+    /// The profile of a finding that has no fix, and colours no figure.
+    pub(super) const fn new(role: FindingRole, evidence: Evidence) -> Self {
+        Self {
+            role,
+            evidence,
+            fix: None,
+            figure: None,
+        }
+    }
+
+    pub(super) const fn with_fix(mut self, fix: FixKind) -> Self {
+        self.fix = Some(fix);
+        self
+    }
+
+    pub(super) const fn with_figure(mut self, figure: Figure) -> Self {
+        self.figure = Some(figure);
+        self
+    }
+}
+
 /// The part that a finding plays when findings are grouped and ranked.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum FindingRole {

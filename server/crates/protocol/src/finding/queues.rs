@@ -1,6 +1,6 @@
 //! Queues that stand still, grow, or exceed a stated limit.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{ITEM, SINCE, path, protection};
 use super::profile::{Evidence, Figure, FindingRole, Profile, Threshold};
@@ -22,12 +22,8 @@ fact!(
 );
 
 impl FindingType for NoConsumer {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Queue),
-        fix: None,
-        figure: Some(Figure::OldestItem),
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Queue))
+        .with_figure(Figure::OldestItem);
     const NAMES: Names = Names {
         singular: "queue without consumers",
         plural: "queues without consumers",
@@ -57,20 +53,17 @@ impl FindingType for NoConsumer {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let since = self.since;
-        format!("No item has left this queue since {since:#}.")
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "No item left this queue. The first one was {}.",
-            self.first_item.name()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let since = self.since;
+                format!("No item has left this queue since {since:#}.")
+            }
+            Tense::Past => format!(
+                "No item left this queue. The first one was {}.",
+                self.first_item.name()
+            ),
+        }
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -106,12 +99,8 @@ fact!(
 );
 
 impl FindingType for QueueGrows {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Growing),
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile =
+        Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Growing));
     const NAMES: Names = Names {
         singular: "growing queue",
         plural: "growing queues",
@@ -137,21 +126,17 @@ impl FindingType for QueueGrows {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        if tense == Tense::Past {
+            return Summary::from(format!("This queue grew by {}.", self.rate()));
+        }
+
         let (growth, flow) = self.growth_and_flow();
 
         Summary {
             headline: vec![format!("Growing by {growth}").into()],
             detail: vec![format!("{flow}, averaged since {:#}.", self.since).into()],
         }
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!("This queue grew by {}.", self.rate()))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
     }
 
     fn began(&self) -> Option<Timestamp> {
@@ -219,12 +204,8 @@ fact!(
 );
 
 impl FindingType for StuckHead {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Changes(Threshold::Queue),
-        fix: None,
-        figure: Some(Figure::OldestItem),
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Changes(Threshold::Queue))
+        .with_figure(Figure::OldestItem);
     const NAMES: Names = Names {
         singular: "queue with a stuck head",
         plural: "queues with a stuck head",
@@ -261,20 +242,23 @@ impl FindingType for StuckHead {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        let state = match self.may_be_unseen {
-            true => "is first in this queue, but consumers have probably not seen it yet",
-            false => "is stuck at the head of this queue while later items leave",
-        };
-        format!("{} {state}.", self.item.name())
-    }
-
-    fn past(&self) -> Past {
-        let state = match self.may_be_unseen {
-            true => "was first in this queue while only older items left",
-            false => "was stuck at the head of this queue while later items left",
-        };
-        Past::brief(format!("{} {state}.", self.item.name()))
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => {
+                let state = match self.may_be_unseen {
+                    true => "is first in this queue, but consumers have probably not seen it yet",
+                    false => "is stuck at the head of this queue while later items leave",
+                };
+                format!("{} {state}.", self.item.name())
+            }
+            Tense::Past => {
+                let state = match self.may_be_unseen {
+                    true => "was first in this queue while only older items left",
+                    false => "was stuck at the head of this queue while later items left",
+                };
+                format!("{} {state}.", self.item.name())
+            }
+        }
     }
 
     fn blocker(&self) -> Option<String> {
@@ -310,12 +294,7 @@ fact!(
 );
 
 impl FindingType for QueueTooDeep {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Tree,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Tree);
     const NAMES: Names = Names {
         singular: "queue with too many items",
         plural: "queues with too many items",
@@ -335,23 +314,14 @@ impl FindingType for QueueTooDeep {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        FindingType::sentence(self)
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "This queue had more than {}.",
-            Limit::Depth.format(self.max_depth)
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => FindingType::sentence(self),
+            Tense::Past => format!(
+                "This queue had more than {}.",
+                Limit::Depth.format(self.max_depth)
+            ),
+        }
     }
 
     #[cfg(test)]
@@ -368,10 +338,7 @@ fact!(
 );
 
 impl FindingType for ItemWaitsLong {
-    const PROFILE: Profile = Profile {
-        figure: Some(Figure::OldestItem),
-        ..QueueTooDeep::PROFILE
-    };
+    const PROFILE: Profile = QueueTooDeep::PROFILE.with_figure(Figure::OldestItem);
     const NAMES: Names = Names {
         singular: "queue with a long wait",
         plural: "queues with a long wait",
@@ -391,23 +358,14 @@ impl FindingType for ItemWaitsLong {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
-        FindingType::sentence(self)
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "Items waited for more than {}.",
-            Limit::Wait.format(self.wait_s)
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        match tense {
+            Tense::Present => FindingType::sentence(self),
+            Tense::Past => format!(
+                "Items waited for more than {}.",
+                Limit::Wait.format(self.wait_s)
+            ),
+        }
     }
 
     #[cfg(test)]

@@ -1,6 +1,6 @@
 //! Faults of a lock that show in the servers' reports of watches.
 
-use super::definition::{FindingType, Names, Past};
+use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{HOLDER, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, Profile};
@@ -17,12 +17,7 @@ fact!(
 );
 
 impl FindingType for NeverWakes {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "waiter that will never wake",
         plural: "waiters that will never wake",
@@ -43,26 +38,16 @@ impl FindingType for NeverWakes {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_waiting = tense.pick("is waiting", "waited");
         format!(
-            "{} is waiting without watching its predecessor.",
+            "{} {is_waiting} without watching its predecessor.",
             self.waiter.label()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} waited without watching its predecessor.",
-            self.waiter.label()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.waiter.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -84,12 +69,7 @@ fact!(
 );
 
 impl FindingType for PredecessorGone {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "waiter whose predecessor is gone",
         plural: "waiters whose predecessor is gone",
@@ -110,28 +90,18 @@ impl FindingType for PredecessorGone {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_watching = tense.pick("is watching", "watched");
+        let exists = tense.pick("exists", "existed");
         format!(
-            "{} is watching {}, which no longer exists.",
+            "{} {is_watching} {}, which no longer {exists}.",
             self.waiter.label(),
             self.watched.name()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} watched {}, which no longer existed.",
-            self.waiter.label(),
-            self.watched.name()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.waiter.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -156,12 +126,7 @@ fact!(
 );
 
 impl FindingType for WatchesSuccessor {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::ExplainsStall,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::ExplainsStall, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "waiter watching the wrong znode",
         plural: "waiters watching the wrong znode",
@@ -190,28 +155,18 @@ impl FindingType for WatchesSuccessor {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_watching = tense.pick("is watching", "watched");
+        let is = tense.pick("is", "was");
         format!(
-            "{} is watching {}, which is behind it in line.",
+            "{} {is_watching} {}, which {is} behind it in line.",
             self.waiter.label(),
             self.watched.name()
         )
     }
 
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} watched {}, which was behind it in line.",
-            self.waiter.label(),
-            self.watched.name()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(self.waiter.label())
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -235,12 +190,7 @@ fact!(
 );
 
 impl FindingType for HolderWaits {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::DoubtsHolders,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::DoubtsHolders, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "misdetected lock",
         plural: "misdetected locks",
@@ -263,26 +213,13 @@ impl FindingType for HolderWaits {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let looks = tense.pick("looks", "looked");
+        let is = tense.pick("is", "was");
         format!(
-            "{} looks like the holder but is waiting for another client.",
+            "{} {looks} like the holder but {is} waiting for another client.",
             self.holder.label()
         )
-    }
-
-    fn past(&self) -> Past {
-        Past::brief(format!(
-            "{} looked like the holder but was waiting for another client.",
-            self.holder.label()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -303,12 +240,7 @@ fact!(
 );
 
 impl FindingType for PhantomWaiter {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Routine,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Routine, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "phantom waiter",
         plural: "phantom waiters",
@@ -332,28 +264,18 @@ impl FindingType for PhantomWaiter {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let is_watching = tense.pick("is watching", "watched");
+        let has = tense.pick("has", "had");
         let client = Client::label_or_session(self.client.as_ref(), self.session);
         format!(
-            "{client} is watching {} but has no znode in this lock.",
+            "{client} {is_watching} {} but {has} no znode in this lock.",
             self.watched.name()
         )
     }
 
-    fn past(&self) -> Past {
-        let client = Client::label_or_session(self.client.as_ref(), self.session);
-        Past::brief(format!(
-            "{client} watched {} but had no znode in this lock.",
-            self.watched.name()
-        ))
-    }
-
     fn blocker(&self) -> Option<String> {
         Some(Client::label_or_session(self.client.as_ref(), self.session))
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
@@ -375,12 +297,7 @@ fact!(
 );
 
 impl FindingType for Herd {
-    const PROFILE: Profile = Profile {
-        role: FindingRole::Fault,
-        evidence: Evidence::Watches,
-        fix: None,
-        figure: None,
-    };
+    const PROFILE: Profile = Profile::new(FindingRole::Fault, Evidence::Watches);
     const NAMES: Names = Names {
         singular: "thundering herd",
         plural: "thundering herds",
@@ -403,28 +320,13 @@ impl FindingType for Herd {
         )
     }
 
-    fn summary(&self) -> impl Into<Summary> {
+    fn summary(&self, tense: Tense) -> impl Into<Summary> {
+        let are_watching = tense.pick("are watching", "watched");
         let session_count = self.session_count;
         format!(
-            "{session_count} sessions are watching {}.",
+            "{session_count} sessions {are_watching} {}.",
             self.znode.name()
         )
-    }
-
-    fn past(&self) -> Past {
-        let session_count = self.session_count;
-        Past::brief(format!(
-            "{session_count} sessions watched {}.",
-            self.znode.name()
-        ))
-    }
-
-    fn blocker(&self) -> Option<String> {
-        None
-    }
-
-    fn began(&self) -> Option<Timestamp> {
-        None
     }
 
     #[cfg(test)]
