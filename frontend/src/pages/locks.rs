@@ -44,7 +44,7 @@ pub(crate) fn Locks() -> impl IntoView {
         sort: sort.get(),
         limit,
     });
-    let overview = use_view(move || views::FilteredOverview {
+    let overview = use_view(move || views::MatchingOverview {
         query: data.query.get(),
     });
 

@@ -54,7 +54,7 @@ pub(crate) fn Queues() -> impl IntoView {
         limit,
     });
 
-    let overview = use_view(move || views::FilteredOverview {
+    let overview = use_view(move || views::MatchingOverview {
         query: data.query.get(),
     });
     let overview = overview.select(Overview::clone);

@@ -641,7 +641,7 @@ pub(crate) fn use_cluster_view<V: TypedView>(
 }
 
 /// The status that the recording has for the shown moment. It has no content in the present, and for a data directory.
-pub(super) fn use_recorded_status() -> ViewHandle<ClusterInfo> {
+pub(super) fn use_recorded_status() -> ViewHandle<Box<ClusterInfo>> {
     let router = expect_context::<Router>();
     let stream = expect_context::<Stream>();
     let wanted = memo(move |_| {

@@ -33,7 +33,7 @@ pub(super) const SORTS: [UrlOption<LockSort>; 4] = [
 #[derive(Clone, Copy)]
 pub(super) enum TableScope {
     /// The overview has the held locks that are beyond the first rows of the list.
-    All(ViewHandle<Overview>),
+    All(ViewHandle<Box<Overview>>),
     /// The keys of one family.
     Family,
 }

@@ -93,7 +93,7 @@ pub(super) fn key_figures(summary: Memo<Summary>) -> AnyView {
 fn latency_tile() -> Tile {
     let rewind = expect_context::<Rewind>();
     let clock = expect_context::<Stream>().clock;
-    let ensemble = use_view(|| views::Ensemble).select(Ensemble::clone);
+    let ensemble = use_view(|| views::Ensemble).select(|ensemble| Ensemble::clone(ensemble));
 
     let latency_us = memo(move |_| {
         let ensemble = ensemble.read();

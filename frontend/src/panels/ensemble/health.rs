@@ -27,7 +27,7 @@ pub(crate) const UNKNOWN_HEALTH: &str = "ZooKeeper's health is unknown.";
 #[derive(Clone, Copy)]
 pub(crate) struct Health {
     stream: Stream,
-    view: ViewHandle<Ensemble>,
+    view: ViewHandle<Box<Ensemble>>,
 }
 
 /// A server has the same label and colour on its card and in the charts.
@@ -54,7 +54,7 @@ impl Health {
         }
     }
 
-    pub(crate) fn view(self) -> ViewHandle<Ensemble> {
+    pub(crate) fn view(self) -> ViewHandle<Box<Ensemble>> {
         self.view
     }
 

@@ -422,7 +422,7 @@ fn long_frame_is_refused() {
     let long = Message::Text(" ".repeat(Codec::MAX_CLIENT_BYTES + 1));
     let refused = Codec::Json.decode_client::<ClientFrame>(&long);
     assert!(
-        matches!(refused, Err(codec::DecodeError::TooLong)),
+        matches!(refused, Err(stream::codec::DecodeError::TooLong)),
         "{refused:?}"
     );
 }

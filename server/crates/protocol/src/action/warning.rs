@@ -4,7 +4,7 @@ use crate::access::redact::{Reader, Redact};
 use crate::action::ReturnPosition;
 use crate::cluster::files::Certainty;
 use crate::fact::protection::{Protection, RecipeDirectory};
-use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, Wording, counted, fact, worded_fact};
+use crate::fact::{Excerpt, FactPath, RecipeText, Verbatim, counted, fact, worded_fact};
 use crate::finding::directories::QuotaUnit;
 use crate::text::duration::format_duration;
 use crate::tree::queue::MessageCount;

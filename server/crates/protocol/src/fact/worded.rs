@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Deref;
 
-use super::{Client, Excerpt, FactPath, RecipeText, Verbatim};
+use super::{Excerpt, FactPath, RecipeText, Verbatim};
 
 /// Declares an enum like `fact!`, and implements `Wording` from the `#[sentence(…)]` of each variant.
 ///
@@ -89,4 +89,4 @@ macro_rules! display_text {
     )*};
 }
 
-display_text!(Client, Excerpt, FactPath, RecipeText, Verbatim);
+display_text!(Excerpt, FactPath, RecipeText, Verbatim);

@@ -4,9 +4,9 @@ use super::definition::{FindingType, Names, Tense};
 #[cfg(test)]
 use super::examples::{HOLDER, WAITER, client, path, session, unnamed_client};
 use super::profile::{Evidence, FindingRole, Profile};
+use crate::SessionId;
 use crate::fact::{Client, FactPath, fact};
 use crate::finding::summary::Summary;
-use crate::{SessionId, Timestamp};
 
 fact!(
     /// A waiter has no watch.

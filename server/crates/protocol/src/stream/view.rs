@@ -11,12 +11,13 @@ mod overview;
 mod problems;
 mod queues;
 mod sessions;
+mod table;
 mod waits;
 mod znodes;
 
 use serde::{Deserialize, Serialize};
 
-use crate::access::redact::{Reader, Redact};
+use self::table::views;
 use crate::action::operation::Operation;
 use crate::cluster::ensemble::Ensemble;
 use crate::history::problem::{ProblemKey, ProblemList, ProblemRow};
@@ -41,6 +42,7 @@ pub use queues::{ItemStart, QueueDetail, QueueList, QueueQuery, QueuesQuery};
 pub use sessions::{
     LockMembership, SessionDetail, SessionList, SessionQuery, SessionsQuery, SourcesQuery,
 };
+pub use table::{TypedView, ViewContent};
 pub use waits::{
     Deadlock, DeadlockMember, DeadlocksQuery, Victim, WaitEdge, WaitGraph, WaitNode, WaitsQuery,
 };
@@ -48,106 +50,150 @@ pub use znodes::{
     ChildList, ChildPage, ChildPageQuery, ChildRange, LeftOutQuery, NodeQuery, WatchersQuery,
 };
 
-/// A part of a cluster that a page shows.
-#[derive(Debug, Clone, PartialEq, Eq, Hash, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case", deny_unknown_fields)]
-pub enum View {
-    /// The state of the cluster's mirror.
-    Status,
-    /// The most urgent problems, locks and queues.
-    Overview,
-    /// The same for the locks and queues that a filter of [`View::Locks`] or [`View::Queues`] leaves. It has all findings and deadlocks.
-    FilteredOverview {
-        query: String,
-    },
-    /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
-    /// of members belong to [`View::Application`].
-    Locks {
-        /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
-        query: String,
-        sort: LockSort,
-        /// The maximum number of rows, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
-    Family {
-        pattern: ZnodePath,
-        /// Only the locks whose path, identity or session contains this text, ignoring case. Empty for all.
-        query: String,
-        sort: LockSort,
-        /// The maximum number of rows, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
-    ChosenLocks {
-        /// At most [`View::MAX_CHOSEN_LOCKS`].
-        paths: Vec<ZnodePath>,
-    },
-    /// One lock with its members.
-    Lock {
-        path: ZnodePath,
-    },
-    Queues {
-        /// Only those whose path contains this text, ignoring case. Empty for all.
-        query: String,
-        sort: QueueSort,
-        /// The maximum number of rows, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    /// One queue with a range of its items.
-    Queue {
-        path: ZnodePath,
-        /// The index of the first item.
-        start: u32,
-        /// The maximum number of items, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    /// A range of the children of a znode.
-    Children(ChildRange),
-    /// The sessions with ephemeral znodes, the holders of stuck locks first.
-    Sessions {
-        /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
-        query: String,
-        /// The maximum number of rows, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    Session {
-        session: SessionId,
-    },
-    Waits,
-    /// The known applications, then the other subtrees at the top.
-    Applications {
-        /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
-        query: String,
-        /// The maximum number of rows, up to [`View::MAX_ROWS`].
-        limit: u32,
-    },
-    Application {
-        key: String,
-    },
-    /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
-    Problems(ProblemFilter),
-    /// One problem. The key of a symptom leads to its cause.
-    Problem {
-        key: ProblemKey,
-    },
-    /// The health of the servers. It also changes while ZooKeeper is down.
-    Ensemble,
-    /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
-    Node {
-        path: ZnodePath,
-    },
-    /// The sessions that watch a znode.
-    Watchers {
-        path: ZnodePath,
-    },
-    /// The newest events.
-    Journal(EventFilter),
-    /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
-    Operations {
-        /// Only this one, with the first results of a job. `None` for all, without results.
-        id: Option<String>,
-    },
+views! {
+    Status(Box<ClusterInfo>) from revision {
+        /// The state of the cluster's mirror.
+        Status,
+    }
+
+    Overview(Box<Overview>) from revision {
+        /// The most urgent problems, locks and queues.
+        Overview,
+        /// The same for the locks and queues that a filter of [`View::Locks`] or [`View::Queues`] leaves. It has all findings and deadlocks.
+        FilteredOverview { query: String },
+    }
+
+    Locks(LockList) from revision {
+        /// The locks, their families and the elections. Without a query, a member of a family has a row only if it has a problem. Groups
+        /// of members belong to [`View::Application`].
+        Locks {
+            /// Only those whose path, identity or session contains this text, ignoring case. Empty for all.
+            query: String,
+            sort: LockSort,
+            /// The maximum number of rows, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+        /// One family with its locks. The content is that of [`View::Locks`]; it has no family if the pattern is unknown.
+        Family {
+            pattern: ZnodePath,
+            /// Only the locks whose path, identity or session contains this text, ignoring case. Empty for all.
+            query: String,
+            sort: LockSort,
+            /// The maximum number of rows, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+        /// The locks and families at these paths and patterns, such as those of a ranking. The content is that of [`View::Locks`].
+        ChosenLocks {
+            /// At most [`View::MAX_CHOSEN_LOCKS`].
+            paths: Vec<ZnodePath>,
+        },
+    }
+
+    Lock(LockDetail) from revision {
+        /// One lock with its members.
+        Lock { path: ZnodePath },
+    }
+
+    Queues(QueueList) from revision {
+        Queues {
+            /// Only those whose path contains this text, ignoring case. Empty for all.
+            query: String,
+            sort: QueueSort,
+            /// The maximum number of rows, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+    }
+
+    Queue(QueueDetail) from revision {
+        /// One queue with a range of its items.
+        Queue {
+            path: ZnodePath,
+            /// The index of the first item.
+            start: u32,
+            /// The maximum number of items, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+    }
+
+    Children(ChildList) from revision {
+        /// A range of the children of a znode.
+        Children(range: ChildRange),
+    }
+
+    Sessions(SessionList) from revision {
+        /// The sessions with ephemeral znodes, the holders of stuck locks first.
+        Sessions {
+            /// Only those whose id, client, identity or lock contains this text, ignoring case. Empty for all.
+            query: String,
+            /// The maximum number of rows, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+    }
+
+    Session(SessionDetail) from revision {
+        Session { session: SessionId },
+    }
+
+    Waits(WaitGraph) from revision {
+        Waits,
+    }
+
+    Applications(ApplicationList) from revision {
+        /// The known applications, then the other subtrees at the top.
+        Applications {
+            /// Only those whose name, root or leader contains this text, ignoring case. Empty for all.
+            query: String,
+            /// The maximum number of rows, up to [`View::MAX_ROWS`].
+            limit: u32,
+        },
+    }
+
+    /// `None` if no application has the key.
+    Application(Option<Box<ApplicationDetail>>) from revision {
+        Application { key: String },
+    }
+
+    Problems(ProblemList) from server {
+        /// The open problems by harm, then the others, the most recent first. It also changes while ZooKeeper is down.
+        Problems(filter: ProblemFilter),
+    }
+
+    /// `None` if no problem has the key.
+    Problem(Option<Box<ProblemRow>>) from server {
+        /// One problem. The key of a symptom leads to its cause.
+        Problem { key: ProblemKey },
+    }
+
+    Ensemble(Box<Ensemble>) from server {
+        /// The health of the servers. It also changes while ZooKeeper is down.
+        Ensemble,
+    }
+
+    /// `None` if the znode does not exist.
+    Node(Option<Box<Node>>) from revision {
+        /// One znode, from the mirror: its data may be truncated, and its ACL is not known.
+        Node { path: ZnodePath },
+    }
+
+    /// `None` until the servers have been asked.
+    Watchers(Option<Watchers>) from revision {
+        /// The sessions that watch a znode.
+        Watchers { path: ZnodePath },
+    }
+
+    Journal(Journal) from server {
+        /// The newest events.
+        Journal(filter: EventFilter),
+    }
+
+    /// Ordered by ID.
+    Operations(Vec<Operation>) from server {
+        /// The requests for approval and the started jobs of all clusters. A request may stay for a while after it has expired.
+        Operations {
+            /// Only this one, with the first results of a job. `None` for all, without results.
+            id: Option<String>,
+        },
+    }
 }
 
 impl View {
@@ -212,63 +258,6 @@ impl View {
         }
 
         self
-    }
-}
-
-/// The content of a view at one revision.
-#[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
-#[serde(rename_all = "snake_case")]
-pub enum Content {
-    Status(Box<ClusterInfo>),
-    Overview(Box<Overview>),
-    Locks(LockList),
-    Lock(LockDetail),
-    Queues(QueueList),
-    Queue(QueueDetail),
-    Children(ChildList),
-    Sessions(SessionList),
-    Session(SessionDetail),
-    Waits(WaitGraph),
-    Applications(ApplicationList),
-    /// `None` if no application has the key.
-    Application(Option<Box<ApplicationDetail>>),
-    Problems(ProblemList),
-    /// `None` if no problem has the key.
-    Problem(Option<Box<ProblemRow>>),
-    Ensemble(Box<Ensemble>),
-    /// `None` if the znode does not exist.
-    Node(Option<Box<Node>>),
-    /// `None` until the servers have been asked.
-    Watchers(Option<Watchers>),
-    Journal(Journal),
-    /// Ordered by ID.
-    Operations(Vec<Operation>),
-}
-
-impl Redact for Content {
-    fn redact(&mut self, reader: &dyn Reader) {
-        match self {
-            Self::Status(info) => info.redact(reader),
-            Self::Overview(overview) => overview.redact(reader),
-            Self::Locks(list) => list.redact(reader),
-            Self::Lock(detail) => detail.redact(reader),
-            Self::Queues(list) => list.redact(reader),
-            Self::Queue(detail) => detail.redact(reader),
-            Self::Children(list) => list.redact(reader),
-            Self::Sessions(list) => list.redact(reader),
-            Self::Session(detail) => detail.redact(reader),
-            Self::Waits(graph) => graph.redact(reader),
-            Self::Applications(list) => list.redact(reader),
-            Self::Application(detail) => detail.redact(reader),
-            Self::Node(node) => node.redact(reader),
-            Self::Watchers(watchers) => watchers.redact(reader),
-            // Not part of a revision. Their sources redact them.
-            Self::Problems(_)
-            | Self::Problem(_)
-            | Self::Ensemble(_)
-            | Self::Journal(_)
-            | Self::Operations(_) => {}
-        }
     }
 }
 

@@ -2,7 +2,7 @@
 
 use super::{Wording, counted};
 use crate::cluster::files::{
-    Certainty, ChangeKind, ClockStep, Damage, DamageKind, FilesNote, OpeningStage, UncertainRange,
+    ChangeKind, ClockStep, Damage, DamageKind, FilesNote, OpeningStage, UncertainRange,
     UncommittedRange,
 };
 use crate::cluster::startup::{StartCheck, StartObstacle};
