@@ -196,7 +196,9 @@ async fn busy_list_is_reordered_once_a_second() {
         .wait_for("locks with waiters are first", async || {
             let numbers: Vec<u64> = browser.script_as(READ_WAITERS).await;
             let first = numbers.iter().take_while(|waiters| **waiters > 0).count();
-            if first == LOCKS / 3 && numbers[first..].iter().all(|waiters| *waiters == 0) {
+            // Only the visible rows are drawn. The chart appears once the waits are recorded, and then leaves room for fewer.
+            let expected = numbers.len().clamp(10, LOCKS / 3);
+            if first == expected && numbers[first..].iter().all(|waiters| *waiters == 0) {
                 Ok(())
             } else {
                 Err(numbers)
