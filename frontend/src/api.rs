@@ -6,40 +6,23 @@ use serde::Serialize;
 use serde::de::DeserializeOwned;
 use wasm_bindgen::{JsCast, JsValue};
 use wasm_bindgen_futures::JsFuture;
+use zooscope_protocol::action::operation::{ApprovalDecision, Operation, Requirements};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Work};
-use zooscope_protocol::api::settings::ReceiverTest;
-use zooscope_protocol::api::{
-    CSRF_HEADER, ErrorResponse, ExecuteRequest, FreezeBody, LoginRequest, StepUpRequest, UserBody,
-};
-
-use zooscope_protocol::api::cluster_settings::ClusterForm;
-use zooscope_protocol::cluster::connection_test::ConnectionTest;
-use zooscope_protocol::tree::compare::{TreeSource, Upload};
-
-use zooscope_protocol::access::invitation::{InvitationKey, InvitationLink, NewInvitation};
-use zooscope_protocol::action::operation::{
-    ApprovalDecision, Operation, OperationPlanBody, PlanOptions, PlanRequest, Requirements,
-};
-use zooscope_protocol::api::request::SelectionExport;
+use zooscope_protocol::api::command::{self, Command, Method};
 use zooscope_protocol::api::request::{
     AuditRequest, ClustersRequest, Download, OperationRequest, ProblemRequest, Request,
+    SelectionExport,
 };
-use zooscope_protocol::cluster::memory::AcceptedPatterns;
-use zooscope_protocol::history::MuteRequest;
-use zooscope_protocol::history::problem::DismissRequest;
-use zooscope_protocol::tree::recipe::RecipeTrial;
+use zooscope_protocol::api::{CSRF_HEADER, ErrorResponse, ExecuteRequest, StepUpRequest, UserBody};
+use zooscope_protocol::tree::compare::{TreeSource, Upload};
 use zooscope_protocol::{ClusterInfo, Declaration, RefusalCode, ZnodePath};
 
-use crate::router::{console_url, encode_segment, redirect_to_sign_in};
+use crate::router::{console_url, redirect_to_sign_in};
 use crate::text;
 
 type Result<T, E = ApiError> = std::result::Result<T, E>;
 
 const API: &str = "/api/v1";
-const CLUSTER_SETTINGS: &str = "/api/v1/cluster-settings";
-const INVITATIONS: &str = "/api/v1/invitations";
-const RECIPES: &str = "/api/v1/recipes";
-const SIGN_INS: &str = "/api/v1/sign-ins";
 const JSON_ANSWERS: &str = "application/json, application/problem+json";
 
 thread_local! {
@@ -99,7 +82,11 @@ pub(crate) async fn read<R>(cluster: &str, request: &R) -> Result<R::Answer>
 where
     R: Request<Answer: DeserializeOwned>,
 {
-    get(&format!("{API}{}", request.url(cluster))).await
+    from_json(
+        &send_json(Method::Get, &request.url(cluster), None)
+            .await?
+            .text,
+    )
 }
 
 /// For a request that is not about one cluster.
@@ -110,21 +97,58 @@ where
     read("", request).await
 }
 
+/// Sends a command, and returns its answer.
+pub(crate) async fn write<C>(cluster: &str, command: C, body: &C::Body) -> Result<C::Answer>
+where
+    C: Command<Body: Serialize, Answer: DeserializeOwned>,
+{
+    from_json(&send(cluster, command, body).await?.text)
+}
+
+/// Sends a command that is not about one cluster, and returns its answer.
+pub(crate) async fn write_console<C>(command: C, body: &C::Body) -> Result<C::Answer>
+where
+    C: Command<Body: Serialize, Answer: DeserializeOwned>,
+{
+    write("", command, body).await
+}
+
+/// Sends a command without decoding its answer, which keeps that decoder out of the download.
+pub(crate) async fn send<C>(cluster: &str, command: C, body: &C::Body) -> Result<Response>
+where
+    C: Command<Body: Serialize>,
+{
+    let url = command.url(cluster);
+    send_json(C::METHOD, &url, to_json(body)?).await
+}
+
+/// Like [`send`], for a command that is not about one cluster.
+pub(crate) async fn send_console<C>(command: C, body: &C::Body) -> Result<()>
+where
+    C: Command<Body: Serialize>,
+{
+    send("", command, body).await.map(drop)
+}
+
 /// The whole URL of a request, for other programs.
 pub(crate) fn absolute_url(cluster: &str, request: &impl Request) -> String {
     let origin = leptos::prelude::window().location().origin();
-    let path = console_url(&format!("{API}{}", request.url(cluster)));
-    origin.unwrap_or_default() + &path
+    origin.unwrap_or_default() + &api_url(&request.url(cluster))
 }
 
 /// The `href` of a download.
 pub(crate) fn link(cluster: &str, request: &impl Request<Answer = Download>) -> String {
-    console_url(&format!("{API}{}", request.url(cluster)))
+    api_url(&request.url(cluster))
+}
+
+/// Puts the console's base path and `/api/v1` before the URL of a request.
+pub(crate) fn api_url(url: &str) -> String {
+    console_url(&format!("{API}{url}"))
 }
 
 /// The `href` of all entries that match. The request needs a format.
 pub(crate) fn audit_export_link(request: &AuditRequest) -> String {
-    console_url(&format!("{API}{}", request.export_url()))
+    api_url(&request.export_url())
 }
 
 /// A download whose request does not fit into a URL.
@@ -137,12 +161,9 @@ pub(crate) async fn export_selection(
     cluster: &str,
     body: &SelectionExport,
 ) -> Result<DownloadedFile> {
-    let url = format!("{}/export", cluster_url(cluster));
-    let body = Body {
-        content: to_json(body)?.into(),
-        media_type: "application/json",
-    };
-    let response = successful_response("POST", &url, Some(body), "*/*").await?;
+    let url = command::ExportSelection {}.url(cluster);
+    let body = to_json(body)?.map(Body::json);
+    let response = successful_response(command::ExportSelection::METHOD, &url, body, "*/*").await?;
 
     let disposition = response
         .headers()
@@ -160,52 +181,21 @@ pub(crate) async fn clusters() -> Result<Vec<ClusterInfo>> {
     Ok(clusters.into_iter().map(|cluster| cluster.info).collect())
 }
 
-pub(crate) async fn test_connection(form: &ClusterForm) -> Result<ConnectionTest> {
-    post("/api/v1/connection-tests", form).await
-}
-
-pub(crate) async fn add_cluster(form: &ClusterForm) -> Result<()> {
-    send("POST", CLUSTER_SETTINGS, Some(&to_json(form)?))
-        .await
-        .map(drop)
-}
-
-pub(crate) async fn change_cluster(form: &ClusterForm) -> Result<()> {
-    let url = settings_url(&form.settings.name);
-    send("PUT", &url, Some(&to_json(form)?)).await.map(drop)
-}
-
-pub(crate) async fn remove_cluster(name: &str) -> Result<()> {
-    send("DELETE", &settings_url(name), None).await.map(drop)
-}
-
-pub(crate) async fn accept_patterns(cluster: &str, patterns: Vec<String>) -> Result<()> {
-    let body = to_json(&AcceptedPatterns { patterns })?;
-    send("POST", &accepted_url(cluster), Some(&body))
-        .await
-        .map(drop)
-}
-
-pub(crate) async fn remove_accepted_patterns(cluster: &str) -> Result<()> {
-    send("DELETE", &accepted_url(cluster), None).await.map(drop)
-}
-
-fn accepted_url(cluster: &str) -> String {
-    format!("{}/accepted-patterns", settings_url(cluster))
-}
-
-fn settings_url(name: &str) -> String {
-    format!("{CLUSTER_SETTINGS}/{}", encode_segment(name))
-}
-
 pub(crate) async fn upload(cluster: &str, content: JsValue) -> Result<Upload> {
-    let url = format!("{}/uploads", cluster_url(cluster));
+    let url = command::UploadExport {}.url(cluster);
     let body = Body {
         content,
         media_type: "application/octet-stream",
     };
 
-    from_json(&request("POST", &url, Some(body), JSON_ANSWERS).await?.text)
+    let response = request(
+        command::UploadExport::METHOD,
+        &url,
+        Some(body),
+        JSON_ANSWERS,
+    )
+    .await?;
+    from_json(&response.text)
 }
 
 /// The two sides of a comparison.
@@ -219,38 +209,15 @@ pub(crate) struct ComparedTrees {
 
 /// A report for the post-mortem.
 pub(crate) async fn problem_markdown(cluster: &str, problem: &ProblemRequest) -> Result<String> {
-    let url = format!("{API}{}", problem.url(cluster));
-    let response = request("GET", &url, None, "text/markdown, application/problem+json").await?;
+    let url = problem.url(cluster);
+    let response = request(
+        Method::Get,
+        &url,
+        None,
+        "text/markdown, application/problem+json",
+    )
+    .await?;
     Ok(response.text)
-}
-
-/// 0 minutes end the mute.
-pub(crate) async fn mute_incident(cluster: &str, id: u64, minutes: u32) -> Result<()> {
-    let body = to_json(&MuteRequest { minutes })?;
-    let url = format!("{}/incidents/{id}/mute", cluster_url(cluster));
-    send("POST", &url, Some(&body)).await.map(drop)
-}
-
-/// Makes the console forget what it has learned from an incident.
-pub(crate) async fn mark_as_fault(cluster: &str, id: u64) -> Result<()> {
-    let url = format!("{}/incidents/{id}/fault", cluster_url(cluster));
-    send("POST", &url, None).await.map(drop)
-}
-
-/// Ends the note about the released holders of a lock.
-pub(crate) async fn dismiss_problem(cluster: &str, path: ZnodePath) -> Result<()> {
-    let body = to_json(&DismissRequest { path })?;
-    let url = format!("{}/problems/dismiss", cluster_url(cluster));
-    send("POST", &url, Some(&body)).await.map(drop)
-}
-
-pub(crate) async fn plan(
-    cluster: &str,
-    request: &PlanRequest,
-    options: PlanOptions,
-) -> Result<OperationPlanBody> {
-    let query = if options.dry_run { "?dry_run=true" } else { "" };
-    post(&format!("{}/plans{query}", cluster_url(cluster)), request).await
 }
 
 pub(crate) enum Execution {
@@ -265,9 +232,8 @@ pub(crate) async fn execute(
     plan: &OperationPlan,
     body: &ExecuteRequest,
 ) -> Result<Execution> {
-    let url = format!("{}/execute", plan_url(cluster, &plan.digest));
-
-    let Response { status, text } = send("POST", &url, Some(&to_json(body)?)).await?;
+    let id = plan.digest.clone();
+    let Response { status, text } = send(cluster, command::ExecutePlan { id }, body).await?;
 
     match plan.work {
         _ if status == 202 => Ok(Execution::AwaitsApproval),
@@ -313,49 +279,20 @@ pub(crate) async fn decide(
     verdict: Verdict,
     body: &ApprovalDecision,
 ) -> Result<()> {
-    let verb = match verdict {
-        Verdict::Approve => "approve",
-        Verdict::Reject => "reject",
+    let id = request.id.clone();
+    match verdict {
+        Verdict::Approve => send(&request.cluster, command::ApprovePlan { id }, body).await?,
+        Verdict::Reject => send(&request.cluster, command::RejectPlan { id }, body).await?,
     };
-
-    let url = format!("{}/{verb}", plan_url(&request.cluster, &request.id));
-    send("POST", &url, Some(&to_json(body)?)).await.map(drop)
-}
-
-pub(crate) async fn stop_job(job: &Operation) -> Result<()> {
-    let url = format!("{}/stop", plan_url(&job.cluster, &job.id));
-    send("POST", &url, None).await.map(drop)
-}
-
-fn plan_url(cluster: &str, id: &str) -> String {
-    format!("{}/plans/{}", cluster_url(cluster), encode_segment(id))
-}
-
-/// The session is a cookie that scripts cannot read.
-pub(crate) async fn sign_in(body: &LoginRequest) -> Result<UserBody> {
-    post("/api/v1/login", body).await
-}
-
-pub(crate) async fn accept_invitation(body: &InvitationKey) -> Result<UserBody> {
-    post("/api/v1/login/invitation", body).await
-}
-
-pub(crate) async fn invite(body: &NewInvitation) -> Result<InvitationLink> {
-    post(INVITATIONS, body).await
-}
-
-pub(crate) async fn revoke_invitation(id: &str) -> Result<()> {
-    let url = format!("{INVITATIONS}/{}", encode_segment(id));
-    send("DELETE", &url, None).await.map(drop)
+    Ok(())
 }
 
 pub(crate) async fn sign_out() -> Result<()> {
-    let request = send("POST", "/api/v1/logout", None);
-    change_session(request).await.map(drop)
+    change_session(send_console(command::SignOut {}, &())).await
 }
 
 pub(crate) async fn step_up(body: &StepUpRequest) -> Result<UserBody> {
-    change_session(post("/api/v1/session/step-up", body)).await
+    change_session(write_console(command::StepUp {}, body)).await
 }
 
 /// Suspends redirects to the sign-in page until `request` is answered. A redirect would abort it before the cookie changes.
@@ -367,55 +304,14 @@ async fn change_session<T>(request: impl Future<Output = Result<T>>) -> Result<T
     answer.inspect_err(redirect_if_signed_out)
 }
 
-pub(crate) async fn end_sign_in(id: &str) -> Result<()> {
-    let url = format!("{SIGN_INS}/{}/end", encode_segment(id));
-    send("POST", &url, None).await.map(drop)
-}
-
-pub(crate) async fn end_other_sign_ins() -> Result<()> {
-    send("POST", &format!("{SIGN_INS}/end-others"), None)
-        .await
-        .map(drop)
-}
-
-pub(crate) async fn freeze(body: &FreezeBody) -> Result<UserBody> {
-    post("/api/v1/freeze", body).await
-}
-
-pub(crate) async fn try_recipe(cluster: &str, declaration: &Declaration) -> Result<RecipeTrial> {
-    post(
-        &format!("{}/recipes/try", cluster_url(cluster)),
-        declaration,
-    )
-    .await
-}
-
 pub(crate) async fn save_recipe(
     declaration: &Declaration,
     replaced_name: Option<&str>,
 ) -> Result<()> {
-    let (method, url) = match replaced_name {
-        Some(name) => ("PUT", recipe_url(name)),
-        None => ("POST", RECIPES.to_owned()),
-    };
-
-    send(method, &url, Some(&to_json(declaration)?))
-        .await
-        .map(drop)
-}
-
-pub(crate) async fn remove_recipe(name: &str) -> Result<()> {
-    send("DELETE", &recipe_url(name), None).await.map(drop)
-}
-
-/// `number` is its position in the configuration, from 0.
-pub(crate) async fn test_receiver(cluster: &str, number: usize) -> Result<ReceiverTest> {
-    let url = format!("{}/receivers/{number}/test", cluster_url(cluster));
-    from_json(&send("POST", &url, None).await?.text)
-}
-
-fn recipe_url(name: &str) -> String {
-    format!("{RECIPES}/{}", encode_segment(name))
+    match replaced_name.map(str::to_owned) {
+        Some(name) => send_console(command::ReplaceRecipe { name }, declaration).await,
+        None => send_console(command::SaveRecipe {}, declaration).await,
+    }
 }
 
 /// `crypto.randomUUID` is missing on plain HTTP.
@@ -427,33 +323,17 @@ pub(crate) fn new_idempotency_key() -> String {
     bytes.iter().map(|byte| format!("{byte:02x}")).collect()
 }
 
-pub(crate) fn cluster_url(cluster: &str) -> String {
-    format!("/api/v1/clusters/{}", encode_segment(cluster))
-}
-
-async fn get<T: DeserializeOwned>(url: &str) -> Result<T> {
-    from_json(&send("GET", url, None).await?.text)
-}
-
-async fn post<B: Serialize, T: DeserializeOwned>(url: &str, body: &B) -> Result<T> {
-    from_json(&send("POST", url, Some(&to_json(body)?)).await?.text)
-}
-
-fn to_json<B: Serialize>(body: &B) -> Result<String> {
-    serde_json::to_string(body).map_err(|error| ApiError::Unreachable(error.to_string()))
+fn to_json(body: &impl Serialize) -> Result<Option<String>> {
+    command::json_body(body).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
 fn from_json<T: DeserializeOwned>(text: &str) -> Result<T> {
     serde_json::from_str(text).map_err(|error| ApiError::Unreachable(error.to_string()))
 }
 
-async fn send(method: &str, url: &str, body: Option<&str>) -> Result<Response> {
-    let body = body.map(|json| Body {
-        content: json.into(),
-        media_type: "application/json",
-    });
-
-    request(method, url, body, JSON_ANSWERS).await
+/// `url` is below `/api/v1`, here and in the functions below.
+async fn send_json(method: Method, url: &str, json: Option<String>) -> Result<Response> {
+    request(method, url, json.map(Body::json), JSON_ANSWERS).await
 }
 
 struct Body {
@@ -462,18 +342,27 @@ struct Body {
     media_type: &'static str,
 }
 
-struct Response {
+impl Body {
+    fn json(json: String) -> Self {
+        Self {
+            content: json.into(),
+            media_type: "application/json",
+        }
+    }
+}
+
+pub(crate) struct Response {
     status: u16,
     text: String,
 }
 
-async fn request(method: &str, url: &str, body: Option<Body>, accept: &str) -> Result<Response> {
+async fn request(method: Method, url: &str, body: Option<Body>, accept: &str) -> Result<Response> {
     read_text(successful_response(method, url, body, accept).await?).await
 }
 
 /// Fails unless the status is 2xx. Redirects to the sign-in page if the session has ended.
 async fn successful_response(
-    method: &str,
+    method: Method,
     url: &str,
     body: Option<Body>,
     accept: &str,
@@ -509,7 +398,7 @@ fn parse_error(response: &Response) -> ApiError {
 }
 
 async fn fetch(
-    method: &str,
+    method: Method,
     url: &str,
     body: Option<Body>,
     accept: &str,
@@ -517,8 +406,8 @@ async fn fetch(
     let options = web_sys::RequestInit::new();
     let headers = web_sys::Headers::new()?;
     headers.set("accept", accept)?;
-    options.set_method(method);
-    if method != "GET" {
+    options.set_method(method.into());
+    if method != Method::Get {
         headers.set(CSRF_HEADER, "1")?;
     }
 
@@ -529,7 +418,7 @@ async fn fetch(
 
     options.set_headers(&headers);
 
-    let request = web_sys::Request::new_with_str_and_init(&console_url(url), &options)?;
+    let request = web_sys::Request::new_with_str_and_init(&api_url(url), &options)?;
     let response = JsFuture::from(leptos::prelude::window().fetch_with_request(&request)).await?;
     response.dyn_into()
 }

@@ -43,6 +43,7 @@ use zooscope_protocol::action::audit::AuditEntry;
 use zooscope_protocol::action::operation::{ApprovalRequired, ExecutionBody};
 use zooscope_protocol::action::refusal::RequestRefusal;
 use zooscope_protocol::api::UserBody;
+use zooscope_protocol::api::command::{self, Method};
 use zooscope_protocol::api::request::{self, Request as _};
 use zooscope_protocol::fact::Verbatim;
 use zooscope_protocol::history::Incident;
@@ -50,7 +51,7 @@ use zooscope_protocol::history::problem::ProblemDetail;
 
 pub use error::HttpError;
 
-use self::openapi::{Method, Routes};
+use self::openapi::Routes;
 use crate::Console;
 use crate::access::Principal;
 use crate::app::App;
@@ -115,8 +116,7 @@ fn export_routes() -> Routes {
             "Export a subtree",
         )
         .returns_media(StatusCode::OK, &["application/gzip"])
-        .post(
-            request::ExportRequest::PATH,
+        .write::<command::ExportSelection, _, _>(
             export::export_selection,
             "Export several subtrees",
         )
@@ -126,16 +126,8 @@ fn export_routes() -> Routes {
 /// These may transfer a large file, or send a request to ZooKeeper for each znode of a subtree.
 fn slow_routes() -> Routes {
     Routes::default()
-        .post(
-            "/clusters/{cluster}/plans",
-            plans::create,
-            "Plan an action or a job",
-        )
-        .post(
-            "/clusters/{cluster}/uploads",
-            uploads::create,
-            "Upload an export",
-        )
+        .write::<command::CreatePlan, _, _>(plans::create, "Plan an action or a job")
+        .write::<command::UploadExport, _, _>(uploads::create, "Upload an export")
         .accepts_file()
         .read::<request::CompareRequest>("Compare a subtree or an upload with a subtree")
         .get(
@@ -154,7 +146,7 @@ fn cluster_routes() -> Routes {
         .read::<request::OversizeRequest>("Get the sizes of a tree that does not fit into memory")
         .read::<request::EventsRequest>("List events")
         .get(
-            "/clusters/{cluster}/stream",
+            request::StreamRequest::PATH,
             stream::open,
             "Open the WebSocket",
         )
@@ -213,8 +205,7 @@ fn history_routes() -> Routes {
         )
         .returns::<ProblemDetail>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/markdown"])
-        .post(
-            "/clusters/{cluster}/problems/dismiss",
+        .write::<command::DismissProblem, _, _>(
             problems::dismiss,
             "Dismiss the problem about a previous holder",
         )
@@ -227,13 +218,8 @@ fn history_routes() -> Routes {
         )
         .returns::<Incident>(StatusCode::OK)
         .returns_media(StatusCode::OK, &["text/markdown"])
-        .post(
-            "/clusters/{cluster}/incidents/{id}/mute",
-            incidents::mute,
-            "Mute an incident",
-        )
-        .post(
-            "/clusters/{cluster}/incidents/{id}/fault",
+        .write::<command::MuteIncident, _, _>(incidents::mute, "Mute an incident")
+        .write::<command::MarkAsFault, _, _>(
             incidents::mark_as_fault,
             "Mark an incident as a fault",
         )
@@ -285,71 +271,45 @@ fn action_routes() -> Routes {
             plans::change,
             "Get the data that a job will write",
         )
-        .post(
-            "/clusters/{cluster}/plans/{id}/execute",
-            plans::execute,
-            "Execute a plan",
-        )
+        .write::<command::ExecutePlan, _, _>(plans::execute, "Execute a plan")
         .returns::<ExecutionBody>(StatusCode::OK)
         .returns::<ApprovalRequired>(StatusCode::ACCEPTED)
-        .post(
-            "/clusters/{cluster}/plans/{id}/approve",
-            plans::approve,
-            "Approve a request",
-        )
-        .post(
-            "/clusters/{cluster}/plans/{id}/reject",
-            plans::reject,
-            "Reject a request",
-        )
-        .post(
-            "/clusters/{cluster}/plans/{id}/stop",
-            plans::stop,
-            "Stop a job",
-        )
+        .write::<command::ApprovePlan, _, _>(plans::approve, "Approve a request")
+        .write::<command::RejectPlan, _, _>(plans::reject, "Reject a request")
+        .write::<command::StopJob, _, _>(plans::stop, "Stop a job")
 }
 
 fn cluster_settings_routes() -> Routes {
-    const ALL: &str = request::ClusterSettingsRequest::PATH;
-    const ONE: &str = "/cluster-settings/{name}";
-    const ACCEPTED: &str = "/cluster-settings/{name}/accepted-patterns";
-
     Routes::default()
-        .get(ALL, clusters::list, "List the settings of the clusters")
-        .post(ALL, clusters::add, "Add a cluster")
-        .put(ONE, clusters::change, "Change a cluster")
-        .delete(ONE, clusters::remove, "Remove a cluster")
-        .post(
-            ACCEPTED,
+        .get(
+            request::ClusterSettingsRequest::PATH,
+            clusters::list,
+            "List the settings of the clusters",
+        )
+        .write::<command::AddCluster, _, _>(clusters::add, "Add a cluster")
+        .write::<command::ChangeCluster, _, _>(clusters::change, "Change a cluster")
+        .write::<command::RemoveCluster, _, _>(clusters::remove, "Remove a cluster")
+        .write::<command::AcceptPatterns, _, _>(
             clusters::accept_patterns,
             "Leave out the suggested subtrees",
         )
-        .delete(
-            ACCEPTED,
+        .write::<command::RemoveAcceptedPatterns, _, _>(
             clusters::remove_accepted_patterns,
             "Remove the accepted patterns",
         )
-        .post("/connection-tests", clusters::test, "Test a connection")
+        .write::<command::TestConnection, _, _>(clusters::test, "Test a connection")
 }
 
 fn recipe_routes() -> Routes {
     Routes::default()
-        .post(
-            "/clusters/{cluster}/recipes/try",
-            recipes::try_out,
-            "Try a recipe",
-        )
+        .write::<command::TryRecipe, _, _>(recipes::try_out, "Try a recipe")
         .read_console::<request::RecipesRequest>("List recipes")
-        .post("/recipes", recipes::create, "Save the setting of a path")
-        .put("/recipes/{name}", recipes::replace, "Replace a setting")
-        .delete("/recipes/{name}", recipes::delete, "Remove a setting")
+        .write::<command::SaveRecipe, _, _>(recipes::create, "Save the setting of a path")
+        .write::<command::ReplaceRecipe, _, _>(recipes::replace, "Replace a setting")
+        .write::<command::RemoveRecipe, _, _>(recipes::delete, "Remove a setting")
         .read::<request::SettingsRequest>("List receivers, settings and mutes")
         .read::<request::PathSettingRequest>("Get the setting of a path")
-        .post(
-            "/clusters/{cluster}/receivers/{id}/test",
-            recipes::test_receiver,
-            "Send a test alert",
-        )
+        .write::<command::TestReceiver, _, _>(recipes::test_receiver, "Send a test alert")
 }
 
 fn audit_routes() -> Routes {
@@ -368,7 +328,7 @@ fn audit_routes() -> Routes {
 fn permission_routes() -> Routes {
     Routes::default()
         .read::<request::PermissionsRequest>("List your permissions at a path")
-        .post("/freeze", freeze::set, "Stop or resume all actions")
+        .write::<command::Freeze, _, _>(freeze::set, "Stop or resume all actions")
 }
 
 fn user_routes() -> Routes {
@@ -378,30 +338,21 @@ fn user_routes() -> Routes {
             health::current_session,
             "Get the current user",
         )
-        .post(
-            "/session/step-up",
-            login::step_up,
-            "Enter the password again",
-        )
+        .write::<command::StepUp, _, _>(login::step_up, "Enter the password again")
         .returns::<UserBody>(StatusCode::OK)
         .get(
             request::SignInsRequest::PATH,
             login::sessions,
             "List your sign-ins",
         )
-        .post(
-            "/sign-ins/end-others",
+        .write::<command::EndOtherSignIns, _, _>(
             login::end_other_sessions,
             "End your other sign-ins",
         )
-        .post("/sign-ins/{id}/end", login::end_session, "End a sign-in")
+        .write::<command::EndSignIn, _, _>(login::end_session, "End a sign-in")
         .read_console::<request::InvitationsRequest>("List invitations")
-        .post("/invitations", invitations::create, "Invite a viewer")
-        .delete(
-            "/invitations/{id}",
-            invitations::revoke,
-            "Revoke an invitation",
-        )
+        .write::<command::Invite, _, _>(invitations::create, "Invite a viewer")
+        .write::<command::RevokeInvitation, _, _>(invitations::revoke, "Revoke an invitation")
 }
 
 fn public_routes() -> Routes {
@@ -411,15 +362,11 @@ fn public_routes() -> Routes {
             login::method,
             "Get the sign-in method",
         )
-        .post("/login", login::sign_in, "Sign in")
+        .write::<command::SignIn, _, _>(login::sign_in, "Sign in")
         .returns::<UserBody>(StatusCode::OK)
-        .post(
-            "/login/invitation",
-            login::accept_invitation,
-            "Accept an invitation",
-        )
+        .write::<command::AcceptInvitation, _, _>(login::accept_invitation, "Accept an invitation")
         .returns::<UserBody>(StatusCode::OK)
-        .post("/logout", login::sign_out, "Sign out")
+        .write::<command::SignOut, _, _>(login::sign_out, "Sign out")
         .returns_media(StatusCode::NO_CONTENT, &[])
 }
 

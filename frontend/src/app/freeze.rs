@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::Permission;
 use zooscope_protocol::api::FreezeBody;
+use zooscope_protocol::api::command;
 
 use crate::components::{
     Icon, Submission, cancel_button, card_dialog, dynamic, form_footer, guarded_button, icon,
@@ -100,7 +101,7 @@ pub(crate) fn freeze_dialog(
         };
 
         submission.send(async move {
-            user.set_session(api::freeze(&body).await?);
+            user.set_session(api::write_console(command::Freeze {}, &body).await?);
             toasts.show_success(if is_stop {
                 "Stopped all actions"
             } else {

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::access::invitation::{Invitation, InvitationLink, NewInvitation};
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::InvitationsRequest;
 
 use crate::api;
@@ -25,7 +26,9 @@ struct Invitations {
 impl Invitations {
     fn create(self, request: NewInvitation) {
         self.submission.send(async move {
-            self.newest.try_set(Some(api::invite(&request).await?));
+            self.newest.try_set(Some(
+                api::write_console(command::Invite {}, &request).await?,
+            ));
             self.finish();
             Ok(())
         });
@@ -33,7 +36,7 @@ impl Invitations {
 
     fn revoke(self, id: String) {
         self.submission.send(async move {
-            api::revoke_invitation(&id).await?;
+            api::send_console(command::RevokeInvitation { id: id.clone() }, &()).await?;
             self.newest
                 .try_update(|newest| newest.take_if(|link| link.invitation.id == id));
             self.finish();

@@ -2,6 +2,7 @@
 
 use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::SignInsRequest;
 use zooscope_protocol::api::{SignInSession, UserBody};
 
@@ -249,8 +250,14 @@ impl UserSessions {
     fn end(self, id: Option<String>) {
         self.toasts.run_exclusive(self.working, async move {
             let (result, message) = match &id {
-                Some(id) => (api::end_sign_in(id).await, "Session ended."),
-                None => (api::end_other_sign_ins().await, "All other sessions ended."),
+                Some(id) => (
+                    api::send_console(command::EndSignIn { id: id.clone() }, &()).await,
+                    "Session ended.",
+                ),
+                None => (
+                    api::send_console(command::EndOtherSignIns {}, &()).await,
+                    "All other sessions ended.",
+                ),
             };
 
             self.sessions.refetch();

@@ -1,7 +1,9 @@
 //! Replaces the pages of a cluster whose tree does not fit into the console's memory: its largest subtrees, and what to leave out.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::OversizeRequest;
+use zooscope_protocol::cluster::memory::AcceptedPatterns;
 use zooscope_protocol::cluster::memory::{
     LargeSubtree, LimitSource, MemoryLimit, Oversize, SubtreeSize, SuggestedPattern, TreeSizes,
 };
@@ -165,7 +167,11 @@ fn accept_button(patterns: Vec<String>) -> AnyView {
         let cluster = untrack(|| router.cluster());
         let patterns = patterns.get_value();
         submission.send(async move {
-            api::accept_patterns(&cluster, patterns).await?;
+            api::send_console(
+                command::AcceptPatterns { name: cluster },
+                &AcceptedPatterns { patterns },
+            )
+            .await?;
             toasts.show_success("Left out the subtrees. The console reads the rest.".to_owned());
             Ok(())
         });

@@ -5,6 +5,7 @@ use leptos::prelude::*;
 use zooscope_protocol::AuthMode;
 use zooscope_protocol::access::auth::SignInError;
 use zooscope_protocol::access::invitation::{InvitationKey, KEY_FRAGMENT};
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::{CurrentUserRequest, LoginMethodRequest};
 use zooscope_protocol::api::{LoginMethod, LoginRequest};
 
@@ -122,7 +123,7 @@ fn invitation_form(key: String) -> AnyView {
     let accept = move |_| {
         let body = InvitationKey { key: key.clone() };
         submission.send(async move {
-            api::accept_invitation(&body).await?;
+            api::write_console(command::AcceptInvitation {}, &body).await?;
             leave_sign_in_page();
             Ok(())
         });
@@ -170,7 +171,7 @@ fn password_form() -> impl IntoView {
         }
 
         submission.send(async move {
-            api::sign_in(&body)
+            api::write_console(command::SignIn {}, &body)
                 .await
                 .inspect_err(|_| reset_password_field(password))?;
             leave_sign_in_page();

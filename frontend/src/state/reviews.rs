@@ -12,6 +12,7 @@ use zooscope_protocol::action::operation::{
 use zooscope_protocol::action::{
     ExecutionResult, ExpectedZnode, OperationPlan, Restore, SetData, Transaction,
 };
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::NodeRequest;
 use zooscope_protocol::api::{ErrorResponse, ExecuteRequest};
 use zooscope_protocol::fact::NameSources;
@@ -203,7 +204,14 @@ impl Review {
             },
         };
 
-        api::plan(&cluster, &request, options).await
+        api::write(
+            &cluster,
+            command::CreatePlan {
+                dry_run: options.dry_run,
+            },
+            &request,
+        )
+        .await
     }
 }
 

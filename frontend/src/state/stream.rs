@@ -14,6 +14,7 @@ use leptos::prelude::*;
 use wasm_bindgen::JsCast;
 use wasm_bindgen::closure::Closure;
 use web_sys::{Event, MessageEvent, WebSocket};
+use zooscope_protocol::api::request::{Request as _, StreamRequest};
 use zooscope_protocol::stream::frame::ClusterHeartbeat;
 use zooscope_protocol::stream::replica::FrameOutcome;
 use zooscope_protocol::{
@@ -140,8 +141,8 @@ impl Stream {
         };
 
         let host = location.host().unwrap_or_default();
-        let path = console_url(&api::cluster_url(cluster));
-        let url = format!("{scheme}://{host}{path}/stream");
+        let path = api::api_url(&StreamRequest {}.url(cluster));
+        let url = format!("{scheme}://{host}{path}");
 
         let is_first_call = self
             .inner

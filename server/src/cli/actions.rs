@@ -14,6 +14,7 @@ use zooscope_protocol::action::operation::{
 };
 use zooscope_protocol::action::refusal::{Reason, TreeRefusal};
 use zooscope_protocol::action::{ExecutionResult, OperationPlan, Restore};
+use zooscope_protocol::api::command::{CreatePlan, ExecutePlan};
 use zooscope_protocol::api::request::{LockRequest, NodeRequest};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::text::escape::quote_for_shell;
@@ -179,8 +180,8 @@ pub(super) async fn execute(
     completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
-    let answer = match client.post("plans", &json!(request)).await {
-        Ok(answer) => answer,
+    let answer = match client.write(&CreatePlan { dry_run: false }, request).await {
+        Ok(answer) => answer.value,
         Err(failure) => return report_refusal(failure, completeness, flags),
     };
     let body: OperationPlanBody = from_json(&answer)?;
@@ -203,9 +204,11 @@ pub(super) async fn execute(
 
     // A job continues without this process, so Ctrl-C must stop it from its first moment.
     let interrupt = body.plan.is_job().then(Interrupt::listen);
-    let path = format!("plans/{}/execute", body.plan.digest);
-    let mut answer = match client.post(&path, &json!(request)).await {
-        Ok(answer) => answer,
+    let command = ExecutePlan {
+        id: body.plan.digest.clone(),
+    };
+    let mut answer = match client.write(&command, &request).await {
+        Ok(answer) => answer.value,
         Err(failure) => return report_refusal(failure, completeness, flags),
     };
 

@@ -8,10 +8,11 @@ use anyhow::Context as _;
 use axum::Router;
 use axum::body::{Body, Bytes};
 use axum::extract::ConnectInfo;
-use axum::http::{HeaderMap, Method, Request, header};
+use axum::http::{HeaderMap, Request, header};
 use clap::{Arg, Args};
 use parking_lot::Mutex;
 use reqwest::{RequestBuilder, StatusCode, Url};
+use serde::Serialize;
 use serde::de::DeserializeOwned;
 use serde_json::Value;
 use tower::ServiceExt as _;
@@ -19,6 +20,7 @@ use zooscope_cluster::Files;
 use zooscope_host::secret::Secret;
 use zooscope_host::shell_word;
 use zooscope_host::temporary::TemporaryFolder;
+use zooscope_protocol::api::command::{self, Command, Method, UploadExport};
 use zooscope_protocol::api::request::{self, ClustersRequest, Download};
 use zooscope_protocol::api::{
     AGE_HEADER, CERTAINTY_HEADER, CSRF_HEADER, ClusterBody, Freshness, STATUS_HEADER, ZXID_HEADER,
@@ -455,37 +457,38 @@ impl Client {
         self.send(&request.url(&self.cluster), None).await
     }
 
-    pub(super) async fn post(&self, path: &str, body: &Value) -> Result<Value, Failure> {
-        self.change(
-            Method::POST,
-            &format!("/clusters/{}/{path}", self.cluster),
-            body,
-        )
-        .await
-    }
-
-    /// `address` is a path below `/api/v1`.
-    pub(super) async fn change(
+    pub(super) async fn write<C: Command<Body: Serialize>>(
         &self,
-        method: Method,
-        address: &str,
-        body: &Value,
-    ) -> Result<Value, Failure> {
+        command: &C,
+        body: &C::Body,
+    ) -> Result<Json<C::Answer>, Failure> {
+        let json = command::json_body(body).context("cannot encode the request")?;
         let payload = Payload {
-            method,
+            method: C::METHOD,
             media_type: "application/json",
-            bytes: body.to_string().into(),
+            bytes: json.unwrap_or_default().into(),
         };
-        parse_json(&self.send(address, Some(payload)).await?)
+
+        let bytes = self
+            .send(&command.url(&self.cluster), Some(payload))
+            .await?;
+        Ok(Json {
+            value: if bytes.is_empty() {
+                Value::Null
+            } else {
+                parse_json(&bytes)?
+            },
+            answer: PhantomData,
+        })
     }
 
     pub(super) async fn upload(&self, file: Vec<u8>) -> Result<Value, Failure> {
         let payload = Payload {
-            method: Method::POST,
+            method: UploadExport::METHOD,
             media_type: "application/octet-stream",
             bytes: file.into(),
         };
-        let address = format!("/clusters/{}/uploads", self.cluster);
+        let address = UploadExport {}.url(&self.cluster);
         parse_json(&self.send(&address, Some(payload)).await?)
     }
 
@@ -575,7 +578,7 @@ impl Transport {
         let origin = url.origin().ascii_serialization();
         let request = match &body {
             Some(payload) => Request::builder()
-                .method(&payload.method)
+                .method(<&str>::from(payload.method))
                 .uri(url.as_str())
                 .header(CSRF_HEADER, "1")
                 .header(header::CONTENT_TYPE, payload.media_type),

@@ -3,12 +3,12 @@
 use std::time::Duration;
 
 use clap::Args;
-use serde_json::json;
+use zooscope_protocol::api::command::{MarkAsFault, MuteIncident};
 use zooscope_protocol::api::request::ProblemsRequest;
+use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::history::problem::{ProblemRow, ProblemState};
-use zooscope_protocol::history::{Incident, MuteRequest};
 
-use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
+use super::client::{Client, ConnectionFlags, hide_direct_flags};
 use super::terminal::visible_json;
 use super::{Failure, one_line, print};
 
@@ -40,16 +40,13 @@ pub(super) async fn mute(flags: &IncidentFlags, minutes: u32) -> Result<(), Fail
     let id = find_incident(&client, &flags.problem).await?;
 
     let answer = client
-        .post(
-            &format!("incidents/{id}/mute"),
-            &json!(MuteRequest { minutes }),
-        )
+        .write(&MuteIncident { id }, &MuteRequest { minutes })
         .await?;
-    let incident: Incident = from_json(&answer)?;
+    let incident = answer.parse()?;
     let title = one_line(&incident.finding.title());
 
     let output = match incident.muted_until {
-        _ if flags.json => visible_json(&answer.to_string()),
+        _ if flags.json => visible_json(&answer.value.to_string()),
         Some(until) => format!(
             "{title}\nMuted until {until:#}. An open alert stays open until the problem ends."
         ),
@@ -62,14 +59,12 @@ pub(super) async fn mark_as_fault(flags: &IncidentFlags) -> Result<(), Failure> 
     let client = Client::connect(&flags.connection, true).await?;
     let id = find_incident(&client, &flags.problem).await?;
 
-    let answer = client
-        .post(&format!("incidents/{id}/fault"), &json!({}))
-        .await?;
-    let incident: Incident = from_json(&answer)?;
+    let answer = client.write(&MarkAsFault { id }, &()).await?;
+    let incident = answer.parse()?;
     let title = one_line(&incident.finding.title());
 
     let output = match incident.lesson {
-        _ if flags.json => visible_json(&answer.to_string()),
+        _ if flags.json => visible_json(&answer.value.to_string()),
         Some(lesson) => format!("{title}\n{}", lesson.sentence()),
         None => format!(
             "{title}\nIncident {id} is marked as a fault. It had not raised a limit, and now never will."

@@ -6,10 +6,11 @@ use anyhow::Context as _;
 use futures::FutureExt as _;
 use futures::future::BoxFuture;
 use indicatif::{ProgressBar, ProgressFinish, ProgressStyle};
-use serde_json::{Value, json};
+use serde_json::Value;
 use zooscope_host::signals;
 use zooscope_protocol::action::job::{JobOutcome, JobProgress, JobState};
 use zooscope_protocol::action::operation::Operation;
+use zooscope_protocol::api::command::StopJob;
 use zooscope_protocol::api::request::OperationRequest;
 
 use super::client::{Client, from_json};
@@ -53,8 +54,8 @@ pub(super) async fn follow(
         let Interrupt(again) = Interrupt::listen();
         bar.suspend(|| note!("Stopping after the current transaction."));
 
-        let path = format!("plans/{}/stop", job.id);
-        if let Err(failure) = client.post(&path, &json!({})).await {
+        let command = StopJob { id: job.id.clone() };
+        if let Err(failure) = client.write(&command, &()).await {
             bar.suspend(|| terminal::error(&format!("cannot stop the job: {}", failure.message)));
         }
         again.await;

@@ -1,8 +1,8 @@
 //! `zooscope settings`.
 
-use axum::http::Method;
 use clap::{Args, ValueEnum};
 use serde_json::json;
+use zooscope_protocol::api::command::{RemoveRecipe, ReplaceRecipe, SaveRecipe};
 use zooscope_protocol::api::request::{PathSettingRequest, SettingsRequest};
 use zooscope_protocol::api::settings::{Clause, ListedSetting, PathSetting};
 use zooscope_protocol::fact::limit::Limit;
@@ -159,31 +159,24 @@ async fn change(
     path: &ZnodePath,
     saved: Option<Declaration>,
 ) -> Result<(), Failure> {
-    let address = saved
-        .as_ref()
-        .map(|saved| format!("/recipes/{}", saved.name));
+    let name = saved.as_ref().map(|saved| saved.name.clone());
     let setting = flags.fields.apply(saved.unwrap_or_else(|| Declaration {
         cluster: Some(client.cluster.clone()),
         ..Declaration::new(String::new(), path.to_string())
     }))?;
 
-    let (method, address) = match (
-        address,
-        flags.action == Action::Remove || setting.is_empty(),
-    ) {
-        (Some(address), true) => (Method::DELETE, address),
-        (Some(address), false) => (Method::PUT, address),
-        (None, false) => (Method::POST, "/recipes".to_owned()),
+    let is_removed = flags.action == Action::Remove || setting.is_empty();
+    match (name, is_removed) {
+        (Some(name), true) => client.write(&RemoveRecipe { name }, &()).await?,
+        (Some(name), false) => client.write(&ReplaceRecipe { name }, &setting).await?,
+        (None, false) => client.write(&SaveRecipe {}, &setting).await?,
         (None, true) => {
             let message =
                 format!("`{path}` has no setting that you can remove in the console (no_recipe)");
             return Err(Failure::runtime(one_line(&message)));
         }
     };
-    client
-        .change(method, &address, &json!(setting))
-        .await
-        .map(drop)
+    Ok(())
 }
 
 fn row(

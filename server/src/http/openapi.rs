@@ -16,6 +16,7 @@ use serde::de::DeserializeOwned;
 use serde_json::{Value, json};
 use tower_http::timeout::TimeoutLayer;
 use zooscope_protocol::api;
+use zooscope_protocol::api::command::{self, Command, Method};
 use zooscope_protocol::api::schema::{BodySchema, QuerySchema};
 use zooscope_protocol::cluster::files::Certainty;
 
@@ -30,33 +31,18 @@ use crate::build_info::VERSION;
 const SCHEMAS: &str = include_str!("../../crates/protocol/schemas.json");
 const JSON: &str = "application/json";
 
-/// The methods that routes have. `GET` also answers `HEAD`.
-#[derive(Debug, Clone, Copy, PartialEq, Eq)]
-pub(super) enum Method {
-    Get,
-    Post,
-    Put,
-    Delete,
+/// The name of a method in lower case, as OpenAPI writes it.
+fn method_name(method: Method) -> String {
+    method.to_string().to_lowercase()
 }
 
-impl Method {
-    /// In lower case, as OpenAPI writes it.
-    fn name(self) -> &'static str {
-        match self {
-            Self::Get => "get",
-            Self::Post => "post",
-            Self::Put => "put",
-            Self::Delete => "delete",
-        }
-    }
-
-    fn filter(self) -> MethodFilter {
-        match self {
-            Self::Get => MethodFilter::GET,
-            Self::Post => MethodFilter::POST,
-            Self::Put => MethodFilter::PUT,
-            Self::Delete => MethodFilter::DELETE,
-        }
+/// The filter of `GET` also matches `HEAD`.
+fn method_filter(method: Method) -> MethodFilter {
+    match method {
+        Method::Get => MethodFilter::GET,
+        Method::Post => MethodFilter::POST,
+        Method::Put => MethodFilter::PUT,
+        Method::Delete => MethodFilter::DELETE,
     }
 }
 
@@ -167,28 +153,30 @@ fn cluster_handler(
     erase(read)
 }
 
-macro_rules! method {
-    ($name:ident, $method:ident) => {
-        pub(super) fn $name<H, T: 'static, Arguments: 'static>(
-            self,
-            path: &'static str,
-            handler: H,
-            summary: &'static str,
-        ) -> Self
-        where
-            H: Handler<T, App> + DescribeHandler<Arguments>,
-        {
-            self.add(Method::$method, path, erase(handler), summary)
-                .describe_last(Box::new(H::describe))
-        }
-    };
-}
-
 impl Routes {
-    method!(get, Get);
-    method!(post, Post);
-    method!(put, Put);
-    method!(delete, Delete);
+    /// Adds a `GET` route that has a handler of its own.
+    pub(super) fn get<T: 'static, Arguments: 'static>(
+        self,
+        path: &'static str,
+        handler: impl Handler<T, App> + DescribeHandler<Arguments>,
+        summary: &'static str,
+    ) -> Self {
+        self.add_described(Method::Get, path, handler, summary)
+    }
+
+    /// Adds the route of a command. The handler must take the command's body and return its answer.
+    pub(super) fn write<C: Command, T: 'static, Arguments: 'static>(
+        self,
+        handler: impl Handler<T, App>
+        + DescribeHandler<
+            Arguments,
+            LastArgument: Takes<C::Body>,
+            Output: Answers<C::Answer>,
+        >,
+        summary: &'static str,
+    ) -> Self {
+        self.add_described(C::METHOD, C::PATH, handler, summary)
+    }
 
     /// Adds the route of a request about a cluster.
     pub(super) fn read<R>(self, summary: &'static str) -> Self
@@ -230,6 +218,20 @@ impl Routes {
         self.add(method, path, erase(handler), "")
     }
 
+    fn add_described<H, T: 'static, Arguments: 'static>(
+        self,
+        method: Method,
+        path: &'static str,
+        handler: H,
+        summary: &'static str,
+    ) -> Self
+    where
+        H: Handler<T, App> + DescribeHandler<Arguments>,
+    {
+        self.add(method, path, erase(handler), summary)
+            .describe_last(Box::new(H::describe))
+    }
+
     fn add(
         mut self,
         method: Method,
@@ -238,7 +240,7 @@ impl Routes {
         summary: &'static str,
     ) -> Self {
         let handler = move |State(app): State<App>, request: Request| handler(request, app);
-        self.router = self.router.route(path, on(method.filter(), handler));
+        self.router = self.router.route(path, on(method_filter(method), handler));
         self.routes.push(Route {
             method,
             path,
@@ -320,7 +322,7 @@ impl Route {
             .replace(['/', '-', '.'], "_");
         let problem = json!({"application/problem+json": {"schema": schemas["bodies"][api::ErrorResponse::KEY]}});
         let fields = json!({
-            "operationId": format!("{}{}", method.name(), name.replace('{', "by_").replace('}', "")),
+            "operationId": format!("{}{}", method_name(*method), name.replace('{', "by_").replace('}', "")),
             "summary": summary,
             "responses": {"4XX": {"description": "Refused", "content": problem}, "5XX": {"description": "Failed", "content": problem}},
         });
@@ -353,11 +355,11 @@ pub(super) fn document(
 
     let mut paths = json!({});
     for route in protected.routes.iter().chain(&public.routes) {
-        paths[route.path][route.method.name()] = route.operation(&schemas);
+        paths[route.path][method_name(route.method)] = route.operation(&schemas);
     }
 
     for route in &public.routes {
-        paths[route.path][route.method.name()]["security"] = json!([]);
+        paths[route.path][method_name(route.method)]["security"] = json!([]);
     }
 
     json!({
@@ -434,29 +436,55 @@ impl<T: Describe> Describe for Result<T, HttpError> {
     }
 }
 
+/// The last argument of a handler whose command has the body `T`. axum gives the body only to the last argument.
+pub(super) trait Takes<T> {}
+
+impl<T, const MAX_BYTES: usize> Takes<T> for Body<T, MAX_BYTES> {}
+impl Takes<command::File> for Request {}
+impl Takes<()> for Principal {}
+impl<T> Takes<()> for Extension<T> {}
+impl<T> Takes<()> for Path<T> {}
+impl<T> Takes<()> for Query<T> {}
+
+/// The result of a handler whose command has the answer `T`. A plain `Response` cannot be checked.
+pub(super) trait Answers<T> {}
+
+impl<T> Answers<T> for Json<T> {}
+impl<T> Answers<T> for Response {}
+impl Answers<()> for StatusCode {}
+impl<T, R: Answers<T>> Answers<T> for Result<R, HttpError> {}
+
 pub(super) trait DescribeHandler<Arguments> {
+    type LastArgument;
+    type Output;
+
     fn describe(operation: &mut Operation<'_>);
 }
 
 macro_rules! describe_handler {
-    ($($argument:ident),+) => {
-        impl<H, F, $($argument: Describe),+> DescribeHandler<($($argument,)+)> for H
+    ($($argument:ident),*) => {
+        impl<H, F, $($argument: Describe,)* Last: Describe>
+            DescribeHandler<($($argument,)* Last,)> for H
         where
-            H: FnOnce($($argument),+) -> F,
+            H: FnOnce($($argument,)* Last) -> F,
             F: Future<Output: Describe>,
         {
+            type LastArgument = Last;
+            type Output = F::Output;
+
             fn describe(operation: &mut Operation<'_>) {
-                $(<$argument as Describe>::describe(operation);)+
+                $(<$argument as Describe>::describe(operation);)*
+                Last::describe(operation);
                 <F::Output as Describe>::describe(operation);
             }
         }
     };
 }
 
+describe_handler!();
 describe_handler!(A);
 describe_handler!(A, B);
 describe_handler!(A, B, C);
-describe_handler!(A, B, C, D);
 
 #[cfg(test)]
 mod tests;

@@ -7,6 +7,7 @@ use zooscope_protocol::action::operation::Operation;
 use zooscope_protocol::action::{
     AclSource, DifferentZnodes, ExcludedZnode, OperationPlan, SurplusZnodes, Transfer,
 };
+use zooscope_protocol::api::command;
 
 use super::changes::change_list;
 use super::plan_view::is_folded;
@@ -304,7 +305,11 @@ fn stop_button(job: Operation, is_stopping: bool) -> AnyView {
 
     let stop = move |_| {
         let job = job.clone();
-        toasts.run(async move { api::stop_job(&job).await });
+        toasts.run(async move {
+            api::send(&job.cluster, command::StopJob { id: job.id }, &())
+                .await
+                .map(drop)
+        });
     };
 
     view! {

@@ -10,7 +10,9 @@ use leptos::prelude::*;
 use zooscope_protocol::api::cluster_settings::{
     ClusterList, ClusterOrigin, ClusterSettings, ListedCluster,
 };
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::ClusterSettingsRequest;
+use zooscope_protocol::cluster::memory::AcceptedPatterns;
 use zooscope_protocol::{ClusterInfo, ClusterStatus};
 
 use self::form::cluster_form;
@@ -260,7 +262,7 @@ fn accepted_patterns(cluster: &ListedCluster, clusters: Clusters) -> AnyView {
     let remove = move || {
         let name = name.clone();
         submission.send(async move {
-            api::remove_accepted_patterns(&name).await?;
+            api::send_console(command::RemoveAcceptedPatterns { name }, &()).await?;
             clusters.refetch();
             Ok(())
         });
@@ -288,7 +290,7 @@ fn removal_dialog(name: String, clusters: Clusters) -> AnyView {
     let remove = move |_| {
         let name = name.clone();
         submission.send(async move {
-            api::remove_cluster(&name).await?;
+            api::send_console(command::RemoveCluster { name: name.clone() }, &()).await?;
             toasts.show_success(format!("Removed {name}."));
 
             clusters.edited.try_maybe_update(|edited| {

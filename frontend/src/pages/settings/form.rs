@@ -4,6 +4,7 @@ use std::sync::Arc;
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::PathSettingRequest;
 use zooscope_protocol::api::settings::PathSetting;
 use zooscope_protocol::fact::limit::Limit;
@@ -366,7 +367,13 @@ fn remove(form: Form, toasts: Toasts) {
     let message = format!("Removed the {part} of {}.", saved.path);
 
     form.submission.send(async move {
-        api::remove_recipe(&saved.name).await?;
+        api::send_console(
+            command::RemoveRecipe {
+                name: saved.name.clone(),
+            },
+            &(),
+        )
+        .await?;
 
         // One for all clusters cannot be saved again.
         let has_undo = saved.cluster.is_some();

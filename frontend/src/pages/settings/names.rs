@@ -3,6 +3,7 @@
 use std::time::Duration;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::tree::recipe::{DeclaredKind, IdentityDecoder, RecipeTrial, TrialMatch};
 
 use super::draft::Draft;
@@ -135,7 +136,7 @@ fn trial(draft: Draft) -> AnyView {
         move || Some((router.cluster(), draft.whole().ok()?)),
         |(cluster, setting)| async move {
             sleep(TYPING_DELAY).await;
-            api::try_recipe(&cluster, &setting).await
+            api::write(&cluster, command::TryRecipe {}, &setting).await
         },
     );
 

@@ -1,7 +1,9 @@
 //! The settings of paths, and the mutes.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::settings::{Author, Clause, ListedMute, Settings};
+use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::text::escape::escape_invisible;
 use zooscope_protocol::tree::recipe::DeclaredKind;
 use zooscope_protocol::{Declaration, Permission};
@@ -199,7 +201,12 @@ fn mute_row(mute: ListedMute, settings: Fetch<Settings>) -> AnyView {
     let unmute = move || {
         let cluster = untrack(|| router.cluster());
         toasts.run(async move {
-            api::mute_incident(&cluster, incident.id, 0).await?;
+            api::send(
+                &cluster,
+                command::MuteIncident { id: incident.id },
+                &MuteRequest { minutes: 0 },
+            )
+            .await?;
             settings.refetch();
             Ok(())
         });

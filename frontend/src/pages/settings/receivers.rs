@@ -1,6 +1,7 @@
 //! The receivers of alerts, each with its last delivery, the heartbeat and the group.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::settings::{
     GroupRole, ListedGroup, ListedHeartbeat, ListedReceiver, NamedIncident, Settings,
 };
@@ -182,7 +183,7 @@ fn test_button(number: usize, host: Signal<String>, settings: Fetch<Settings>) -
     let send = move || {
         let (cluster, host) = untrack(|| (router.cluster(), host.get()));
         toasts.run_exclusive(is_sending, async move {
-            let test = api::test_receiver(&cluster, number).await?;
+            let test = api::write(&cluster, command::TestReceiver { id: number }, &()).await?;
             match test.is_delivered {
                 true => toasts.show_success(format!("{host} accepted the test.")),
                 false => toasts.show_message(

@@ -3,6 +3,8 @@
 use std::sync::Arc;
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
+use zooscope_protocol::history::MuteRequest;
 use zooscope_protocol::{Permission, ZnodePath};
 
 use crate::components::dynamic;
@@ -114,7 +116,12 @@ pub(super) fn mute_control(problem: ProblemMemo) -> AnyView {
 /// Zero `minutes` unmute. Only the first mute has an undo, because the next one replaces its end.
 fn send_mute(toasts: Toasts, cluster: String, incident: u64, minutes: u32, was_muted: bool) {
     toasts.run(async move {
-        api::mute_incident(&cluster, incident, minutes).await?;
+        api::send(
+            &cluster,
+            command::MuteIncident { id: incident },
+            &MuteRequest { minutes },
+        )
+        .await?;
 
         let undo = ToastAction {
             label: "Undo",

@@ -1,8 +1,10 @@
 //! The parts of a problem that its page, the list and the Overview share.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::api::request::ProblemRequest;
 use zooscope_protocol::finding::{FixKind, HarmLevel};
+use zooscope_protocol::history::problem::DismissRequest;
 use zooscope_protocol::history::problem::{
     ENDED_BY_SETTING, Fix, ProblemKey, ProblemRow, ProblemState,
 };
@@ -270,7 +272,12 @@ fn dismiss_button(lock: ZnodePath) -> AnyView {
         let lock = lock.clone();
 
         toasts.run(async move {
-            api::dismiss_problem(&cluster, lock).await?;
+            api::send(
+                &cluster,
+                command::DismissProblem {},
+                &DismissRequest { path: lock },
+            )
+            .await?;
             toasts.show_success("Dismissed the problem.");
             Ok(())
         });

@@ -1,6 +1,7 @@
 //! The bodies of the HTTP API, version 1. Errors are `application/problem+json` (RFC 9457).
 
 pub mod cluster_settings;
+pub mod command;
 pub mod link;
 pub mod prometheus;
 pub mod request;

@@ -1,6 +1,7 @@
 //! Says that an incident has raised a limit, and lets an operator take that back.
 
 use leptos::prelude::*;
+use zooscope_protocol::api::command;
 use zooscope_protocol::fact::limit::LessonState;
 use zooscope_protocol::history::problem::ProblemRow;
 use zooscope_protocol::{Permission, ZnodePath};
@@ -53,7 +54,7 @@ fn fault_button(problem: ProblemMemo, incident: u64) -> AnyView {
         move || {
             let cluster = untrack(|| router.cluster());
             toasts.run(async move {
-                api::mark_as_fault(&cluster, incident).await?;
+                api::send(&cluster, command::MarkAsFault { id: incident }, &()).await?;
                 let message = "The console no longer learns from this incident.";
                 toasts.show(Level::Ok, message.to_owned(), None);
                 Ok(())

@@ -3,6 +3,7 @@
 use leptos::prelude::*;
 use zooscope_protocol::Severity;
 use zooscope_protocol::api::cluster_settings::{ClusterForm, ClusterSettings, PasswordScheme};
+use zooscope_protocol::api::command;
 use zooscope_protocol::cluster::connection_test::ConnectionTest;
 
 use super::Clusters;
@@ -56,7 +57,7 @@ pub(super) fn cluster_form(saved: Option<ClusterSettings>, clusters: Clusters) -
         submission.error.set(None);
 
         testing.send(async move {
-            let answer = api::test_connection(&request).await?;
+            let answer = api::write_console(command::TestConnection {}, &request).await?;
             tested.try_set(Some((connection_of(request), answer)));
             testing.reset();
 
@@ -140,10 +141,16 @@ fn saver(draft: Draft, submission: Submission, clusters: Clusters) -> impl Fn() 
         submission.send(async move {
             let name = &request.settings.name;
             if is_new {
-                api::add_cluster(&request).await?;
+                api::send_console(command::AddCluster {}, &request).await?;
                 router.navigate(Route::new(name, Page::Overview));
             } else {
-                api::change_cluster(&request).await?;
+                api::send_console(
+                    command::ChangeCluster {
+                        name: request.settings.name.clone(),
+                    },
+                    &request,
+                )
+                .await?;
                 clusters.edited.try_set(None);
                 clusters.refetch();
             }

@@ -49,19 +49,19 @@ pub trait Request: Serialize {
 pub enum Download {}
 
 /// Empty for a request with a list or a map, which a query cannot express. The server then names the missing parameter.
-fn query(request: &(impl Serialize + ?Sized)) -> String {
+pub(super) fn query(request: &(impl Serialize + ?Sized)) -> String {
     serde_urlencoded::to_string(request).unwrap_or_default()
 }
 
-fn url(template: &str, cluster: &str, query: &str) -> String {
+pub(super) fn url(template: &str, cluster: &str, query: &str) -> String {
     let cluster: String = form_urlencoded::byte_serialize(cluster.as_bytes()).collect();
-    let mut url = template.replace("{cluster}", &cluster);
+    let mut url = template.replace("{cluster}", &path_segment(&cluster));
     let mut separator = '?';
 
     for (name, value) in query.split('&').filter_map(|pair| pair.split_once('=')) {
         let placeholder = format!("{{{name}}}");
         if url.contains(&placeholder) {
-            url = url.replace(&placeholder, value);
+            url = url.replace(&placeholder, &path_segment(value));
             continue;
         }
 
@@ -71,6 +71,11 @@ fn url(template: &str, cluster: &str, query: &str) -> String {
         separator = '&';
     }
     url
+}
+
+/// A form encodes a space as `+`, which a path would keep as a plus sign.
+fn path_segment(form_encoded: &str) -> String {
+    form_encoded.replace('+', "%20")
 }
 
 #[cfg(test)]

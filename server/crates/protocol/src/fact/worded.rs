@@ -3,7 +3,7 @@
 use std::fmt;
 use std::ops::Deref;
 
-use super::{Excerpt, FactPath, RecipeText, Verbatim};
+use super::{Client, Excerpt, FactPath, RecipeText, Verbatim};
 
 /// Declares an enum like `fact!`, and implements `Wording` from the `#[sentence(…)]` of each variant.
 ///
@@ -83,10 +83,10 @@ macro_rules! display_text {
     ($($type:ty),*) => {$(
         impl fmt::Display for Field<'_, $type> {
             fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
-                f.write_str(self.text())
+                fmt::Display::fmt(&self.text(), f)
             }
         }
     )*};
 }
 
-display_text!(Excerpt, FactPath, RecipeText, Verbatim);
+display_text!(Client, Excerpt, FactPath, RecipeText, Verbatim);

@@ -78,6 +78,15 @@ impl Request for EventsRequest {
     type Answer = JournalPage;
 }
 
+/// Opens the WebSocket. Its frames are in [`crate::stream`].
+#[derive(Debug, Clone, PartialEq, Serialize)]
+pub struct StreamRequest {}
+
+impl Request for StreamRequest {
+    const PATH: &str = "/clusters/{cluster}/stream";
+    type Answer = ();
+}
+
 /// What the caller may do at a path.
 #[derive(Debug, Clone, PartialEq, Serialize, Deserialize)]
 #[cfg_attr(test, derive(schemars::JsonSchema))]
