@@ -1,4 +1,11 @@
-//! The one rule for "too long". Holds, claims and pauses differ only in their victims.
+//! Decides when a hold of a lock, a claim of an item or a pause of a queue has lasted too long. All three are described as a [`Stall`], and differ only in their victims.
+//!
+//! A stall is rated twice, and gets the lower of the two severities:
+//!
+//! - **By its length:** has it lasted much longer than is ordinary at this path? [`Stall::limit`] gives the times to compare with.
+//! - **By its victims:** has another client or an item been kept waiting for long enough?
+//!
+//! Two sets of thresholds apply to locks. `Thresholds::waiting` says how long a client may wait. The longer `Thresholds::held` says how long a lock may be held. It covers a waiter that has only just arrived at a very old hold, and locks with neither a known past nor visible waiters.
 
 use zooscope_protocol::fact::limit::{LimitBasis, TimeLimit};
 use zooscope_protocol::{Severity, Timestamp, ZnodePath};
@@ -7,53 +14,62 @@ use crate::learn::baseline::{Baseline, BaselineKey, Measure, OrdinaryTime, WARN_
 use crate::state::ClusterState;
 use crate::tree::thresholds::Thresholds;
 
-/// A duration can be critical at this multiple of the ordinary time.
+/// A stall can become critical once it has lasted this multiple of the ordinary time.
 const CRITICAL_FACTOR: u64 = 3;
 
-/// A hold, a claim or a pause that still lasts.
+/// A hold, a claim or a pause that has not ended yet.
 #[derive(Debug, Clone)]
 pub(crate) struct Stall {
-    /// The znode of the holder or of the claim. A pause has none.
+    /// The znode of the holder or of the claim. `None` for a pause.
     pub(super) blocker: Option<ZnodePath>,
     pub(super) lasted_ms: u64,
     pub(super) victims: Victims,
     pub(super) past: Past,
-    /// The seconds that a setting allows. They replace the past and the thresholds.
+    /// The limit in seconds, if a setting states one. It replaces the limit from the past and the thresholds.
     pub(super) stated_s: Option<u32>,
-    /// Lower than critical if the victims may be none, as in a possible election.
+    /// The highest severity that the stall can get. It is below critical if there may be no real victims, as in a possible election.
     pub(super) ceiling: Severity,
 }
 
+/// The clients or items that a stall keeps waiting.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Victims {
-    /// Clients have waited for so many milliseconds.
+    /// Clients have been waiting for this many milliseconds.
     Waiting(u64),
-    /// Clients have tried and given up at once for so many milliseconds. Some applications elect their leader this way.
+    /// For this many milliseconds, clients have been trying the lock and giving up at once. Some applications elect their leader this way.
     TurnedAway(u64),
     /// The tree does not show who waits: the lock is one znode, or its contenders may share it.
     Unknown,
-    /// The items behind a claim.
+    /// Items wait behind a claimed item.
     Backlog,
-    /// The items that no consumer takes.
+    /// Items are due, but no consumer takes them.
     DueItems,
 }
 
-/// What the earlier durations at a path say about this one.
+/// A summary of the earlier holds, claims or pauses at a path.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Past {
-    /// Whether there are enough of them for a limit below the default.
+    /// Whether enough earlier durations are known to justify a limit below the default.
     pub(super) is_known: bool,
-    /// In milliseconds. `None` if it is short.
+    /// The ordinary time in milliseconds, and where it comes from. `None` if no long duration is ordinary at this path.
     pub(super) ordinary: Option<(u64, LimitBasis)>,
 }
 
 #[derive(Debug, Clone)]
 pub(super) struct Verdict {
-    /// An info while the stall is long, but within its limit.
+    /// The severity is only an info while the stall is long but still within its limit.
     pub(super) severity: Severity,
     pub(super) blocker: Option<ZnodePath>,
-    /// The ordinary time, if that keeps it within its limit.
+    /// The ordinary time, if it is the reason why the stall is still within its limit.
     pub(super) ordinary_ms: Option<u64>,
+}
+
+/// The seconds that must pass before a stall is a warning or critical, however short the ordinary time is.
+#[derive(Debug, Clone, Copy)]
+struct Minimum {
+    warn_s: u64,
+    /// `None` if the stall never becomes critical.
+    critical_s: Option<u64>,
 }
 
 impl Past {
@@ -62,19 +78,19 @@ impl Past {
         Self::with_time(state, key, since, ordinary_time(state, key, since))
     }
 
-    /// Like [`Self::of`], but with the given ordinary time in place of the one that the baseline has.
+    /// Like [`Self::of`], but uses `own` in place of the baseline's ordinary time.
     pub(super) fn with_time(
         state: &ClusterState,
         key: &BaselineKey,
         since: Timestamp,
         own: Option<OrdinaryTime>,
     ) -> Self {
-        // No item leaves while the consumers work on long ones.
+        // No item leaves a queue while its consumers work on long items, so a pause may be as long as an ordinary claim.
         let claims = (key.measure == Measure::Pause)
             .then(|| BaselineKey::of_queue(&key.path, Measure::Claim));
         let ordinary = own.max(claims.and_then(|claims| ordinary_time(state, &claims, since)));
 
-        // If the durations are usually overdue but none is an example, they do not justify the lowest limit.
+        // If the median is itself overdue and no long duration has become ordinary, the past does not justify the lowest limit.
         let baseline = state.lessons().baseline(&key.path, key.measure);
         let is_known = baseline.and_then(Baseline::median_ms).is_some_and(|ms| {
             ordinary.is_some() || u64::from(ms) < state.thresholds.min_overdue_ms()
@@ -89,17 +105,19 @@ impl Past {
         }
     }
 
-    fn times(&self, factor: u64) -> u64 {
+    /// Returns a multiple of the ordinary time in milliseconds, or 0 if there is no ordinary time.
+    fn ordinary_ms_times(&self, factor: u64) -> u64 {
         self.ordinary.map_or(0, |(ms, _)| ms.saturating_mul(factor))
     }
 }
 
 impl Stall {
-    /// For how many seconds the victims must suffer at least: until a warning, and until it is critical.
-    fn minimum_s(&self, thresholds: &Thresholds) -> (u64, Option<u64>) {
+    /// Returns the minimum times for this kind of victim. Without a known past or a stated limit, the longer defaults apply, unless clients are visibly waiting.
+    fn minimum(&self, thresholds: &Thresholds) -> Minimum {
         let Thresholds { held, waiting, .. } = thresholds;
+        let knows_what_to_expect = self.past.is_known || self.stated_s.is_some();
 
-        match (self.victims, self.past.is_known || self.stated_s.is_some()) {
+        let (warn_s, critical_s) = match (self.victims, knows_what_to_expect) {
             (Victims::Waiting(_), _) | (Victims::Backlog, true) => {
                 (waiting.warn, Some(waiting.critical))
             }
@@ -108,39 +126,53 @@ impl Stall {
             (Victims::Backlog, false) => (thresholds.taken, None),
             (Victims::DueItems, true) => (waiting.warn, Some(thresholds.queue)),
             (Victims::DueItems, false) => (thresholds.queue, None),
-        }
+        };
+        Minimum { warn_s, critical_s }
     }
 
-    /// When it becomes a warning and critical, if it has victims from its start.
+    /// Returns the lengths at which the stall becomes a warning and critical, assuming that it has had victims from its start.
+    ///
+    /// A stated limit wins. Otherwise each length is a multiple of the ordinary time, but at least the minimum for the victims. The minimum comes first in both cases, because it decides whether the stall can become critical at all.
     pub(crate) fn limit(&self, thresholds: &Thresholds) -> TimeLimit {
-        let (mut warn_s, mut critical_s) = self.minimum_s(thresholds);
+        let mut minimum = self.minimum(thresholds);
+
+        // A hold with waiters also counts once it reaches the thresholds for holds, which may be configured lower than those for waits.
         if matches!(self.victims, Victims::Waiting(_)) {
-            warn_s = warn_s.min(thresholds.held.warn);
-            critical_s = critical_s.min(Some(thresholds.held.critical));
+            minimum.warn_s = minimum.warn_s.min(thresholds.held.warn);
+            minimum.critical_s = minimum.critical_s.min(Some(thresholds.held.critical));
         }
 
-        let critical_s = critical_s.filter(|_| self.ceiling == Severity::Critical);
+        if self.ceiling != Severity::Critical {
+            minimum.critical_s = None;
+        }
 
+        // A stall becomes critical at one and a half times a stated limit.
         if let Some(seconds) = self.stated_s.map(u64::from) {
             return TimeLimit {
                 warn_ms: seconds * 1_000,
-                critical_ms: critical_s.and(Some(seconds * 1_500)),
+                critical_ms: minimum.critical_s.and(Some(seconds * 1_500)),
                 basis: LimitBasis::Stated,
             };
         }
 
-        let limit_ms =
-            |seconds: u64, factor| seconds.saturating_mul(1_000).max(self.past.times(factor));
-        let warn_ms = limit_ms(warn_s, WARN_FACTOR);
+        let learned_warn_ms = self.past.ordinary_ms_times(WARN_FACTOR);
+        let learned_critical_ms = self.past.ordinary_ms_times(CRITICAL_FACTOR);
+
+        let warn_ms = minimum.warn_s.saturating_mul(1_000).max(learned_warn_ms);
+        let critical_ms = minimum.critical_s.map(|seconds| {
+            let minimum_ms = seconds.saturating_mul(1_000);
+            minimum_ms.max(learned_critical_ms).max(warn_ms)
+        });
+        let basis = match self.past.ordinary {
+            Some((_, basis)) if warn_ms == learned_warn_ms => basis,
+            _ if self.past.is_known => LimitBasis::Minimum,
+            _ => LimitBasis::Default,
+        };
 
         TimeLimit {
             warn_ms,
-            critical_ms: critical_s.map(|seconds| limit_ms(seconds, CRITICAL_FACTOR).max(warn_ms)),
-            basis: match self.past.ordinary {
-                Some((_, basis)) if warn_ms == self.past.times(WARN_FACTOR) => basis,
-                _ if self.past.is_known => LimitBasis::Minimum,
-                _ => LimitBasis::Default,
-            },
+            critical_ms,
+            basis,
         }
     }
 
@@ -148,29 +180,54 @@ impl Stall {
         self.lasted_ms >= self.limit(thresholds).warn_ms
     }
 
-    /// The lower of two severities: by how unusual it is, and by how long its victims have suffered. `None` unless it is long.
+    /// Rates the stall by its length and by its victims, and returns the lower severity, capped by the ceiling.
+    ///
+    /// The victims alone decide whether there is a verdict. So a stall that keeps clients waiting for long is still an info while its length is ordinary.
     pub(super) fn judge(&self, thresholds: &Thresholds) -> Option<Verdict> {
         let limit = self.limit(thresholds);
-        let by_length = severity(self.lasted_ms, (limit.warn_ms, limit.critical_ms));
+        let by_length = severity(self.lasted_ms, limit.warn_ms, limit.critical_ms);
 
-        let seconds = |ms: u64| ms.min(self.lasted_ms) / 1_000;
-        let suffered = |ms| severity(seconds(ms), self.minimum_s(thresholds));
-        let by_victims = match self.victims {
-            _ if self.stated_s.is_some() && by_length.is_some() => by_length,
-            // A very long hold counts as soon as anybody waits.
-            Victims::Waiting(ms) => suffered(ms).max(thresholds.held.severity(seconds(u64::MAX))),
-            Victims::TurnedAway(ms) => suffered(ms).max(thresholds.held.severity(seconds(ms))),
-            Victims::Unknown | Victims::Backlog | Victims::DueItems => by_length,
+        // Beyond a stated limit, it does not matter how long the victims have waited.
+        let by_victims = if self.stated_s.is_some() && by_length.is_some() {
+            by_length
+        } else {
+            self.severity_by_victims(by_length, thresholds)
         };
 
-        let is_ordinary = self.stated_s.is_none() && self.lasted_ms < self.past.times(WARN_FACTOR);
+        let is_ordinary =
+            self.stated_s.is_none() && self.lasted_ms < self.past.ordinary_ms_times(WARN_FACTOR);
         Some(Verdict {
             severity: by_victims?
                 .min(by_length.unwrap_or(Severity::Info))
                 .min(self.ceiling),
             blocker: self.blocker.clone(),
-            ordinary_ms: is_ordinary.then(|| self.past.times(1)),
+            ordinary_ms: is_ordinary.then(|| self.past.ordinary_ms_times(1)),
         })
+    }
+
+    /// Rates how long the victims have been kept waiting. If that time is not measured, the length of the stall stands in for it.
+    fn severity_by_victims(
+        &self,
+        by_length: Option<Severity>,
+        thresholds: &Thresholds,
+    ) -> Option<Severity> {
+        let (Victims::Waiting(waited_ms) | Victims::TurnedAway(waited_ms)) = self.victims else {
+            return by_length;
+        };
+
+        // The time that the victims spent behind earlier holders is not the fault of this one.
+        let waited_s = waited_ms.min(self.lasted_ms) / 1_000;
+        let minimum = self.minimum(thresholds);
+        let by_wait = severity(waited_s, minimum.warn_s, minimum.critical_s);
+
+        // As soon as a client waits, the whole hold counts. Against clients that give up at once, only the time since they began to try counts.
+        let held_s = match self.victims {
+            Victims::Waiting(_) => self.lasted_ms / 1_000,
+            _ => waited_s,
+        };
+        let by_hold = thresholds.held.severity(held_s);
+
+        by_wait.max(by_hold)
     }
 }
 
@@ -183,7 +240,8 @@ fn ordinary_time(
     baseline.ordinary(key, since, state.at)
 }
 
-fn severity(time: u64, (warn, critical): (u64, Option<u64>)) -> Option<Severity> {
+/// Compares a time with two limits in the same unit. Returns `None` below `warn`.
+fn severity(time: u64, warn: u64, critical: Option<u64>) -> Option<Severity> {
     match critical {
         Some(critical) if time >= critical => Some(Severity::Critical),
         _ => (time >= warn).then_some(Severity::Warn),
