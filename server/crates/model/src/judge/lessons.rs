@@ -1,4 +1,4 @@
-//! Connects an incident with the holds, claims and pauses behind it: whether another one is running, and what they have done to the limit.
+//! Connects an incident with the holds, claims or pauses that caused it. This tells whether another one is running now, and whether the incident has raised a time limit.
 
 use std::ops::RangeInclusive;
 
@@ -20,17 +20,18 @@ pub struct StallPeriod<'a> {
     pub(crate) period: RangeInclusive<Timestamp>,
 }
 
-/// A hold, a claim or a pause that still lasts.
+/// A hold, a claim or a pause that has not ended yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RunningStall {
     pub since: Timestamp,
-    /// After how many milliseconds it is a warning.
+    /// The length in milliseconds at which the stall becomes a warning.
     pub warn_ms: u64,
 }
 
 impl<'a> StallPeriod<'a> {
-    /// `findings` are those about the incident's own lock, queue or deadlock. `period` lasts from its start until it was last seen.
-    /// Returns `None` if no finding has to do with a learned limit.
+    /// Selects the findings of an incident that depend on a learned limit. Returns `None` if there are none.
+    ///
+    /// `findings` must be about the incident's own lock, queue or deadlock. `period` runs from the start of the incident until it was last seen.
     pub fn new(
         findings: impl IntoIterator<Item = &'a Finding>,
         period: RangeInclusive<Timestamp>,
@@ -40,7 +41,7 @@ impl<'a> StallPeriod<'a> {
         (!findings.is_empty()).then_some(Self { findings, period })
     }
 
-    /// Each baseline comes with its lock or queue, and with the victims that decide its lowest limit.
+    /// Returns the keys of the baselines that the incident affects. Each comes with the path of its lock or queue, and with the kind of victims, which decides the minimum limit.
     pub(crate) fn baselines(
         &self,
         state: &ClusterState,
@@ -65,7 +66,7 @@ impl<'a> StallPeriod<'a> {
         baselines
     }
 
-    /// Returns the longest-running hold, claim or pause of the same kind, which may still be within its limit.
+    /// Returns the oldest hold, claim or pause that is running now at the locks or queues of the incident. It may still be within its limit.
     pub fn running_stall(&self, state: &ClusterState) -> Option<RunningStall> {
         let running = self
             .baselines(state)
@@ -93,7 +94,9 @@ impl<'a> StallPeriod<'a> {
         running.min_by_key(|stall| stall.since)
     }
 
-    /// Returns the limit that the incident has raised, or will raise once it counts. A time that a setting states is never raised.
+    /// Returns the limit that the incident has raised, or will raise once its durations count as examples.
+    ///
+    /// For each baseline, this computes the warning time without the incident. It compares that with the warning time now, after the incident is over, and after the incident is confirmed as harmless. The first of these that is clearly higher is the lesson. A limit that a setting states is never raised.
     pub fn lesson(&self, state: &ClusterState, now: Timestamp) -> Option<Lesson> {
         let mut baselines = self.baselines(state).into_iter();
 
@@ -106,6 +109,7 @@ impl<'a> StallPeriod<'a> {
                 Measure::Pause => Limit::Pause,
             };
 
+            // This closure gives the warning time that a stall would have with a given ordinary time.
             let warn_ms = |time| {
                 let stall = Stall {
                     blocker: None,
@@ -118,7 +122,7 @@ impl<'a> StallPeriod<'a> {
                 stall.limit(&state.thresholds).warn_ms
             };
 
-            // Durations vary a little from one run to the next, and that is no news.
+            // Durations vary a little from one run to the next, so a rise of up to 5 % is ignored.
             let earlier_warn_ms = warn_ms(effect.without);
             let (time, lesson_state) = [
                 (effect.present, LessonState::Learned),
@@ -150,7 +154,7 @@ fn measure_of(finding: &Finding) -> Option<Measure> {
     }
 }
 
-/// The directory of a short-lived lock may be gone by now.
+/// Returns the baseline and the kind of victims for a finding about a hold. If the lock is gone by now, as short-lived locks often are, the key is derived from its path alone.
 fn hold_baseline(
     state: &ClusterState,
     path: &ZnodePath,

@@ -1,4 +1,4 @@
-//! Releases a lock by deleting the holder's znode, if it is unchanged since the review.
+//! Plans the release of a lock: the holder's znode is deleted, provided that it has not changed since the operator reviewed the plan.
 
 use std::collections::BTreeSet;
 
@@ -17,9 +17,14 @@ use crate::recognize::recipes::OldHolder;
 use crate::saturating_u32;
 use crate::state::ClusterState;
 
+/// Plans the release of one holder.
+///
+/// The checks come first, and each can refuse: the znode must be unchanged, must hold its lock, and must be safe to delete. The draft then gets its steps, the guards that must still hold at execution, and the warnings and effects that the operator reviews.
 pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     current_znode(state, target)?;
     let mut holder = LockMember::holder(state, &target.path)?;
+
+    // If the recipe is only a guess or was never tried, a single holder may still be released at the risk of the operator. This changes the release rule, so it must precede the next check.
     holder.accept_uncertainty(state)?;
     holder.check_deletable(state)?;
 
@@ -31,6 +36,8 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     draft.warnings.extend(application_warnings([&holder]));
 
     draft.effects = lock_effects(state, &[&holder], None);
+
+    // Deleting the znode does not close the holder's session.
     if holder.member.session.is_some() {
         draft
             .effects
@@ -40,7 +47,9 @@ pub(super) fn release(state: &ClusterState, target: &Target) -> Result<Draft, Re
     Ok(draft)
 }
 
+/// Returns the warnings for releasing one holder, in the order in which the operator sees them.
 pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<Warning> {
+    // The old holder may keep working as if it still had the lock.
     let (kind, _) = state.kind_of(&holder.lock_path, holder.lock);
     let reaction = RecipeText::new(holder.release.reaction);
     let old_holder = match holder.release.old_holder {
@@ -55,9 +64,10 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         None => Warning::PersistentHolder,
     };
 
+    // The servers' watches may contradict the holder, or may not have been checked.
     let is_declared = holder.lock.recipe.declared.is_some();
     let doubt = match holder.check_watches(state) {
-        // Only for declared recipes: for others, `check_deletable` has refused.
+        // Only a declared recipe gets here. For any other recipe, `check_deletable` has already refused.
         Some(HolderCheck::Failed) => Some(Warning::HolderWaits),
         _ if is_declared => None,
         Some(HolderCheck::Unavailable) => Some(Warning::HolderUnchecked { pending: false }),
@@ -65,6 +75,7 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         _ => None,
     };
 
+    // The console may be wrong about how this lock works.
     let (lock, counts) = ((&holder.lock_path).into(), &holder.lock.counts);
     let usual_ms = state.lessons().usual_ms(&holder.lock_path);
     let evidence = match holder.lock.recipe.confidence {
@@ -88,11 +99,11 @@ pub(super) fn warnings(state: &ClusterState, holder: &LockMember<'_>) -> Vec<War
         .collect()
 }
 
-/// The library does not tell what its application does when it finds a lock free. Locks of known applications are never released.
+/// Warns that the console cannot know what the application does when it finds a lock free, because it recognises only the library. That applies to every release, since locks of known applications are never released.
 pub(super) fn application_warnings<'a>(
     holders: impl IntoIterator<Item = &'a LockMember<'a>>,
 ) -> Vec<Warning> {
-    // `Warning::ObservedLock` covers the others.
+    // Locks that are known only from their behaviour already have `Warning::ObservedLock`.
     let holders = holders
         .into_iter()
         .filter(|holder| holder.lock.recipe.confidence != Confidence::Observed);

@@ -1,4 +1,4 @@
-//! The one way from a revision to the next.
+//! Makes the next revision from the present one and an [`Input`]. Every change of the state goes through [`Revision::apply`].
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -24,46 +24,45 @@ use crate::state::out_of_turn::evidence_of_holders;
 use crate::tree::session_report::SessionReport;
 use crate::tree::{Difference, Tree, diff};
 
-/// The news from which [`Revision::apply`] makes the next revision.
+/// An event from which [`Revision::apply`] makes the next revision.
 #[derive(Debug)]
 pub enum Input<'a> {
-    /// The mirror's tree and status. Only the differences between the trees are processed.
+    /// The mirror has a new tree or status. Only the differences from the previous tree are processed.
     Tree(Tree, Box<ClusterInfo>),
-    /// The mirror has dropped its tree. Unlike an empty tree, this takes no memory for the deleted znodes. The settings, the lessons and
-    /// the released holders stay.
+    /// The mirror has dropped its tree. This is cheaper than passing an empty tree, which would need memory to list every deleted znode. The settings, the lessons and the released holders are kept.
     NoTree(Box<ClusterInfo>),
     /// A second has passed. Queues are sampled, and old observations expire.
     Tick,
-    /// The servers' report about sessions. Its watches may show that a directory is a lock.
+    /// The servers have reported their sessions. The watches in the report may show that a directory is a lock.
     Sessions(Arc<SessionReport>),
-    /// Other declared recipes and settings.
+    /// The declared recipes and their settings have changed.
     Declarations(Arc<Declarations>),
-    /// What an earlier run has learned, in place of the present lessons.
+    /// The lessons that an earlier run of the console has saved. They replace the present lessons.
     Lessons(Lessons),
-    /// An action or an expiry has ended the holds, claims or items with these czxids, so their durations do not become ordinary. The
-    /// tree may show their end before or after this.
+    /// An action or a session expiry has ended the holds, claims or items with these czxids, so their durations must not be learned as ordinary. This input may arrive before or after the tree that shows their end.
     ForcedEnds(Vec<Zxid>),
-    /// These znodes, each with its czxid, were deleted because their sessions expired. That is a forced end, and may have left an
-    /// election without a leader.
+    /// These znodes, each with its czxid, were deleted because their sessions expired. Each counts as a forced end, and may have left an election without a leader.
     Expiries(Vec<(ZnodePath, Zxid)>),
-    /// The durations of an incident are no examples. With its lesson, neither are the later ones that only the raised limit has excused.
+    /// An operator has marked an incident as a fault, so its durations are no longer examples of what is ordinary. If the incident had raised a limit, the later durations that only the raised limit excused are forgotten too.
     Fault(&'a StallPeriod<'a>, Option<Lesson>),
-    /// All released holders, the oldest first. The newest 1,000 are kept.
+    /// The complete list of released holders, the oldest first. The newest 1,000 are kept.
     ReleasedHolders(Vec<ReleasedHolder>),
-    /// Other locations for some sessions. `None` removes a location.
+    /// The locations of these sessions have changed. `None` removes a location.
     Locations(Vec<(SessionId, Option<Location>)>),
-    /// The main causes of the waiting at the [overloaded locks](ClusterState::overloaded_locks), in place of the earlier ones.
+    /// The main cause of the waiting at each [overloaded lock](ClusterState::overloaded_locks). These causes replace the earlier ones.
     WaitCauses(BTreeMap<ZnodePath, WaitCause>),
 }
 
-/// The paths that were examined again.
+/// The paths that an input has caused to be examined again.
 type Changed = BTreeSet<ZnodePath>;
 
 impl Revision {
-    /// Makes the next revision.
+    /// Makes the next revision, in four steps:
     ///
-    /// The input comes first. It may teach a role or a kind, so the locks that depend on such a lesson or on the time follow. Only then is
-    /// it known which locks are free and can be forgotten, and whether the wait analysis is still valid. Findings are never carried over.
+    /// 1. Copy this revision, and apply the input to the copy.
+    /// 2. Update the locks that depend on the time or on a lesson. The input may have taught the role of a path or the kind of a lock.
+    /// 3. Forget surplus free locks. Only now is it known which locks are free.
+    /// 4. Reuse the wait analysis if nothing that it depends on has changed. Findings are never reused.
     pub fn apply(&self, input: Input<'_>, at: Timestamp) -> Self {
         let is_routine = matches!(input, Input::Tree(..) | Input::Tick);
         let mut next = self.successor(at);
@@ -75,22 +74,24 @@ impl Revision {
         changed.append(&mut observations.renew_statuses(self.lessons(), &scene));
         next.forget_unused_locks(self);
 
-        // Without a deadlock, the wait analysis depends only on the locks with waiters.
+        if is_routine && self.is_wait_analysis_valid_for(&next, &changed) {
+            next.wait_analysis = self.wait_analysis.clone();
+        }
+        next
+    }
+
+    /// Whether this revision has computed its wait analysis, and `next` can reuse it. Unless there is a deadlock, the analysis depends only on the locks with waiters.
+    fn is_wait_analysis_valid_for(&self, next: &Self, changed: &Changed) -> bool {
         let has_waiters = |revision: &Self, path: &ZnodePath| {
             let record = revision.observations.locks.get(path);
             record.is_some_and(LockRecord::has_waiters)
         };
-        let mut changed = changed.iter();
-        if is_routine
-            && self
-                .wait_analysis
-                .get()
-                .is_some_and(|it| !it.has_deadlocks())
-            && !changed.any(|path| has_waiters(self, path) || has_waiters(&next, path))
-        {
-            next.wait_analysis = self.wait_analysis.clone();
-        }
-        next
+
+        let analysis = self.wait_analysis.get();
+        analysis.is_some_and(|analysis| !analysis.has_deadlocks())
+            && !changed
+                .iter()
+                .any(|path| has_waiters(self, path) || has_waiters(next, path))
     }
 
     /// Applies [`Input::Tree`].
@@ -98,7 +99,7 @@ impl Revision {
         self.apply(Input::Tree(tree, Box::new(info)), at)
     }
 
-    /// Applies [`Input::Tick`]. `None` if the mirror is not live, or if no lock, queue or application is due.
+    /// Applies [`Input::Tick`]. Returns `None` if the mirror is not live, or if no lock, queue or application needs an update at this time.
     pub fn tick(&self, at: Timestamp) -> Option<Self> {
         let is_due = self.info.status == ClusterStatus::Live
             && (self.observations.is_due(self.at, at)
@@ -107,7 +108,7 @@ impl Revision {
         is_due.then(|| self.apply(Input::Tick, at))
     }
 
-    /// A copy with the next id, and without cached results.
+    /// Returns a copy of this revision with the next id and without cached results.
     fn successor(&self, at: Timestamp) -> Self {
         let mut state = ClusterState {
             id: RevisionId(self.id.0 + 1),
@@ -115,10 +116,13 @@ impl Revision {
             ..self.state.clone()
         };
         state.info.revision = state.id;
+
+        // Turn events describe only the step from one revision to the next.
         if !state.observations.turns.is_empty() {
             state.observations.turns = Arc::default();
         }
 
+        // Carry the deadlocks over, so that each keeps its start time.
         let mut known_deadlocks = Arc::clone(&self.known_deadlocks);
         if let Some(analysis) = self.wait_analysis.get() {
             known_deadlocks = Arc::new(analysis.known_deadlocks());
@@ -144,7 +148,7 @@ impl Revision {
                 let changed = self.state.catalog.set_declarations(&old.tree, declarations);
                 self.observe_recognition(old, changed);
 
-                // A stated limit decides from when a lock needs checks.
+                // A stated limit changes the time from which a lock needs to be checked.
                 self.state.renew_all_statuses();
             }
             Input::Lessons(lessons) => self.state.observations.lessons = lessons,
@@ -175,9 +179,14 @@ impl Revision {
         Changed::new()
     }
 
+    /// Applies the mirror's new tree and status.
+    ///
+    /// The catalogue is updated first, because the observations compare the old catalogue with the new one and visit only the paths that it reports as changed.
     fn take_tree(&mut self, old: &Self, tree: Tree, mut info: ClusterInfo) -> Changed {
         let at = self.at;
         let is_live = info.status == ClusterStatus::Live;
+
+        // Unless both revisions are live, the console may have missed changes between them.
         let is_complete = is_live && old.info.status == ClusterStatus::Live;
 
         if !info.status.is_without_tree() {
@@ -190,6 +199,7 @@ impl Revision {
 
         let mut changed = Changed::new();
         if !old.tree.is_same(&tree) {
+            // The first scan builds a new catalogue, so it needs no list of differences.
             let differences = if Catalog::is_first_scan(&old.tree, &tree) {
                 Vec::new()
             } else {
@@ -207,7 +217,7 @@ impl Revision {
         });
 
         let (observations, scene) = self.state.observations_in_scene();
-        // The server may come back with other settings.
+        // After a disconnection, the server may come back with other settings for reporting watches.
         observations.are_watches_hidden.take_if(|_| !is_live);
         if is_live && observations.first_live.is_none() {
             observations.observe_first_scan(&scene);
@@ -227,6 +237,7 @@ impl Revision {
         changed
     }
 
+    /// Resets the revision to an empty one, and keeps only what does not come from the tree.
     fn drop_tree(&mut self, info: ClusterInfo) {
         let revision = self.id;
         let mut first = Self::first(ClusterInfo { revision, ..info }, self.at);
@@ -241,6 +252,9 @@ impl Revision {
         *self = first;
     }
 
+    /// Applies the servers' report about sessions and watches.
+    ///
+    /// The watches may show that a directory is a lock, so that evidence is added first and the analysis of the watches includes the new locks. The evidence about holders is added last, because it is derived from the updated state.
     fn take_report(&mut self, old: &Self, report: Arc<SessionReport>) {
         let own_session = old.info.session;
         self.add_evidence(
@@ -289,7 +303,7 @@ impl Revision {
         }
     }
 
-    /// Recognises the paths whose roles have been learned or withdrawn.
+    /// Runs recognition again on the paths whose roles have been learned or withdrawn.
     fn apply_roles(&mut self) -> Changed {
         if self.catalog.roles.ptr_eq(self.lessons().roles()) {
             return Changed::new();
@@ -301,7 +315,7 @@ impl Revision {
         self.observe_recognition(&old, changed)
     }
 
-    /// Follows a change of the catalogue in an unchanged tree. Free locks of one znode are not in the tree, so all are checked.
+    /// Updates the observations after the catalogue has changed while the tree has not. A free single-znode lock has no znode in the tree, so all such locks are checked too.
     fn observe_recognition(&mut self, old: &ClusterState, mut changed: Changed) -> Changed {
         let root = ZnodePath::root();
         let idle = old.observations.locks.idle_within(&root);

@@ -1,4 +1,4 @@
-//! The holders that the findings of a lock name. Problems, lists and the lock's page all take their blockers from here.
+//! Decides which holders are to blame for the findings of a lock. Problems, lists and the lock's page all take their blockers from here.
 
 use zooscope_protocol::finding::FindingRole;
 use zooscope_protocol::finding::holds::HoldDoubt;
@@ -10,8 +10,9 @@ use crate::judge::holds::JudgedLock;
 use crate::learn::Tenure;
 
 impl Revision {
-    /// The visible holders that cause the problem of a lock, each with its severity. The worst is first.
+    /// Returns the visible holders that cause the problem of a lock, the worst first. Each has the highest severity of the findings that accuse it.
     pub(crate) fn blockers(&self, lock: &ZnodePath) -> Vec<(&Tenure, Severity)> {
+        // A deadlock is a finding about sessions, so it is not among the lock's own findings.
         let findings = self.findings().about(lock);
         let deadlock = self
             .causes()
@@ -39,6 +40,7 @@ impl Revision {
         blockers
     }
 
+    /// Whether a finding blames this holder.
     fn accuses(&self, finding: &Finding, tenure: &Tenure) -> bool {
         if let FindingScope::Sessions(cycle) = &finding.about {
             return tenure
@@ -46,12 +48,13 @@ impl Revision {
                 .is_some_and(|session| cycle.contains(&session));
         }
 
-        // Some findings of a busy lock name whichever client holds it at the moment.
+        // Some findings of a busy lock name whichever client holds it at the moment. They blame that client only if it has held the lock for a while.
         let has_stayed = self.seconds_since(tenure.since) >= self.thresholds.waiting.info;
         finding.members.contains(&tenure.holder)
             && (has_stayed || finding.profile().role == FindingRole::Hold)
     }
 
+    /// Returns the holders that are to blame for a warning or worse, and whether the waiters are certainly blocked by them.
     pub(crate) fn blame(&self, lock: &ZnodePath) -> Blame {
         let mut blockers = self.blockers(lock);
         blockers.retain(|(_, severity)| *severity >= Severity::Warn);
@@ -62,7 +65,12 @@ impl Revision {
             Some(judged) => judged.doubt(),
             None => (self.observations.may_be_shared(lock)).then_some(HoldDoubt::Sharing),
         };
-        let is_lock = || !self.may_be_election(lock) || self.causes().is_deadlocked(lock);
+
+        // The waiters of a possible election may be standbys, unless they are part of a deadlock.
+        let are_waiters_blocked = judged.is_some()
+            && doubt.is_none()
+            && (!self.may_be_election(lock) || self.causes().is_deadlocked(lock))
+            && (self.waits().waiter_count(lock) > 0 || !self.visible_watchers(lock).is_empty());
 
         Blame {
             holders: blockers
@@ -70,10 +78,7 @@ impl Revision {
                 .map(|(tenure, _)| tenure.holder.clone())
                 .collect(),
             severity,
-            are_waiters_blocked: judged.is_some()
-                && doubt.is_none()
-                && is_lock()
-                && (self.waits().waiter_count(lock) > 0 || !self.visible_watchers(lock).is_empty()),
+            are_waiters_blocked,
             doubt,
         }
     }

@@ -1,8 +1,9 @@
-//! Groups the findings of a revision by their cause, and ranks the causes by harm.
+//! Groups the findings of a revision by their cause, and ranks the causes by harm. Each group is one problem.
 //!
-//! All findings of one lock or queue have one cause. The waits at a lock whose holder waits itself belong to the problem at the end of
-//! that chain. The faults that one process causes in the tables, topics or jobs of an application are one problem. So are the locks
-//! of one family that one session keeps.
+//! - All findings of one lock or queue have one cause.
+//! - If the holder of a lock is itself waiting, the waits at that lock belong to the problem at the end of the chain.
+//! - The faults that one process causes in the tables, topics or jobs of an application are one problem.
+//! - The locks of one family that one session holds for too long are one problem.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,11 +22,11 @@ use crate::recognize::family_patterns::family_pattern;
 
 #[derive(Debug, Default)]
 pub(crate) struct Causes {
-    /// Sorted from worst to mildest.
+    /// The problems, sorted from worst to mildest.
     pub(crate) groups: Vec<Group>,
-    /// For each lock and queue that is part of a problem.
+    /// The harm level of each lock and queue that is part of a problem.
     levels: BTreeMap<ZnodePath, HarmLevel>,
-    /// For each lock in a deadlock, the index of that finding.
+    /// The index of the deadlock's finding, for each lock that is part of a deadlock.
     deadlocks: BTreeMap<ZnodePath, usize>,
 }
 
@@ -33,24 +34,28 @@ pub(crate) struct Causes {
 #[derive(Debug)]
 pub(crate) struct Group {
     pub(crate) cause: usize,
-    /// Sorted from worst to mildest.
+    /// The symptoms, sorted from worst to mildest.
     pub(crate) symptoms: Vec<usize>,
     pub(crate) severity: Severity,
     pub(crate) harm: Harm,
 }
 
-/// The findings of each key, before waits are assigned to other keys.
+/// The visible findings, sorted by what they are about, before any are attributed to another problem.
 struct Subjects<'a> {
     revision: &'a Revision,
     findings: &'a [Finding],
-    /// In the order of [`precedence`].
+    /// The indexes of the findings of each problem key. The first one is the main finding; see [`precedence`].
     by_key: BTreeMap<ProblemKey, Vec<usize>>,
     deadlocks: BTreeMap<&'a ZnodePath, ProblemKey>,
-    /// See [`application_causes`].
+    /// The problem that explains each dependent problem of an application; see [`application_causes`].
     application_causes: BTreeMap<ProblemKey, ProblemKey>,
 }
 
 impl Causes {
+    /// Groups the findings of a revision.
+    ///
+    /// First, each subject is either absorbed by the problem that explains it, dropped as harmless, or kept as a root. Groups are built only afterwards, when all symptoms of each root are known. Finally, leaked locks are merged and the groups are ranked.
+    ///
     /// A restricted revision groups only its visible findings, so a wait behind a hidden lock is a problem of its own.
     pub(crate) fn of(revision: &Revision) -> Self {
         let subjects = Subjects::of(revision);
@@ -67,14 +72,15 @@ impl Causes {
             }
         }
 
-        let group = |(key, indexes): (&ProblemKey, &Vec<usize>)| {
+        let root_groups = roots.into_iter().map(|(key, indexes)| {
             let others = absorbed.get(key).into_iter().flatten();
             let symptoms = indexes[1..].iter().chain(others).copied().collect();
             Group::new(revision, indexes[0], symptoms)
-        };
-        let mut groups = merge_leaked_locks(revision, roots.into_iter().map(group));
+        });
+        let mut groups = merge_leaked_locks(revision, root_groups);
         groups.sort_by_key(|group| Reverse(group.harm));
 
+        // The worst group comes last here, so its level wins if a path is in several groups.
         let mut levels = BTreeMap::new();
         for group in groups.iter().rev() {
             let all = group.symptoms.iter().chain([&group.cause]);
@@ -105,7 +111,7 @@ impl Causes {
         self.deadlocks.get(lock).copied()
     }
 
-    /// The locks and queues that are part of a problem.
+    /// Returns the locks and queues that are part of a problem.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
         self.levels.keys()
     }
@@ -115,7 +121,7 @@ impl Group {
     fn new(revision: &Revision, cause: usize, mut symptoms: Vec<usize>) -> Self {
         let findings = &revision.findings().all;
         let finding = &findings[cause];
-        // The findings are sorted, the worst first.
+        // The revision's findings are sorted worst first, so sorting the indexes sorts the symptoms by severity.
         symptoms.sort_unstable();
 
         let worst = symptoms.first().map(|index| findings[*index].severity);
@@ -138,14 +144,15 @@ impl Group {
 impl<'a> Subjects<'a> {
     fn of(revision: &'a Revision) -> Self {
         let findings = revision.findings().all.as_slice();
-        // A returning item has no znode while a consumer has it.
-        let is_visible =
-            |path: &ZnodePath| revision.shows(path) || revision.full().tree.get(path).is_none();
 
         let mut by_key: BTreeMap<ProblemKey, Vec<usize>> = BTreeMap::new();
         let mut deadlocks = BTreeMap::new();
         for (index, finding) in findings.iter().enumerate() {
-            if !finding.paths().all(is_visible) {
+            // A missing znode is not always hidden: a returning item has no znode while a consumer has it.
+            let is_visible = finding.paths().all(|path: &ZnodePath| {
+                revision.shows(path) || revision.full().tree.get(path).is_none()
+            });
+            if !is_visible {
                 continue;
             }
 
@@ -172,17 +179,13 @@ impl<'a> Subjects<'a> {
     /// Whether a finding is too minor to be a problem by itself, such as an info at an election that has a leader.
     fn is_harmless(&self, index: usize) -> bool {
         let finding = &self.findings[index];
-        let is_election = |path: &ZnodePath| {
-            let lock = self.revision.lock(path);
-            lock.is_some_and(|lock| self.revision.is_election(path, lock))
-        };
 
-        // It was a warning, and says why it no longer is.
+        // This finding stays listed as an info, because it explains why it is no longer a warning.
         if finding.code() == FindingCode::ReleasedHolderAlive {
             return false;
         }
 
-        // Its waiters may wonder who keeps them.
+        // A hold that is long but ordinary stays listed, because it explains why its waiters wait.
         if finding
             .long_hold()
             .is_some_and(|hold| hold.ordinary_ms.is_some())
@@ -190,14 +193,22 @@ impl<'a> Subjects<'a> {
             return false;
         }
 
-        is_routine(finding)
-            || finding.severity == Severity::Info && finding.about.path().is_some_and(is_election)
+        if is_routine(finding) {
+            return true;
+        }
+
+        finding.severity == Severity::Info
+            && finding.about.path().is_some_and(|path: &ZnodePath| {
+                let lock = self.revision.lock(path);
+                lock.is_some_and(|lock| self.revision.is_election(path, lock))
+            })
     }
 
-    /// The other problem that explains the main finding of a lock: its deadlock, or the last problem in the chain of waiting holders. For
-    /// an application, the fault behind this one.
+    /// Returns the other problem that explains a main finding, if there is one.
+    ///
+    /// A fault of an application is explained by the fault behind it, and any finding of a lock by the deadlock that the lock is part of. For a wait, this follows the chain of holders that are themselves waiting. It stops at a deadlock or at a problem that is more than a wait. Otherwise the last serious wait in the chain is the root.
     fn root_of(&self, finding: &Finding) -> Option<ProblemKey> {
-        /// A longer chain may be a cycle that is no deadlock, or not yet.
+        /// The maximum number of locks to follow. A longer chain may be a cycle that does not count as a deadlock, or not yet.
         const MAX_CHAIN: usize = 64;
 
         if let Some(cause) = self.application_causes.get(&ProblemKey::of(finding)) {
@@ -231,9 +242,10 @@ impl<'a> Subjects<'a> {
             let severity = worst.unwrap_or(Severity::Info);
 
             match main {
+                // The next iteration returns the deadlock.
                 _ if self.deadlocks.contains_key(lock) => {}
                 Some(main) if HarmLevel::at_severity(main, severity) < HarmLevel::Warn => {}
-                // A standby there may hold a lock here and hang by itself.
+                // The holder of `start` may be only a standby in this possible election, and hang for a reason of its own.
                 Some(main) if is_wait(main) && is_unsure(lock) && !is_unsure(start) => {}
                 Some(main) if is_wait(main) => root = Some(key),
                 Some(_) => return Some(self.application_causes.get(&key).cloned().unwrap_or(key)),
@@ -244,33 +256,37 @@ impl<'a> Subjects<'a> {
         None
     }
 
-    /// A lock for which the holders of a lock wait. A candidate in an election is not blocked.
+    /// Returns another lock for which the holders of `lock` are waiting. Elections do not count, because a candidate is not blocked.
     fn awaited_lock(&self, lock: &ZnodePath) -> Option<&'a ZnodePath> {
         let revision = self.revision;
-        let blocks = |other: &ZnodePath| {
-            let lock = revision.lock(other);
-            lock.is_some_and(|lock| revision.changes_hands(other, lock))
-        };
-        revision.waits().awaited_by_holders(lock, blocks)
+        let waits = revision.waits();
+        waits.awaited_by_holders(lock, |other: &ZnodePath| {
+            let detected = revision.lock(other);
+            detected.is_some_and(|detected| revision.changes_hands(other, detected))
+        })
     }
 }
 
-/// Merges the problems of the locks of one family whose only holder is the same session.
+/// Merges the problems of leaked locks: locks of one family that the same session holds alone and for too long.
+///
+/// The groups keep their order. A merged group takes the position of its oldest hold.
 fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) -> Vec<Group> {
     let findings = &revision.findings().all;
-    let leak_of = |group: &Group| {
-        let finding = Some(&findings[group.cause]).filter(|finding| is_holder_stuck(finding))?;
-        let path = finding.about.path()?;
-        let holder = revision.tree.get(finding.members.first()?)?.stat();
-
-        let leak = (holder.owner()?, family_pattern(path), finding.code());
-        (revision.lock(path)?.counts.held_by == 1).then_some((leak, holder.czxid))
-    };
 
     let mut merged = Vec::new();
     let mut leaks: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (position, group) in groups.enumerate() {
-        match leak_of(&group) {
+        let stuck = Some(&findings[group.cause]).filter(|finding| is_holder_stuck(finding));
+        let leak = stuck.and_then(|finding| {
+            let path = finding.about.path()?;
+            let holder = revision.tree.get(finding.members.first()?)?.stat();
+
+            // The locks of one leak have the same session, family and kind of finding.
+            let leak = (holder.owner()?, family_pattern(path), finding.code());
+            (revision.lock(path)?.counts.held_by == 1).then_some((leak, holder.czxid))
+        });
+
+        match leak {
             Some((leak, czxid)) => leaks
                 .entry(leak)
                 .or_default()
@@ -288,7 +304,7 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
         };
 
         for (.., other) in locks {
-            // A client may wait behind several of these locks.
+            // A client may wait behind several of these locks, so cap the sum at the number of clients that the session blocks.
             let sum = first.harm.blocked.saturating_add(other.harm.blocked);
             let in_line = sum.min(revision.waits().blocked_by_session(session));
             first.harm.blocked = in_line.max(first.harm.blocked).max(other.harm.blocked);
@@ -305,19 +321,22 @@ fn merge_leaked_locks(revision: &Revision, groups: impl Iterator<Item = Group>) 
     merged.into_iter().map(|(_, group)| group).collect()
 }
 
-/// Groups the findings about the ensemble. Those of one server have one cause, and a lost server explains the risk to the quorum.
+/// Groups the findings about the ensemble. All findings of one server have one cause, and a lost server explains a risk to the quorum.
 pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
     let is_lost = |finding: &Finding| finding.profile().role == FindingRole::LostServer;
+
+    // Lost servers come first, so that their causes exist before the findings that they explain.
     findings.sort_by_key(|finding| (!is_lost(finding), Reverse(finding.severity)));
 
     let mut causes: Vec<Cause> = Vec::new();
     for finding in findings {
         let key = ProblemKey::of(&finding);
         let is_risk = finding.profile().role == FindingRole::FollowsLostServer;
-        let explains =
-            |cause: &&mut Cause| cause.key() == key || is_risk && is_lost(&cause.finding);
+        let explanation = causes
+            .iter_mut()
+            .find(|cause| cause.key() == key || is_risk && is_lost(&cause.finding));
 
-        match causes.iter_mut().find(explains) {
+        match explanation {
             Some(cause) => {
                 cause.finding.severity = cause.finding.severity.max(finding.severity);
                 cause.harm.level = HarmLevel::of(&cause.finding);
@@ -331,8 +350,9 @@ pub fn ensemble_causes(mut findings: Vec<Finding>) -> Vec<Cause> {
     causes
 }
 
-/// Maps each problem of an application to the one that explains it: for a queue the fault that has stalled it, and otherwise the oldest
-/// problem of the same process. No value is also a key.
+/// Maps each problem of an application to the problem that explains it.
+///
+/// A queue is explained by the fault that has stalled it. Any other problem is explained by the oldest problem of the same process. Queues are resolved last, so that they point at the end of such a chain: no value of the map is also a key.
 fn application_causes(
     revision: &Revision,
     findings: &[Finding],
@@ -352,6 +372,7 @@ fn application_causes(
         by_paths.get(&paths).copied()
     };
 
+    // Note the subtrees that each problem has stalled.
     let mut stalled = BTreeMap::new();
     for (key, indexes) in by_key {
         let symptoms = indexes
@@ -360,24 +381,25 @@ fn application_causes(
         let tops = symptoms.flat_map(|observed| &observed.symptom.stalled);
         stalled.extend(tops.map(|top| (top, key)));
     }
-    let stalled_by = |finding: &Finding| {
-        let FindingScope::Queue(queue) = &finding.about else {
-            return None;
-        };
-        let mut tops = successors(Some(queue.clone()), ZnodePath::parent);
-        tops.find_map(|top| stalled.get(&top).copied())
-    };
 
     let mut queues = Vec::new();
     let mut by_process: BTreeMap<_, Vec<_>> = BTreeMap::new();
     for (key, indexes) in by_key {
         let finding = &findings[indexes[0]];
-        if let Some(cause) = stalled_by(finding) {
+        let stalled_by = match &finding.about {
+            FindingScope::Queue(queue) => {
+                let mut tops = successors(Some(queue.clone()), ZnodePath::parent);
+                tops.find_map(|top| stalled.get(&top).copied())
+            }
+            _ => None,
+        };
+
+        if let Some(cause) = stalled_by {
             queues.push((key, cause));
         } else if let Some(observed) = symptom_of(finding)
             && let Some(process) = &observed.symptom.process
         {
-            // The oldest one leads, so that the problem keeps its key while others join it.
+            // The oldest problem becomes the cause, so that the group keeps its key while other problems join it.
             let rank = (is_routine(finding), observed.first_seen, key);
             let process = (observed.symptom.application, process);
             by_process.entry(process).or_default().push(rank);
@@ -407,7 +429,7 @@ fn subject_paths(finding: &Finding) -> Vec<&ZnodePath> {
     }
 }
 
-/// Of the findings of one lock or queue, the least is the cause.
+/// Returns the sort key for the findings of one lock or queue. The finding that sorts first is the cause.
 fn precedence(finding: &Finding) -> impl Ord + use<> {
     let role = finding.profile().role;
     let is_serious = finding.severity >= Severity::Warn;
@@ -417,7 +439,7 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
     );
     let is_explanation = is_serious && (role == FindingRole::ExplainsStall || stops_queue);
 
-    // A stuck holder goes before the other warnings of its lock.
+    // A stuck holder sorts before the other warnings of its lock.
     let is_hold = role == FindingRole::Hold;
     let severity = if is_hold && is_serious {
         Severity::Critical
@@ -429,19 +451,19 @@ fn precedence(finding: &Finding) -> impl Ord + use<> {
         !is_explanation,
         is_routine(finding),
         Reverse(severity),
-        // Any other fault of a queue explains its depth and its waits.
+        // The depth of a queue and the waits of its items sort late, because any other fault of the queue explains them.
         matches!(
             finding.code(),
             FindingCode::QueueTooDeep | FindingCode::ItemWaitsLong
         ),
         is_wait(finding),
         !is_hold,
-        // A hung consumer goes before a poison item, as in the state of their queue.
+        // A hung consumer sorts before a poison item. The state of a queue uses the same order.
         finding.code() != FindingCode::TakenLong,
     )
 }
 
-/// If the holder of a lock is stuck or gone, the findings that a working lock can have too are not the cause.
+/// If the holder of a lock is stuck or gone, moves the oddities to the end so that none of them becomes the cause. An oddity is a finding that a working lock can have too.
 fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
     let findings = &revision.findings().all;
     let has = |test: fn(&Finding) -> bool| indexes.iter().any(|index| test(&findings[*index]));
@@ -449,19 +471,21 @@ fn put_oddities_last(revision: &Revision, indexes: &mut [usize]) {
         return;
     }
 
-    let is_waiter = |znode: &ZnodePath| {
-        let contender = revision.full().contender(znode);
-        contender.is_some_and(|(.., member)| member.state == MemberState::Waiting)
-    };
-    let is_oddity = |finding: &Finding| match (finding.severity, finding.statement.fact()) {
+    indexes.sort_by_key(|index| is_oddity(revision, &findings[*index]));
+}
+
+fn is_oddity(revision: &Revision, finding: &Finding) -> bool {
+    match (finding.severity, finding.statement.fact()) {
         _ if is_wait(finding) || is_holder_gone(finding) => false,
         (Severity::Critical, _) => false,
         (Severity::Info, _) | (_, Some(FindingFact::Herd(_))) => true,
         (_, Some(FindingFact::TwoLibraries(fact))) => fact.exclusion == Exclusion::Waits,
-        _ => finding.members.first().is_some_and(is_waiter),
-    };
-
-    indexes.sort_by_key(|index| is_oddity(&findings[*index]));
+        // Any other warning is an oddity if it is about a waiter.
+        _ => finding.members.first().is_some_and(|znode: &ZnodePath| {
+            let contender = revision.full().contender(znode);
+            contender.is_some_and(|(.., member)| member.state == MemberState::Waiting)
+        }),
+    }
 }
 
 fn is_holder_gone(finding: &Finding) -> bool {
@@ -471,7 +495,7 @@ fn is_holder_gone(finding: &Finding) -> bool {
     )
 }
 
-/// The first member of such a finding is the holder.
+/// Whether a finding warns about a hold that is too long. The holder is then the finding's first member.
 fn is_holder_stuck(finding: &Finding) -> bool {
     finding.profile().role == FindingRole::Hold && finding.severity >= Severity::Warn
 }
@@ -484,7 +508,7 @@ fn is_wait(finding: &Finding) -> bool {
     )
 }
 
-/// Whether every busy lock has such findings now and then. They are no problem by themselves.
+/// Whether a finding is one that every busy lock has now and then. Such a finding is not a problem by itself.
 fn is_routine(finding: &Finding) -> bool {
     let is_common = is_wait(finding) || finding.profile().role == FindingRole::Routine;
     is_common && finding.severity == Severity::Info

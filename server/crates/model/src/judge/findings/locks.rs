@@ -1,4 +1,4 @@
-//! Locks that are held or waited for too long, and holders whose clients may be gone.
+//! Finds locks that are held or waited for too long, and holders whose clients may be gone.
 
 use std::cmp::Reverse;
 
@@ -33,7 +33,7 @@ pub(super) const CHECKS: &[Check] = &[
     holder_without_session,
 ];
 
-/// Excludes elections, because leaders are expected to stay.
+/// Returns the locks at which waiters are blocked. Elections are excluded, because a leader is expected to stay.
 pub(crate) fn contended_locks(
     state: &ClusterState,
 ) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
@@ -41,24 +41,29 @@ pub(crate) fn contended_locks(
     locks.filter(|(path, lock)| state.changes_hands(path, lock))
 }
 
+/// Reports the worst hold and the longest wait of each lock that another client may want.
 fn long_holds(state: &ClusterState, found: &mut Vec<Finding>) {
-    let may_have_victims = |path, lock: &DetectedLock| {
-        lock.counts.waiter_count > 0
-            || lock.may_have_unseen_waiters()
-            || state.observations.attempts(path).is_some()
-    };
+    for (path, detected) in state.checked_locks() {
+        let may_have_victims = detected.counts.waiter_count > 0
+            || detected.may_have_unseen_waiters()
+            || state.observations.attempts(path).is_some();
+        if !may_have_victims {
+            continue;
+        }
+        let Some(lock) = JudgedLock::at(state, path) else {
+            continue;
+        };
 
-    let wanted = state
-        .checked_locks()
-        .filter(|(path, lock)| may_have_victims(path, lock));
-    for lock in wanted.filter_map(|(path, _)| JudgedLock::at(state, path)) {
+        // The hold is judged first, because its severity caps that of the wait.
         let hold = long_hold(state, lock);
         found.extend(long_wait(state, lock, hold.as_ref()));
         found.extend(hold);
     }
 }
 
-/// The worst of the lock's present holds.
+/// Returns the finding for the worst of a lock's present holds, if one of them is long.
+///
+/// Each hold that is old enough is judged as a stall. The highest severity wins, and among equals the oldest hold. The rest of the function collects the evidence for that hold.
 fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     let JudgedLock { path, lock, .. } = judged;
     let thresholds = &state.thresholds;
@@ -81,6 +86,8 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
 
     let holder = lock.rule.member(&state.directory(path)?, &tenure.holder)?;
     let waiters = judged.waiters_behind(tenure);
+
+    // Count only the waiters that this holder is known to block.
     let (other_holders, waiter_count) = match lock.rule {
         _ if state.observations.may_be_shared(path) => {
             (0, saturating_u32(state.proven_waiters(path).len()))
@@ -118,6 +125,7 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
         ordinary_ms: verdict.ordinary_ms,
     };
 
+    // If the lock may be an election, the finding says so, unless holds of this length are ordinary here.
     let may_be_standbys = hold.demand == Demand::Waiters && state.may_be_election(path);
     let fact = match may_be_standbys && hold.ordinary_ms.is_none() {
         true => FindingFact::from(HeldLongOrElection { hold }),
@@ -131,7 +139,9 @@ fn long_hold(state: &ClusterState, judged: JudgedLock<'_>) -> Option<Finding> {
     ))
 }
 
-/// A wait has no verdict of its own: a lock that changes hands within its limit is healthy, however long its line.
+/// Returns the finding for the first waiter of a lock, if it has waited for long.
+///
+/// The finding is never more severe than `hold`: a lock that changes hands within its limit is healthy, however long its line is.
 fn long_wait(
     state: &ClusterState,
     judged: JudgedLock<'_>,
@@ -144,6 +154,8 @@ fn long_wait(
         .waiting
         .severity(state.seconds_since(since))?;
     let waiter = lock.rule.waiters(&state.directory(path)?, 1).pop()?;
+
+    // In a lock that may be shared, the apparent waiter may be a holder unless its watch proves that it waits.
     if state.observations.may_be_shared(path)
         && !(state.proven_waiters(path).iter()).any(|proven| proven.path == waiter.path)
     {
@@ -159,12 +171,14 @@ fn long_wait(
     Some(lock_finding(path, fact, severity, vec![waiter.path]))
 }
 
-/// The lock may be free for a moment, so this does not ask whether the tree shows it.
+/// Reports locks with a confirmed overload. Such a lock may be free for a moment, so this also checks locks that the tree does not show now.
 fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, record) in state.observations.locks.checked() {
         let Some(overload) = record.track.overload.as_ref().filter(|it| it.is_confirmed) else {
             continue;
         };
+
+        // Failed attempts are no fault if they may come from standbys or from a liveness probe, or if the lock may be shared.
         if state.may_have_standbys(path) != Some(false)
             || record.detected.recipe.is_probed
             || state.observations.may_be_shared(path)
@@ -182,7 +196,7 @@ fn overloaded(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Old persistent leases of a semaphore. They belong to no session, so they stay when their client dies.
+/// Reports old persistent leases of a kazoo semaphore. They belong to no session, so they remain when their client dies.
 fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_SCANNED: usize = 1_000;
     const MAX_REPORTED: usize = 10;
@@ -204,16 +218,11 @@ fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
             Severity::Info
         };
 
-        let is_old = |lease: &Member| {
+        let leases = lock.rule.holders(&directory, MAX_SCANNED);
+        let old = leases.into_iter().filter(|lease: &Member| {
             let is_persistent = lease.has_stat() && lease.session.is_none();
             is_persistent && state.seconds_since(lease.created) >= state.thresholds.abandoned
-        };
-
-        let old = lock
-            .rule
-            .holders(&directory, MAX_SCANNED)
-            .into_iter()
-            .filter(is_old);
+        });
 
         for lease in old.take(MAX_REPORTED) {
             let fact = PossiblyAbandoned {
@@ -226,6 +235,7 @@ fn possibly_abandoned(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports holders of contended locks whose session has no connection, according to the servers.
 fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
     const MAX_HOLDERS: usize = 8;
 
@@ -253,7 +263,7 @@ fn holder_disconnected(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// A Curator semaphore that never grants a lease again.
+/// Reports a Curator semaphore that will never grant a lease again.
 ///
 /// Observed with `InterProcessSemaphoreV2`, 5.7.1: if the first znode of `locks` is deleted, the next client creates its lease too early,
 /// and two pending leases wait for each other. A pending lease that is older than the last return of a lease should have been granted
@@ -269,7 +279,7 @@ fn wedged_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// A znode that its client has forgotten is first in the inner lock of a semaphore (kazoo#429).
+/// Reports a semaphore whose inner lock is blocked by a znode that its client has forgotten (kazoo#429).
 fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, stalled) in state.blocked_semaphores() {
         let Some((.., waiter)) = state.contender(&stalled.znode) else {
@@ -290,6 +300,7 @@ fn blocked_semaphore(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
+/// Reports holders whose znode still exists although their session does not.
 fn holder_without_session(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, holder) in state.holders_without_session() {
         let Some(session) = holder.session else {
