@@ -1,4 +1,11 @@
-//! Merges the logs of all members into one sequence in zxid order, and says where it is incomplete or in doubt.
+//! Merges the logs of all members into one sequence in zxid order, and reports where that sequence is incomplete or may not have been committed.
+//!
+//! A zxid consists of the leader's epoch and a counter, which starts at 1 in each epoch. Within an epoch, the counters have no holes, so a missing transaction is easy to detect. The end of an epoch is harder, because a leader can log transactions that are never committed:
+//!
+//! - If a member's log goes straight from the last transaction to the start of a later epoch, the old epoch is complete. Whatever other members logged beyond that point is *uncommitted*, and is left out.
+//! - Otherwise, the last seconds of the epoch are *unconfirmed*, unless a snapshot or a quorum of logs contains them. The stream returns those transactions, and reports the doubt afterwards.
+//!
+//! Damage is handled for each member separately: its reader reports the damage and continues at the next intact record. Damage leads to a gap only if no other member has the lost records.
 
 use std::collections::VecDeque;
 use std::ops::Range;
@@ -12,26 +19,26 @@ use crate::transaction::Transaction;
 
 /// How long a leader keeps logging after it loses its quorum: `syncLimit` × `tickTime` in ZooKeeper's `zoo_sample.cfg`.
 pub(crate) const UNCONFIRMED_SECONDS: i64 = 10;
-/// So many members are a quorum of an ensemble of up to five.
+/// Three members are a quorum in any ensemble of up to five.
 const QUORUM: usize = 3;
 
-/// A transaction, or a remark about the sequence.
+/// An item of the stream: a transaction, or a report of a problem with the sequence.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Entry<'a> {
     Transaction(Transaction<'a>),
-    /// Transactions between these two are missing. Between two epochs: they may be.
+    /// The transactions between `after` and `before` are missing. If the two zxids are in different epochs, it is unknown whether any are missing.
     Gap {
         after: Zxid,
         before: Zxid,
     },
-    /// The reader skips to the next intact record. It reports a gap only if no other member has the skipped records.
+    /// A log is damaged, and the stream continues at its next intact record. A gap follows only if no other member has the skipped records.
     Damage(Damage),
-    /// A former leader logged these, but another member began the next epoch without them. They are left out.
+    /// A former leader logged the transactions from `first` to `last`, but another member began the next epoch without them. The stream leaves them out.
     Uncommitted {
         first: Zxid,
         last: Zxid,
     },
-    /// Nothing shows that these earlier entries were committed. It comes at the end, and before a gap that ends an epoch.
+    /// The stream has already returned the transactions from `first` to `last`, but nothing proves that they were committed. This entry comes at the end of the stream, and before a gap between two epochs.
     Unconfirmed {
         first: Zxid,
         last: Zxid,
@@ -46,27 +53,34 @@ pub struct TransactionStream {
     sequence: Sequence,
 }
 
+/// The state of the merged sequence, which all members share.
 #[derive(Debug, Default)]
 struct Sequence {
     from: Zxid,
-    /// The last transaction, unless a gap was reported after it.
+    /// The zxid of the last merged transaction. It is cleared when a gap is reported, so that the gap is reported only once.
     last: Option<Zxid>,
+    /// Whether the merge has reached `from`. Earlier transactions are read, but not returned.
     has_started: bool,
+    /// The first and last zxid of the uncommitted records that were skipped and are not reported yet.
     uncommitted: Option<(Zxid, Zxid)>,
-    /// The first zxid of each of the last seconds whose transactions are not confirmed.
+    /// The most recent seconds that have unconfirmed transactions, each with its first zxid.
     unconfirmed: VecDeque<(i64, Zxid)>,
 }
 
+/// The read position in the logs of one member.
 #[derive(Debug)]
 struct Cursor {
-    /// Indices of the logs that are not finished.
+    /// The member's unfinished logs, as indices into the listing. The first of them is the current log.
     files: Range<usize>,
-    /// Of the next record in the first of them; 0 before its header.
+    /// The offset of the next record in the current log, or 0 if the header has not been read yet.
     offset: u64,
+    /// The zxid of the last record that was consumed from this member.
     last: Option<Zxid>,
+    /// Whether damage was found after that record.
     is_after_damage: bool,
 }
 
+/// The next record of a member, which has been read but not merged yet.
 #[derive(Debug, Clone, Copy)]
 struct Head {
     record: Record,
@@ -79,18 +93,23 @@ struct Head {
 struct MemberReader {
     cursor: Cursor,
     reader: Option<LogReader>,
-    /// The record at the cursor.
     head: Option<Head>,
 }
 
+impl Head {
+    fn conflicts_with(self, other: Self) -> bool {
+        self.zxid == other.zxid && (self.time, self.session) != (other.time, other.session)
+    }
+}
+
 impl TransactionStream {
-    /// Begins with the first transaction at or after `from`. No gap is reported before that one.
+    /// Opens a stream that begins with the first transaction at or after `from`. No gap is reported before that transaction.
     pub fn open(listing: &DirectoryListing, from: Zxid) -> Self {
         let mut members = Vec::new();
         let mut start = 0;
 
         for logs in listing.logs().chunk_by(|a, b| a.member == b.member) {
-            // A log is named after its first record.
+            // A log is named after its first record, so `from` is in the last log whose name is not above it.
             let skipped = logs
                 .partition_point(|log| log.zxid <= from)
                 .saturating_sub(1);
@@ -120,7 +139,7 @@ impl TransactionStream {
         }
     }
 
-    /// The progress, out of [`DirectoryListing::log_bytes`].
+    /// Returns how many bytes of the logs have been read or skipped, out of [`DirectoryListing::log_bytes`].
     pub fn bytes_read(&self) -> u64 {
         let unread = self.members.iter().map(|member| {
             let logs = self
@@ -136,7 +155,9 @@ impl TransactionStream {
         self.listing.log_bytes().saturating_sub(unread.sum())
     }
 
-    /// `None` after the last one.
+    /// Returns the next entry, or `None` at the end of the stream.
+    ///
+    /// Each pass of the loop reads the next record of every member, and picks the one with the lowest zxid. That record is skipped if it was never committed. Otherwise, any problem that precedes it is reported first. A report leaves the record in place, so the next call picks it again, and returns it once nothing is left to report.
     pub fn next_entry(&mut self) -> Option<Entry<'_>> {
         loop {
             for member in &mut self.members {
@@ -151,29 +172,33 @@ impl TransactionStream {
                 .enumerate()
                 .filter_map(|(index, member)| Some((index, member.head?)));
             let Some((index, head)) = heads.min_by_key(|(_, head)| head.zxid) else {
+                // All logs have ended.
                 return self.take_unconfirmed();
             };
 
+            // Consecutive uncommitted records are collected, and reported as one range.
             if self.is_uncommitted(head.zxid) {
                 let first = self
                     .sequence
                     .uncommitted
                     .map_or(head.zxid, |(first, _)| first);
                 self.sequence.uncommitted = Some((first, head.zxid));
-                self.members[index].consume();
+                self.members[index].consume_head();
                 continue;
             }
             if let Some((first, last)) = self.sequence.uncommitted.take() {
                 return Some(Entry::Uncommitted { first, last });
             }
-            if let Some(remark) = self
-                .check_continuity(head.zxid)
-                .or_else(|| self.check_agreement(head))
-            {
-                return Some(remark);
+
+            if let Some(report) = self.check_continuity(head.zxid) {
+                return Some(report);
+            }
+            if let Some(report) = self.drop_conflicting_member(head) {
+                return Some(report);
             }
 
-            self.consume(head);
+            // A transaction before `from` is consumed, but not returned.
+            self.consume_transaction(head);
             if self.sequence.has_started {
                 let member = &self.members[index];
                 let transaction = member
@@ -185,9 +210,8 @@ impl TransactionStream {
         }
     }
 
-    /// If the member's log goes from the last transaction straight to the start of a later epoch: that zxid. A snapshot in between means
-    /// that the member missed transactions. The leader's snapshot can also be named after transaction 0 of its epoch.
-    fn next_epoch(&self, member: &MemberReader) -> Option<Zxid> {
+    /// Returns the first zxid of a later epoch, if the member's log goes straight to it from the last merged transaction. Such a log shows that the old epoch ended with that transaction.
+    fn next_epoch_start(&self, member: &MemberReader) -> Option<Zxid> {
         let next = member.head?.zxid;
         let last = self.sequence.last?;
         if counter(next) != 1
@@ -198,6 +222,7 @@ impl TransactionStream {
             return None;
         }
 
+        // A snapshot between the two zxids means that the member missed transactions. The exception is a snapshot of another member that is named after transaction 0 of an epoch, as a new leader's snapshot can be.
         let id = member.id(&self.listing)?;
         let mut between = self
             .listing
@@ -209,21 +234,27 @@ impl TransactionStream {
             .then_some(next)
     }
 
+    /// Returns whether some member began a later epoch without the transaction `zxid`.
     fn is_uncommitted(&self, zxid: Zxid) -> bool {
-        // Without a member's snapshots, it is unknown whether it got one from the leader.
-        let has_earlier_snapshot = |member: &MemberReader| {
-            let id = member.id(&self.listing);
-            self.listing
-                .snapshots()
-                .iter()
-                .any(|snapshot| Some(snapshot.member) == id && snapshot.zxid < zxid)
-        };
-
+        // A member counts only if its snapshots are among the files. Otherwise, it may have received the transaction in a snapshot from the leader.
         self.members.iter().any(|member| {
-            self.next_epoch(member).is_some_and(|next| zxid < next) && has_earlier_snapshot(member)
+            self.next_epoch_start(member)
+                .is_some_and(|next| zxid < next)
+                && self.has_snapshot_before(member, zxid)
         })
     }
 
+    fn has_snapshot_before(&self, member: &MemberReader, zxid: Zxid) -> bool {
+        let id = member.id(&self.listing);
+        self.listing
+            .snapshots()
+            .iter()
+            .any(|snapshot| Some(snapshot.member) == id && snapshot.zxid < zxid)
+    }
+
+    /// Returns the entry to report if `next` does not directly follow the last merged transaction.
+    ///
+    /// A gap between two epochs can take two calls: the first reports the unconfirmed end of the old epoch, and the second reports the gap.
     fn check_continuity(&mut self, next: Zxid) -> Option<Entry<'static>> {
         if !self.sequence.has_started {
             return None;
@@ -234,14 +265,16 @@ impl TransactionStream {
             return None;
         }
 
+        // If a member went straight on to the new epoch, the old epoch is complete and committed.
         if self
             .members
             .iter()
-            .any(|member| self.next_epoch(member) == Some(next))
+            .any(|member| self.next_epoch_start(member) == Some(next))
         {
             self.sequence.unconfirmed.clear();
             return None;
         }
+
         if epoch(next) != epoch(last)
             && let Some(unconfirmed) = self.take_unconfirmed()
         {
@@ -255,15 +288,12 @@ impl TransactionStream {
         })
     }
 
-    /// Gives up a member that has another transaction under the same zxid: its folder is from another cluster.
-    fn check_agreement(&mut self, head: Head) -> Option<Entry<'static>> {
-        let contradicts = |other: Head| {
-            other.zxid == head.zxid && (other.time, other.session) != (head.time, head.session)
-        };
+    /// Stops reading a member that has a different transaction under the zxid of `head`, and reports this as damage. Such a member's files are from another cluster.
+    fn drop_conflicting_member(&mut self, head: Head) -> Option<Entry<'static>> {
         let member = self
             .members
             .iter_mut()
-            .find(|member| member.head.is_some_and(contradicts))?;
+            .find(|member| member.head.is_some_and(|other| other.conflicts_with(head)))?;
         let log = self.listing.logs().get(member.cursor.files.start)?;
         let damage = Damage::new(&log.path, member.cursor.offset, DamageKind::Malformed);
 
@@ -272,11 +302,12 @@ impl TransactionStream {
         Some(Entry::Damage(damage))
     }
 
-    fn consume(&mut self, head: Head) {
+    /// Moves all members past the transaction `head`, and updates which transactions are unconfirmed.
+    fn consume_transaction(&mut self, head: Head) {
         let mut copies = 0;
         for member in &mut self.members {
             if member.head.is_some_and(|other| other.zxid == head.zxid) {
-                member.consume();
+                member.consume_head();
                 copies += 1;
             }
         }
@@ -284,15 +315,20 @@ impl TransactionStream {
         let sequence = &mut self.sequence;
         sequence.last = Some(head.zxid);
         sequence.has_started |= head.zxid >= sequence.from;
-        if !sequence.has_started || (copies >= QUORUM && copies * 2 > self.members.len()) {
+
+        // A transaction that a quorum has logged is committed, and so are all earlier ones.
+        let has_quorum = copies >= QUORUM && copies * 2 > self.members.len();
+        if !sequence.has_started || has_quorum {
             sequence.unconfirmed.clear();
             return;
         }
 
-        // A standalone server stays in epoch 0, and keeps all that it has logged.
+        // A standalone server stays in epoch 0 and keeps everything that it has logged, so only its newest transaction is unconfirmed.
         if epoch(head.zxid) == 0 {
             sequence.unconfirmed.clear();
         }
+
+        // Older transactions count as committed, because a leader without a quorum would have stopped logging by now.
         let second = head.time.0 / 1000;
         if sequence
             .unconfirmed
@@ -306,6 +342,7 @@ impl TransactionStream {
         }
     }
 
+    /// Returns the report of the unconfirmed transactions, if there are any, and clears them.
     fn take_unconfirmed(&mut self) -> Option<Entry<'static>> {
         let (_, first) = self.sequence.unconfirmed.drain(..).next()?;
         let last = self.sequence.last?;
@@ -333,7 +370,7 @@ impl MemberReader {
             .map(|log| log.member)
     }
 
-    fn consume(&mut self) {
+    fn consume_head(&mut self) {
         if let Some(head) = self.head.take() {
             self.cursor.offset = head.record.end();
             self.cursor.last = Some(head.zxid);
@@ -341,7 +378,7 @@ impl MemberReader {
         }
     }
 
-    /// Leaves no head only at the end of the last log. After an error, the cursor is beyond the damage.
+    /// Reads on until `head` holds the member's next record, or until its last log ends. After an error, the cursor is past the damage, so the next call makes progress.
     fn read_head(&mut self, listing: &DirectoryListing) -> Result<(), Damage> {
         while self.head.is_none() {
             let Some([log, later @ ..]) = listing.logs().get(self.cursor.files.clone()) else {
@@ -349,16 +386,17 @@ impl MemberReader {
             };
 
             let offset = self.cursor.offset;
-            let step = match self.reader {
+            let result = match self.reader {
                 None => LogReader::open(&log.path)
                     .map(|reader| self.reader = Some(reader))
                     .map_err(DamageKind::from),
-                Some(_) => self.step(later.first().map(|next| next.zxid)),
+                Some(_) => self.read_next(later.first().map(|next| next.zxid)),
             };
 
-            if let Err(kind) = step {
+            if let Err(kind) = result {
+                // The rest of the log is skipped if it is unreadable, or if no intact record follows.
                 if matches!(kind, DamageKind::Unreadable(_)) || self.cursor.offset == offset {
-                    self.close();
+                    self.finish_log();
                 }
                 self.cursor.is_after_damage = true;
                 return Err(Damage::new(&log.path, offset, kind));
@@ -367,8 +405,10 @@ impl MemberReader {
         Ok(())
     }
 
-    /// Reads the header, a record or the padding. An error that leaves the cursor in place ends the file.
-    fn step(&mut self, next_log: Option<Zxid>) -> Result<(), DamageKind> {
+    /// Reads the next piece of the current log: the header, a record, or the zeros at the end. `next_log` is the zxid in the name of the member's next log.
+    ///
+    /// After an error, the cursor is where reading can continue. If the cursor has not moved, the caller skips the rest of the log.
+    fn read_next(&mut self, next_log: Option<Zxid>) -> Result<(), DamageKind> {
         let cursor = &mut self.cursor;
         let Some(reader) = &mut self.reader else {
             return Ok(());
@@ -381,11 +421,12 @@ impl MemberReader {
 
         let record = match reader.record(cursor.offset) {
             Ok(Some(record)) => record,
+            // Zeros are the regular end of a log if the next log continues with the next zxid, or if only zeros follow.
             Ok(None)
                 if is_successor(cursor.last, next_log)
                     || reader.skip_zeros(cursor.offset)?.is_none() =>
             {
-                self.close();
+                self.finish_log();
                 return Ok(());
             }
             _ => read_again(reader, &mut cursor.offset)?,
@@ -401,6 +442,8 @@ impl MemberReader {
             cursor.offset = record.end();
             return Err(DamageKind::Malformed);
         };
+
+        // A record is skipped if this member is already past its zxid.
         if cursor.last.is_some_and(|last| zxid <= last) {
             cursor.offset = record.end();
         } else {
@@ -414,14 +457,14 @@ impl MemberReader {
         Ok(())
     }
 
-    fn close(&mut self) {
+    fn finish_log(&mut self) {
         self.reader = None;
         self.cursor.files.start += 1;
         self.cursor.offset = 0;
     }
 }
 
-/// A running server may have completed the record meanwhile. If not, `offset` moves to the next intact record, if there is one.
+/// Reads a bad record again, because a running server may have completed it in the meantime. If the record is still bad, this returns the damage, and moves `offset` to the next intact record if there is one.
 fn read_again(reader: &mut LogReader, offset: &mut u64) -> Result<Record, DamageKind> {
     reader.invalidate();
     let kind = match reader.record(*offset) {
@@ -434,6 +477,8 @@ fn read_again(reader: &mut LogReader, offset: &mut u64) -> Result<Record, Damage
         return Err(kind);
     };
     *offset = intact;
+
+    // An intact record follows, so the file was not cut off here.
     Err(if kind == DamageKind::Cut {
         DamageKind::Malformed
     } else {
