@@ -1,4 +1,10 @@
-//! Decides for each saved znode of one cluster how it is undone, by comparing it with its current state.
+//! Decides how to undo each saved znode of one cluster, by comparing the znode with its current state.
+//!
+//! Planning has three phases:
+//!
+//! 1. [`ClusterUndo::read`] asks ZooKeeper for the current state of the saved znodes.
+//! 2. [`ClusterUndo::plan_transaction`] decides znode by znode, in the order of the undo. Later decisions depend on earlier ones: a child can be recreated only after its parent, and a parent can be deleted only after its children.
+//! 3. [`ClusterUndo::finish`] adds the sequence counters and the warnings, which depend on all decisions.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -19,16 +25,21 @@ use crate::saved::{SavedChange, SavedTransaction, ZnodeSnapshot};
 use crate::side::Side;
 use crate::unused_import::is_in_unused_import;
 
-/// Its methods for one znode return no decision if the znode is already as it was before the action.
+/// Plans the part of an undo that concerns one cluster.
+///
+/// The methods that decide about a single znode return `None` if the znode is already as it was before the action.
 pub(super) struct ClusterUndo<'a, P> {
     builder: TreeBuilder<'a, P>,
     scope: ZnodePath,
+    /// The data hash and stat of the saved znodes, as ZooKeeper reported them before planning began.
     current: HashMap<ZnodePath, DataAnswer>,
-    /// The deleted znodes, including those that are restored already.
+    /// The znodes that the original action deleted, including those that an earlier undo has restored.
     deleted: HashSet<ZnodePath>,
-    /// How many children of each directory the undo deletes.
+    /// The znodes whose creation or edit has already been decided. Later decisions treat these znodes as missing, because two runs of a job can have created the same path.
+    decided_writes: HashSet<ZnodePath>,
+    /// The number of children that the undo deletes in each directory. A directory's entry is removed when the undo tries to delete the directory itself.
     removed_children: HashMap<ZnodePath, i32>,
-    /// How many created znodes no longer exist.
+    /// The number of znodes that the original action created and that no longer exist.
     pub(super) vanished: u32,
 }
 
@@ -55,7 +66,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             if replaces_acl(znode) {
                 with_acl.push(path.clone());
             } else if mirrored.is_some() || !is_deletion(znode) {
-                // If a name is taken although the mirror lacks it, the execution skips it.
+                // A deleted znode that the mirror lacks is not read. If it exists again after all, the execution skips it.
                 with_data.push((path.clone(), size));
             }
         }
@@ -68,24 +79,24 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             scope: scope.clone(),
             current,
             deleted,
+            decided_writes: HashSet::new(),
             removed_children: HashMap::new(),
             vanished: 0,
         })
     }
 
+    /// Plans the changes that undo one transaction, and adds the znodes that are left out to `draft`.
+    ///
+    /// For each saved znode, this checks whether anything is left to undo, and then decides on a change. If the transaction may have run on another ensemble, only the changes that create a znode are kept.
     pub(super) async fn plan_transaction(
         &mut self,
         mut transaction: SavedTransaction,
         draft: &mut TreeDraft,
     ) -> Result<Part, Refusal> {
         let znodes = std::mem::take(&mut transaction.znodes);
-        let is_pending = |znode: &ZnodeSnapshot| {
-            // The outcome does not tell which ACLs of a batch were replaced, but the ACLs themselves do.
-            replaces_acl(znode) || !transaction.undone.contains(&znode.path)
-        };
         let restores_children = znodes
             .iter()
-            .any(|znode| znode.change == SavedChange::Deleted && is_pending(znode));
+            .any(|znode| znode.change == SavedChange::Deleted && is_pending(znode, &transaction));
 
         let mut changes = Vec::new();
         for znode in znodes {
@@ -96,11 +107,13 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             }
 
             let is_needed = match znode.change {
-                // ZooKeeper has deleted the emptied parent if it was a container.
+                // ZooKeeper deletes a container when it becomes empty. Such a parent must be recreated before its children can be restored.
                 SavedChange::EmptiedParent => {
-                    restores_children && !self.will_exist(&path) && self.left_lock(&znode).is_none()
+                    restores_children
+                        && !self.will_exist(&path)
+                        && self.surviving_lock(&znode).is_none()
                 }
-                _ => is_pending(&znode),
+                _ => is_pending(&znode, &transaction),
             };
             if !is_needed {
                 continue;
@@ -110,7 +123,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
                 None => {}
                 Some(Decision::LeaveOut(refusal)) => draft.leave_out(&path, refusal),
                 Some(Decision::Write(change)) if transaction.ran_here => changes.push(change),
-                // A new znode loses nothing, and restores a deletion on an ensemble that was set up again.
+                // Creating a znode destroys nothing, so it is allowed even if the ensemble may be a different one. This lets a deletion be undone on an ensemble that was rebuilt.
                 Some(Decision::Write(change)) if change.expected().is_none() => {
                     draft.warn([Warning::EnsembleUnconfirmed]);
                     changes.push(change);
@@ -122,7 +135,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             }
         }
 
-        // A user who has deleted a selection may have no permission for its common ancestor.
+        // The part gets the narrowest scope, because a user who has deleted a selection may have no permission for the common ancestor of the whole selection.
         let own_scope = common_ancestor(changes.iter().map(|change| &change.path));
         let scope = own_scope.as_ref().unwrap_or(&self.scope);
 
@@ -133,6 +146,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Part { changes, ..part })
     }
 
+    /// Decides how to undo one znode, depending on what the action did to it.
     async fn decide(
         &mut self,
         znode: ZnodeSnapshot,
@@ -148,7 +162,9 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             let reverted = self.revert_write(znode, draft);
             return Ok(reverted.transpose().map(Decision::from_check));
         }
-        let Some(lock) = self.left_lock(&znode) else {
+
+        // The znode was deleted. It is recreated, unless it was inside a lock that has continued without it.
+        let Some(lock) = self.surviving_lock(&znode) else {
             draft.warn(self.stopped_consumers(&znode));
             return self.recreate(znode).await;
         };
@@ -158,7 +174,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             lock: (&lock).into(),
         };
 
-        // The members of a lock are only counted, not listed.
+        // The plan only counts the lock members that it leaves out, instead of listing each one.
         if is_numbered(&znode.path) {
             draft.lock_members.push((lock, refusal.into()));
             return Ok(None);
@@ -166,7 +182,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Some(Decision::leave_out(refusal)))
     }
 
-    /// The warning for an item of a Curator queue that was deleted with its directory.
+    /// Returns a warning that the consumers stop, if the znode is an item of a Curator queue and was deleted together with the queue's directory.
     fn stopped_consumers(&self, znode: &ZnodeSnapshot) -> Option<Warning> {
         let is_item = znode.path.name().starts_with("queue-")
             && znode.data.as_ref()?.starts_with(&Item::CURATOR_FRAME);
@@ -175,13 +191,22 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             .then_some(Warning::ConsumersStop { library })
     }
 
+    /// Returns what ZooKeeper reported for a znode, unless a write to that znode has already been decided.
+    fn undecided_state(&self, path: &ZnodePath) -> Option<&DataAnswer> {
+        if self.decided_writes.contains(path) {
+            return None;
+        }
+        self.current.get(path)
+    }
+
+    /// Returns whether a znode exists now, or is created by the changes that are planned so far.
     fn will_exist(&self, path: &ZnodePath) -> bool {
-        let current = self.current.get(path);
+        let current = self.undecided_state(path);
         self.builder.creates(path) || current.is_some_and(|answer| *answer != Answer::Missing)
     }
 
-    /// The lock whose clients have gone on without this deleted znode. `None` if the lock was deleted as a whole.
-    fn left_lock(&self, znode: &ZnodeSnapshot) -> Option<ZnodePath> {
+    /// Returns the lock that contained this deleted znode, and whose clients have continued without it. Returns `None` if the whole lock was deleted.
+    fn surviving_lock(&self, znode: &ZnodeSnapshot) -> Option<ZnodePath> {
         let parent = znode.path.parent()?;
         if self.will_exist(&znode.path) || self.builder.creates(&parent) {
             return None;
@@ -191,6 +216,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         lock.filter(|lock| !self.deleted.contains(lock))
     }
 
+    /// Undoes a deletion, unless another znode has taken the path.
     async fn recreate(&mut self, znode: ZnodeSnapshot) -> Result<Option<Decision>, Refusal> {
         let path = &znode.path;
         if self.builder.creates(path) {
@@ -205,7 +231,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         self.builder.create(path, data, znode.acl).await.map(Some)
     }
 
-    /// Undoes an edit or a creation. The error is the reason to leave the znode out.
+    /// Undoes an edit or a creation, provided that the znode still has the data that the action wrote. An error is the reason to leave the znode out, and does not end the planning.
     fn revert_write(
         &mut self,
         znode: ZnodeSnapshot,
@@ -219,42 +245,40 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             ..
         } = znode;
         let is_creation = matches!(change, SavedChange::Created { .. });
-        let changed_again = || {
-            let path = (&path).into();
-            match is_creation {
-                true => Refusal::from(TreeRefusal::ChangedSinceCreation { path }),
-                false => Refusal::from(ZnodeRefusal::EditedAgain { path }),
-            }
-        };
 
-        // Two runs of a job can have created the same path, so the answer is used up.
-        let (hash, expected) = match self.current.remove(&path) {
+        let current = self.undecided_state(&path).cloned();
+        self.decided_writes.insert(path.clone());
+
+        let (hash, expected) = match current {
             Some(Answer::Found(hash, stat)) => (hash, stat),
             Some(Answer::Forbidden) => {
                 return Err(ZnodeRefusal::TargetUnreadable { path: path.into() }.into());
             }
+            // The created znode is gone, so there is nothing to delete.
             _ if is_creation => {
                 self.vanished += 1;
                 return Ok(None);
             }
-            _ => return Err(changed_again()),
+            _ => return Err(changed_again(&path, is_creation)),
         };
 
-        let is_unchanged = match change {
+        // An ephemeral znode must also be the very znode that was saved, and not a later one with the same data.
+        let is_as_written = match change {
             SavedChange::Created { written } | SavedChange::DataReplaced { written } => {
                 hash == written && (expected.owner().is_none() || expected.czxid == stat.czxid)
             }
             _ => false,
         };
 
-        if is_creation && is_unchanged {
-            return self.remove(path, expected).map(Some);
+        if is_creation && is_as_written {
+            return self.delete_created(path, expected).map(Some);
         }
+        // An edited znode that has its old data again needs no undo.
         if !is_creation && hash == data_hash(data.as_deref()) {
             return Ok(None);
         }
-        if !is_unchanged {
-            return Err(changed_again());
+        if !is_as_written {
+            return Err(changed_again(&path, is_creation));
         }
 
         draft.warn(self.builder.check_edit(&path)?);
@@ -264,9 +288,10 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         self.builder.check_write(Change::new(path, kind)).map(Some)
     }
 
-    /// Deletes a created znode. Its children must have been passed before.
-    fn remove(&mut self, path: ZnodePath, expected: Stat) -> Result<Change, Refusal> {
-        if expected.num_children > self.removed_children.remove(&path).unwrap_or(0) {
+    /// Plans the deletion of a znode that the action created. Fails unless the deletion of all its children is already planned.
+    fn delete_created(&mut self, path: ZnodePath, expected: Stat) -> Result<Change, Refusal> {
+        let removed_children = self.removed_children.remove(&path).unwrap_or(0);
+        if expected.num_children > removed_children {
             return Err(TreeRefusal::HasOtherChildren { path: path.into() }.into());
         }
 
@@ -275,6 +300,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Change::delete(path, expected))
     }
 
+    /// Undoes an ACL change, unless the ACL has changed again since.
     async fn restore_acl(&mut self, znode: ZnodeSnapshot) -> Result<Option<Decision>, Refusal> {
         let path = || (&znode.path).into();
         let (current, expected) = match self.builder.side.probe.acl(&znode.path).await? {
@@ -292,6 +318,7 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             return Ok(None);
         }
 
+        // The current ACL is the action's if its version directly follows the saved one, or if its hash matches what the action wrote.
         let is_next_version = expected.czxid == znode.stat.czxid
             && expected.aversion == znode.stat.aversion.wrapping_add(1);
         let is_as_written = znode.change == SavedChange::AclReplaced { written: current };
@@ -305,15 +332,16 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         Ok(Some(Decision::from_check(self.builder.check_write(change))))
     }
 
-    /// Adds the counters, and the warnings about the directories that get children.
+    /// Completes the draft after all transactions are planned: adds the changes that raise sequence counters, and the warnings about directories that lose or gain children.
     pub(super) async fn finish(mut self, draft: &mut TreeDraft) -> Result<(), Refusal> {
         let counters = self.builder.counters().await?;
-        let mut existing = self.builder.raises_of_existing(&counters);
+        let mut existing_raises = self.builder.raises_of_existing(&counters);
 
+        // The counters of existing directories are raised at the start of this cluster's first part. The counter of a new directory is raised right after its creation.
         let parts = draft.job.parts.iter_mut();
         for part in parts.filter(|part| part.cluster == self.builder.side.cluster) {
             let changes = std::mem::take(&mut part.changes);
-            part.changes = std::mem::take(&mut existing);
+            part.changes = std::mem::take(&mut existing_raises);
             part.changes
                 .extend(self.builder.with_raises(changes, &counters));
         }
@@ -321,10 +349,18 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
         draft.effects.extend(counters.effect());
         draft.warn(counters.warning(self.builder.side.revision));
 
-        // These directories lose children, and stay.
+        self.warn_about_removed_children(draft);
+        self.warn_about_restored_children(draft);
+        Ok(())
+    }
+
+    /// Warns if the undo deletes children from a remaining directory that belongs to an application.
+    fn warn_about_removed_children(&self, draft: &mut TreeDraft) {
         let mut parents = Vec::from_iter(self.removed_children.keys());
         parents.sort();
         let revision = self.builder.side.revision;
+
+        // One directory of each application is enough to check.
         parents.dedup_by(|a, b| {
             let top = revision.application_top(a);
             top.is_some() && top == revision.application_top(b)
@@ -333,11 +369,14 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
             let warning = self.builder.application_warning(parent);
             warning.filter(|_| !is_in_unused_import(revision, parent))
         }));
+    }
 
+    /// Warns about the existing directories into which the undo restores children.
+    fn warn_about_restored_children(self, draft: &mut TreeDraft) {
         let mut directories: Vec<_> = self.builder.directories.into_iter().collect();
         directories.sort_by(|a, b| a.0.cmp(&b.0));
         for (path, directory) in directories {
-            // A stopped undo may have restored the start of something that looks like a queue.
+            // A directory that the action deleted gets neither warning. An interrupted undo may have restored a part of it, which can look like a queue.
             if !self.deleted.contains(&path) {
                 draft.warn(directory.protection);
                 draft.warn(directory.likely_queue);
@@ -346,8 +385,21 @@ impl<'a, P: Probe> ClusterUndo<'a, P> {
                 draft.warn([Warning::ItemConsumed { restored: true }]);
             }
         }
+    }
+}
 
-        Ok(())
+/// Returns whether a znode may still need to be undone, given what earlier undos have written.
+fn is_pending(znode: &ZnodeSnapshot, transaction: &SavedTransaction) -> bool {
+    // The outcome of a batch does not show which of its ACLs were replaced, so ACLs are always compared with their current state.
+    replaces_acl(znode) || !transaction.undone.contains(&znode.path)
+}
+
+/// Returns the reason to leave out a znode that has changed since the action created or edited it.
+fn changed_again(path: &ZnodePath, is_creation: bool) -> Refusal {
+    let path = path.into();
+    match is_creation {
+        true => Refusal::from(TreeRefusal::ChangedSinceCreation { path }),
+        false => Refusal::from(ZnodeRefusal::EditedAgain { path }),
     }
 }
 
