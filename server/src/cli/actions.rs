@@ -1,11 +1,11 @@
-//! `release`, `undo`, and the steps of every change: show a plan, prompt for the required input, and execute it.
+//! The commands `release` and `undo`, and the steps that all commands share when they change znodes: show a plan, prompt for the required input, execute the plan, and report the result.
 
 use std::fs::File;
 use std::io::{BufRead, BufReader, IsTerminal as _};
 
 use anyhow::Context as _;
 use clap::Args;
-use serde_json::json;
+use serde_json::{Value, json};
 use zooscope_host::TERMINAL_FILE;
 use zooscope_host::secret::random_id;
 use zooscope_protocol::action::job::{JobAction, JobRequest, SelectedJob, Selection};
@@ -19,7 +19,7 @@ use zooscope_protocol::api::request::{LockRequest, NodeRequest};
 use zooscope_protocol::api::{ExecuteRequest, LockBody};
 use zooscope_protocol::text::escape::quote_for_shell;
 use zooscope_protocol::{
-    Action, Member, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
+    Action, Node, Outcome, RefusalCode, SessionId, Step, Target, ZnodePath,
 };
 
 use super::client::{Client, ConnectionFlags, from_json, hide_direct_flags};
@@ -64,6 +64,24 @@ pub(crate) struct ActionFlags {
     pub(super) connection: ConnectionFlags,
 }
 
+/// The state in which an accepted request to execute a plan has ended.
+enum Execution {
+    /// Nothing was executed, because a second person must approve the plan.
+    AwaitsApproval,
+    /// The console has executed a single action within the request.
+    Action,
+    /// The console has started this job, and the job has ended since.
+    Job(Box<Operation>),
+}
+
+/// The texts that a successful command prints at its end.
+struct Summary {
+    last_line: String,
+    /// The arguments of the `zooscope` command that undoes the change.
+    undo_arguments: Option<String>,
+}
+
+/// Runs `zooscope release`: finds the one holder that the arguments select, releases it, and prints who holds the lock afterwards.
 pub(super) async fn release(
     lock: &LockArgument,
     session: Option<SessionId>,
@@ -77,18 +95,18 @@ pub(super) async fn release(
         let path = path.clone();
         client.read(&LockRequest { path, at: None }).await
     };
+
+    // The path may name the lock itself, or the znode of one of its members.
     let lock_path = match &node.part_of {
         Some(lock) if node.recipe.is_none() => &lock.path,
         _ => path,
     };
     let lock = read_lock(lock_path).await?.lock;
 
-    let is_selected = |member: &&Member| {
+    let mut holders = lock.holders.iter().filter(|member| {
         (lock.path == *path || member.path == *path)
             && session.is_none_or(|session| member.session == Some(session))
-    };
-
-    let mut holders = lock.holders.iter().filter(is_selected);
+    });
     let no_holder = "the lock has no such holder; `zooscope who` lists its holders (not_holder)";
     let target = Target::from(holders.next().context(no_holder)?);
     if holders.next().is_some() {
@@ -97,6 +115,8 @@ pub(super) async fn release(
     }
 
     execute_action(&client, Action::Release(target), flags).await?;
+
+    // The release has succeeded, so a failure to read the lock again is not an error.
     if !flags.dry_run
         && !flags.json
         && let Ok(LockBody { lock, .. }) = read_lock(&lock.path).await
@@ -112,6 +132,7 @@ pub(super) async fn release(
     Ok(())
 }
 
+/// Runs `zooscope undo` for a whole job, or else for the action with this audit ID.
 pub(super) async fn undo(
     audit_id: Option<String>,
     job: Option<String>,
@@ -141,6 +162,7 @@ pub(super) async fn connect_for_action(
     Ok(client)
 }
 
+/// Reads a znode without its data. Fails if the console has no live data for the cluster.
 pub(super) async fn read_live_node(client: &Client, path: &ZnodePath) -> Result<Node, Failure> {
     let request = NodeRequest {
         path: path.clone(),
@@ -164,7 +186,7 @@ pub(super) fn target_of(node: &Node) -> Target {
     }
 }
 
-/// For an action that leaves no znodes out.
+/// Calls [`execute`] for a command that never leaves znodes out, and therefore has no `--allow-incomplete` flag.
 pub(super) async fn execute_action(
     client: &Client,
     action: Action,
@@ -174,84 +196,130 @@ pub(super) async fn execute_action(
     execute(client, &request, CompletenessFlag::default(), flags).await
 }
 
+/// Plans a change, lets the operator review and confirm it, executes it, and reports the result.
+///
+/// With `--json`, the answer of the API is printed before the result is judged. A script therefore gets the JSON even if the command then fails, for example because a job is incomplete.
 pub(super) async fn execute(
     client: &Client,
     request: &PlanRequest,
     completeness: CompletenessFlag,
     flags: &ActionFlags,
 ) -> Result<(), Failure> {
+    // Request the plan.
     let answer = match client.write(&CreatePlan { dry_run: false }, request).await {
         Ok(answer) => answer.value,
         Err(failure) => return report_refusal(failure, completeness, flags),
     };
     let body: OperationPlanBody = from_json(&answer)?;
-    let description =
-        |stream| describe(request, &body.plan, &client.cluster, flags.verbose, stream);
 
+    // Say how fresh the data behind the plan is. A dry run then prints the plan and ends.
     let source = Source::required(client.take_source().await)?;
     source.report(flags.json);
     if flags.dry_run {
-        return print(if flags.json {
+        let output = if flags.json {
             source.json_line(answer)
         } else {
-            description(Stream::Output)
-        })
-        .map(drop);
+            describe(
+                request,
+                &body.plan,
+                &client.cluster,
+                flags.verbose,
+                Stream::Output,
+            )
+        };
+        return print(output).map(drop);
     }
 
-    note_unwrapped(&description(Stream::Error));
+    // Show the plan on the standard error, and prompt for the input that it requires.
+    let description = describe(
+        request,
+        &body.plan,
+        &client.cluster,
+        flags.verbose,
+        Stream::Error,
+    );
+    note_unwrapped(&description);
     let request = ask_for_input(&body, flags)?;
 
-    // A job continues without this process, so Ctrl-C must stop it from its first moment.
+    // Execute the plan. A job would continue without this process, so Ctrl-C is caught before the request that starts the job.
     let interrupt = body.plan.is_job().then(Interrupt::listen);
     let command = ExecutePlan {
         id: body.plan.digest.clone(),
     };
-    let mut answer = match client.write(&command, &request).await {
+    let answer = match client.write(&command, &request).await {
         Ok(answer) => answer.value,
         Err(failure) => return report_refusal(failure, completeness, flags),
     };
+    let (execution, answer) = wait_for_end(client, answer, interrupt).await?;
 
-    let needs_approval = from_json::<ApprovalRequired>(&answer).is_ok();
-    let mut job = None;
-    if let Some(interrupt) = interrupt
-        && !needs_approval
-    {
-        let operation = job.insert(from_json::<Operation>(&answer)?);
-        answer = jobs::follow(client, operation, interrupt).await?;
-    }
-
+    // Report the result.
     if flags.json {
         let source = client.take_source().await.unwrap_or(source);
         print(source.json_line(answer.clone()))?;
     }
 
-    let omissions = Omissions::of_plan(&body.plan);
-    let (last_line, undo_arguments) = match job {
-        Some(job) => (
-            jobs::report(client, &job, &answer, omissions, completeness).await?,
-            Some(format!("undo --job {}", job.digest)),
-        ),
-        None if needs_approval => {
-            return Err(Failure::runtime(
-                "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
-            ));
-        }
-        None => {
-            let result: ExecutionResult = from_json(&answer)?;
-            let line = report(&result, &body.plan, &omissions, completeness)?;
-            let is_done = result.outcome == Outcome::Done;
-            (line, undo_command(&body.plan, &result).filter(|_| is_done))
-        }
-    };
+    let summary = summarize(client, execution, answer, &body.plan, completeness).await?;
     if flags.json {
         return Ok(());
     }
+    print_summary(summary, body.requirements.undo, flags)
+}
 
-    print(last_line + "\n")?;
-    if body.requirements.undo
-        && let Some(arguments) = undo_arguments
-    {
+/// Interprets the answer to an execution request. If the request has started a job, this follows the job to its end.
+///
+/// `interrupt` is `Some` exactly if the plan is a job. The returned JSON is the finished operation for a job, and otherwise the unchanged `answer`.
+async fn wait_for_end(
+    client: &Client,
+    answer: Value,
+    interrupt: Option<Interrupt>,
+) -> Result<(Execution, Value), Failure> {
+    if from_json::<ApprovalRequired>(&answer).is_ok() {
+        return Ok((Execution::AwaitsApproval, answer));
+    }
+    let Some(interrupt) = interrupt else {
+        return Ok((Execution::Action, answer));
+    };
+
+    let job = Box::new(from_json::<Operation>(&answer)?);
+    let operation: &Operation = &job;
+    let answer = jobs::follow(client, operation, interrupt).await?;
+    Ok((Execution::Job(job), answer))
+}
+
+/// Decides whether the command has succeeded, and returns its summary if it has. `answer` is the JSON from [`wait_for_end`].
+async fn summarize(
+    client: &Client,
+    execution: Execution,
+    answer: Value,
+    plan: &OperationPlan,
+    completeness: CompletenessFlag,
+) -> Result<Summary, Failure> {
+    let omissions = Omissions::of_plan(plan);
+
+    match execution {
+        Execution::AwaitsApproval => Err(Failure::runtime(
+            "another person must approve this on the Approvals page; then repeat the command (needs_approval)",
+        )),
+        Execution::Action => {
+            let result: ExecutionResult = from_json(&answer)?;
+            let is_done = result.outcome == Outcome::Done;
+            Ok(Summary {
+                last_line: last_line_of_action(&result, plan, &omissions, completeness)?,
+                undo_arguments: undo_arguments_of_action(plan, &result).filter(|_| is_done),
+            })
+        }
+        Execution::Job(job) => Ok(Summary {
+            last_line: jobs::report(client, &job, &answer, omissions, completeness).await?,
+            undo_arguments: Some(format!("undo --job {}", job.digest)),
+        }),
+    }
+}
+
+/// Prints the last line, followed by the command that undoes the change if the operator may run it.
+fn print_summary(summary: Summary, can_undo: bool, flags: &ActionFlags) -> Result<(), Failure> {
+    print(summary.last_line + "\n")?;
+
+    if can_undo && let Some(arguments) = summary.undo_arguments {
         let connection = flags.connection.repeated();
         let hint = format!("To undo: zooscope {arguments}{connection}");
         note_unwrapped(&Tone::Muted.paint(one_line(&hint)));
@@ -259,7 +327,8 @@ pub(super) async fn execute(
     Ok(())
 }
 
-fn undo_command(plan: &OperationPlan, result: &ExecutionResult) -> Option<String> {
+/// Returns the arguments of the command that undoes a single action. A move to the dead letters is undone by requeueing the dead letter.
+fn undo_arguments_of_action(plan: &OperationPlan, result: &ExecutionResult) -> Option<String> {
     match plan.transaction().map(|work| &work.action) {
         Some(Action::DeadLetter(_)) => {
             let letter = quote_for_shell(result.created.as_ref()?.as_str());
@@ -269,7 +338,7 @@ fn undo_command(plan: &OperationPlan, result: &ExecutionResult) -> Option<String
     }
 }
 
-/// A command that has nothing to write is no failure, so that a script can run twice.
+/// Returns a refusal as the failure of the command, unless it only says that there is nothing to write. That case is reported as a success, so that a script can run twice.
 fn report_refusal(
     failure: Failure,
     completeness: CompletenessFlag,
@@ -282,6 +351,8 @@ fn report_refusal(
     };
 
     note!("{}", failure.message);
+
+    // Znodes that differ but are not written still make the result incomplete.
     let omissions = Omissions {
         missing: different,
         ..Omissions::default()
@@ -295,35 +366,36 @@ fn report_refusal(
     print(output + "\n").map(drop)
 }
 
+/// Collects the reason, the ticket and the confirmation from the flags, and prompts for each one that is required but missing.
 fn ask_for_input(body: &OperationPlanBody, flags: &ActionFlags) -> Result<ExecuteRequest, Failure> {
+    let reason = if body.requirements.reason {
+        let advice = "--reason with the reason for this action";
+        ask(&flags.reason, advice, "Reason")?
+    } else {
+        flags.reason.clone().unwrap_or_default()
+    };
+
     let tickets = &body.requirements.tickets;
+    let ticket = if tickets.is_empty() {
+        flags.ticket.clone()
+    } else {
+        let example = tickets.join(" and ");
+        let advice = format!("--ticket with a ticket like {example}");
+        let prompt = format!("Ticket like {example}");
+        Some(ask(&flags.ticket, &advice, &prompt)?)
+    };
+
+    let confirm = ask_for_confirmation(body, flags)?;
 
     Ok(ExecuteRequest {
         idempotency_key: random_id(),
-        reason: match body.requirements.reason {
-            true => ask(
-                &flags.reason,
-                "--reason with the reason for this action",
-                "Reason",
-            )?,
-            false => flags.reason.clone().unwrap_or_default(),
-        },
-        ticket: match tickets[..] {
-            [] => flags.ticket.clone(),
-            _ => {
-                let example = tickets.join(" and ");
-                let advice = format!("--ticket with a ticket like {example}");
-                Some(ask(
-                    &flags.ticket,
-                    &advice,
-                    &format!("Ticket like {example}"),
-                )?)
-            }
-        },
-        confirm: ask_for_confirmation(body, flags)?,
+        reason,
+        ticket,
+        confirm,
     })
 }
 
+/// Lets the operator confirm the plan. Returns the confirmation text, which is empty if the plan needs none and none was given.
 fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result<String, Failure> {
     let confirmation = &body.plan.confirm;
     let text = one_line(&confirmation.expected);
@@ -332,7 +404,7 @@ fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result
         return ask(&flags.confirm, &advice, &format!("Type {text} to confirm"));
     }
 
-    // A script may give it to make sure of the target or the number of items.
+    // A script may pass `--confirm` even if the plan does not require it, to make sure of the target or the number of items.
     if let Some(given) = &flags.confirm {
         return match confirmation.accepts(given) {
             true => Ok(given.clone()),
@@ -359,8 +431,8 @@ fn ask_for_confirmation(body: &OperationPlanBody, flags: &ActionFlags) -> Result
     }
 }
 
-/// Returns the last line.
-fn report(
+/// Returns the last line of the output for a single action. Fails if the action was refused, is incomplete, or has an unknown outcome.
+fn last_line_of_action(
     result: &ExecutionResult,
     plan: &OperationPlan,
     omissions: &Omissions,
@@ -382,14 +454,15 @@ fn report(
         }
         (Outcome::Done, _) => {
             let steps = plan.transaction().map_or(&[][..], |work| &work.steps);
-            let is_change =
-                |step: &&Step| !matches!(step, Step::TryLock { .. } | Step::RaiseCounter { .. });
-            let count = steps.iter().filter(is_change).count();
+            let count = steps
+                .iter()
+                .filter(|step| !matches!(step, Step::TryLock { .. } | Step::RaiseCounter { .. }))
+                .count();
 
             let line = omissions.last_line(&format!("{count} of {count}"), flag);
             with_reference(line, &format!("Audit entry: {audit_id}"))
         }
-        // Long data is compared only at the execution.
+        // The console compares long data only during the execution, so it may find out this late that there is nothing to write.
         (Outcome::Refused, Some(refusal)) if refusal.code == RefusalCode::SameData => {
             omissions.last_line(NOTHING_TO_WRITE, flag)
         }
@@ -404,7 +477,7 @@ fn report(
     }
 }
 
-/// The value of a flag. If it is missing, asks in the terminal.
+/// Returns the value of a flag, or prompts for it if the flag is missing. Without a terminal, this fails with `advice` on which flag to add.
 fn ask(given: &Option<String>, advice: &str, prompt: &str) -> Result<String, Failure> {
     if let Some(given) = given {
         return Ok(given.clone());
@@ -421,7 +494,7 @@ fn ask(given: &Option<String>, advice: &str, prompt: &str) -> Result<String, Fai
     }
 }
 
-/// If the standard input is a pipe, as for `set PATH -`, an operator who sees the plan can still answer.
+/// Opens the input from which answers are read. If the standard input is a pipe, as for `set PATH -`, this opens the terminal directly, so that an operator who sees the plan can still answer.
 fn open_terminal() -> Option<Box<dyn BufRead>> {
     if std::io::stdin().is_terminal() {
         return Some(Box::new(std::io::stdin().lock()));
