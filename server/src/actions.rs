@@ -54,11 +54,11 @@ pub struct Actions {
     job_start: Arc<tokio::sync::Mutex<()>>,
 }
 
-/// Why a plan was not executed.
+/// The reason why a plan was not executed.
 #[derive(Debug)]
 pub enum ExecuteError {
     Refused(Refusal),
-    /// Contains the new plan, which must be reviewed.
+    /// The plan has changed since its review. The variant contains the new plan, which must be reviewed.
     PlanChanged(Box<Plan>),
     AwaitsApproval(Box<OperationBody>),
 }
@@ -69,7 +69,7 @@ impl From<Refusal> for ExecuteError {
     }
 }
 
-/// Plans an operation for the caller, and returns the requirements of the policy.
+/// Plans an operation for the caller, and returns the redacted plan with the requirements of the policy. Unless the request is a dry run, the plan is stored for [`execute_operation`].
 ///
 /// Fails if the cluster is not live, if the caller lacks a permission, or if the action is not possible.
 pub async fn plan_operation(
@@ -85,7 +85,7 @@ pub async fn plan_operation(
     caller.is_dry_run = options.dry_run && is_typed_in_form(kind);
     let caller = &caller;
 
-    // An undo must not take a finished action for one that was not done.
+    // An undo is planned from the audit log. Pending outcomes are written first, so that a finished action does not look as if it was not done.
     caller.app.audit.write_pending_outcomes().await?;
 
     let planned = match request {
@@ -93,7 +93,7 @@ pub async fn plan_operation(
         PlanRequest::Job(request) => plan_job(caller, request).await,
     };
 
-    // Guessing is audited even in a dry run.
+    // A refusal for too many password guesses is audited even in a dry run.
     if let Err(refusal) = &planned
         && *refusal == AccessRefusal::TooManyPasswordGuesses.into()
     {
@@ -130,6 +130,7 @@ pub async fn execute_operation(
     let caller = &runner.reviews.caller;
     validate(request)?;
 
+    // The reservation keeps other requests from executing the same plan. A repeated request gets the earlier answer instead.
     let reservation = match runner.reviews.reserve(id, request)? {
         Admission::New(reservation) => reservation,
         Admission::Repeated(operation) => return Ok(earlier_answer(caller, &operation).await?),
@@ -146,6 +147,7 @@ pub async fn execute_operation(
         }
     };
 
+    // Only refusals still need to be redacted. The other errors were redacted where they were created.
     executed.map_err(|error| match error {
         ExecuteError::Refused(refusal) => redacted_refusal(caller, refusal).into(),
         redacted => redacted,
@@ -162,13 +164,13 @@ impl Actions {
         }
     }
 
-    /// `None` if there is no such cluster.
+    /// Returns the operations of a cluster as `principal` may see and decide them, or `None` if there is no such cluster.
     pub fn reviews(&self, cluster: &str, principal: Principal) -> Option<Reviews> {
         let caller = Caller::new(&self.app, &self.clusters, cluster, principal)?;
         Some(Reviews::new(caller, self.store.clone()))
     }
 
-    /// `None` if there is no such cluster.
+    /// Returns a runner that executes the plans of `principal` in a cluster, or `None` if there is no such cluster.
     pub fn runner(&self, cluster: &str, principal: Principal) -> Option<Runner> {
         let reviews = self.reviews(cluster, principal)?;
         Some(Runner::new(reviews, self.job_start.clone()))
@@ -200,23 +202,23 @@ impl Actions {
         self.store.discard_all();
     }
 
-    /// The requests for approval and the started jobs that the reader may see, in all clusters. With `id` only that one.
+    /// Returns the requests for approval and the started jobs that the reader may see, in all clusters. If `id` is given, only that operation is returned.
     pub fn visible_operations(&self, reader: &Principal, id: Option<&str>) -> Vec<api::Operation> {
         visible_operations(&self.store, &self.app, reader, id)
     }
 
-    /// Increases whenever [`Self::visible_operations`] may have changed.
+    /// Returns a counter that increases whenever [`Self::visible_operations`] may have changed.
     pub fn change_count(&self) -> u64 {
         self.store.change_count()
     }
 
-    /// Receives [`Self::change_count`].
+    /// Subscribes to the changes of [`Self::change_count`].
     pub fn changes(&self) -> watch::Receiver<u64> {
         self.store.changes()
     }
 }
 
-/// Whether the frontend plans such a request while the user types. All other denials are audited, also in a dry run.
+/// Whether the frontend plans this kind of action repeatedly while the user types in a form. Denials of such dry runs are not audited. For all other kinds, denials are audited even in a dry run.
 fn is_typed_in_form(kind: ActionKind) -> bool {
     matches!(kind, ActionKind::Create | ActionKind::SetAcl)
 }
@@ -227,8 +229,10 @@ fn validate(request: &ExecuteRequest) -> Result<(), Refusal> {
     }
 
     let key = &request.idempotency_key;
-    let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_');
-    if key.is_empty() || key.len() > 64 || !key.chars().all(is_valid) {
+    let has_valid_chars = key
+        .chars()
+        .all(|c| c.is_ascii_alphanumeric() || matches!(c, '-' | '_'));
+    if key.is_empty() || key.len() > 64 || !has_valid_chars {
         return Err(OperationRefusal::InvalidIdempotencyKey.into());
     }
 

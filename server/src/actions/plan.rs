@@ -1,5 +1,5 @@
 //! Makes the plans of actions and jobs, and checks them against the policy. The plans themselves come from `zooscope-model` and
-//! `zooscope-changes`; this module gathers their input. It knows no operations, and changes no znodes.
+//! `zooscope-changes`; this module gathers their input. It neither stores operations nor changes znodes.
 
 pub(super) mod conflict;
 mod defaults;
@@ -54,7 +54,7 @@ pub(super) enum ReviewedPlan {
 }
 
 impl ReviewedPlan {
-    /// The permissions that the execution needs. A job names its own clusters, and an action runs in `cluster`.
+    /// Returns the permissions that the execution needs. `cluster` is used only for a single action, because a job names its own clusters.
     pub(super) fn needs(&self, cluster: &str) -> Cow<'_, [Need]> {
         match self {
             Self::Action(plan, _) => Cow::Owned(needs_of(plan, cluster)),
@@ -79,17 +79,20 @@ impl ReviewedPlan {
 }
 
 /// Plans a single action. An action on a tree becomes a job if it needs several transactions.
+///
+/// This checks the permission, brings the mirror up to date, fills in the defaults of the action, and checks the completed action again. Only then does it choose a planner.
 pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<ReviewedPlan, Refusal> {
     // The permission is checked first, so that a refusal reveals nothing about paths that the caller cannot see.
     require_permission(caller, action).await?;
 
+    // The plan is made from the mirror, so the mirror must first catch up with ZooKeeper.
     catch_up(caller, znodes_to_reread(action)).await?;
     refresh_watchers(caller, action).await;
 
     let revision = live_revision(caller, action).await?;
     let action = resolve_defaults(caller, &revision, action)?;
 
-    // The configuration may have added the directory for dead letters, which needs the permission too.
+    // The defaults may have added the configured directory for dead letters, which needs the permission too.
     require_permission(caller, &action).await?;
     let checked = check_claims(caller, &revision, &action);
     caller
@@ -97,6 +100,7 @@ pub(super) async fn plan_action(caller: &Caller, action: &Action) -> Result<Revi
         .await?;
     count_guesses_in(caller, &action)?;
 
+    // An action that fits into one transaction returns from inside this `match`. All others yield a job.
     let job = match &action {
         Action::Import(transfer) | Action::Copy(transfer) | Action::Move(transfer) => {
             plan_transfer(caller, &action, transfer).await
@@ -133,7 +137,7 @@ pub(super) async fn plan_job(
     Ok(ReviewedPlan::Job(Arc::new(job)))
 }
 
-/// The plan of one transaction, and the data that it writes but does not contain.
+/// Plans an action as one transaction. Returns the plan, and the data that the transaction writes but the plan does not contain.
 pub(super) async fn make_plan(
     caller: &Caller,
     revision: &Revision,
@@ -146,6 +150,7 @@ pub(super) async fn make_plan(
         };
     }
 
+    // The model plans from the mirror, so a znode that the console may not read needs its own planner.
     let (mut plan, payloads) = match unreadable_target(revision, action) {
         Some(target) => plan_unreadable(caller, revision, target).await?,
         None => (
@@ -174,7 +179,7 @@ pub(super) async fn make_plan(
     Ok((plan, payloads))
 }
 
-/// Fails if the policy forbids the plan.
+/// Checks a plan against the policy, and attaches the requirements of the policy to it. Fails if the policy forbids the plan.
 pub(super) async fn with_requirements(
     caller: &Caller,
     plan: Plan,
@@ -188,13 +193,16 @@ pub(super) async fn with_requirements(
     Ok(ReviewedPlan::Action(Arc::new(plan), requirements.into()))
 }
 
+/// Plans a job with the planner that fits its selection.
+///
+/// The undo of a job, the deletion of several trees and the deletion of left-over directories go straight to their planners. For one tree or for the items of a queue, this first checks the permissions and lets the mirror catch up.
 async fn plan_by_selection(
     caller: &Caller,
     mut request: JobRequest,
 ) -> Result<PlannedJob, Refusal> {
     request.action = resolve_job_defaults(request.action)?;
 
-    // The action is applied to a made-up item, which shows the permissions and the data that it needs.
+    // Applying the job's action to a made-up item gives a sample action, which shows the permissions and the data that the job needs.
     let item = Target {
         path: ZnodePath::root(),
         czxid: Zxid(0),
@@ -246,6 +254,7 @@ async fn plan_by_selection(
     plan_item_job(caller, revision, request, sample.permissions()).await
 }
 
+/// Returns the znodes that the mirror must read again from ZooKeeper before the action is planned.
 fn znodes_to_reread(action: &Action) -> Reread<'_> {
     match action {
         Action::DeleteTree(target) => Reread::subtree(&target.path),
@@ -255,7 +264,7 @@ fn znodes_to_reread(action: &Action) -> Reread<'_> {
         {
             Reread::subtree(&target.path)
         }
-        // These begin with a comparison, which reads both sides again.
+        // Imports, copies and moves begin with a comparison, which reads both sides again.
         Action::Import(_) | Action::Copy(_) | Action::Move(_) => Reread::Nothing,
         action => action.path().map_or(Reread::Nothing, Reread::Znode),
     }

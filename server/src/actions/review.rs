@@ -54,7 +54,7 @@ impl Reviews {
         Self { caller, store }
     }
 
-    /// Keeps a plan as an operation of the caller.
+    /// Stores a plan as an operation of the caller.
     pub(super) fn add(&self, plan: ReviewedPlan) -> Result<(), Refusal> {
         let caller = &self.caller;
         let operation = Operation::new(&caller.principal, caller.name(), plan);
@@ -71,7 +71,9 @@ impl Reviews {
         caller.unless_clusters_changed(|| self.store.reserve(owner, id, request))?
     }
 
-    /// Starts the operation and returns its permits, or requests the approval that it lacks.
+    /// Marks a reserved operation as started and returns its permits, or requests the approval that it lacks.
+    ///
+    /// The confirmation, the reason and the limit on running jobs are checked before the authorizer is asked, so that a request that fails these checks does not use up the rate limit.
     pub(super) async fn authorize(
         &self,
         reservation: &mut Reservation,
@@ -94,7 +96,7 @@ impl Reviews {
             return Err(Refusal::from(RequestRefusal::InvalidReason).into());
         }
 
-        // Check before authorizing, so that a refusal does not use up the rate limit. `start` checks again.
+        // Other jobs may start in the meantime, so `start` checks this limit again.
         reservation.check_room()?;
 
         let request = Request::from(request);
@@ -133,9 +135,9 @@ impl Reviews {
         }
     }
 
-    /// Approves or rejects a request, with an entry in the audit log before and after.
+    /// Approves or rejects a request for approval, with an entry in the audit log before and after.
     ///
-    /// Fails for the caller's own request, for one that is decided or hidden, and for an action whose plan has changed.
+    /// Fails if the request is the caller's own, is already decided or is hidden from the caller. Approving also fails if the plan of the action has changed.
     pub async fn decide(
         &self,
         id: &str,
@@ -164,6 +166,7 @@ impl Reviews {
             return Err(OperationRefusal::ApprovalRequestOutdated.into());
         }
 
+        // The remaining checks come after the intent is recorded, so that the audit log also shows their refusals.
         let audit = &caller.app.audit;
         let detail = decision_detail(&request, verdict, reason);
         let event = audit
@@ -198,7 +201,7 @@ impl Reviews {
         let found = found.ok_or(OperationRefusal::OperationMissing)?;
         let operation = self.store.apply(&found.id, Event::Stop)?;
 
-        // The job stops even if this cannot be recorded.
+        // The job stops even if the audit entry cannot be written.
         let detail = AuditDetail::JobStopped {
             job: Verbatim::new(&operation.digest),
             cluster: Verbatim::new(caller.name()),
@@ -213,7 +216,7 @@ impl Reviews {
         operation_summary(caller, &operation)
     }
 
-    /// The requests for approval and the started jobs, the newest first.
+    /// Returns the requests for approval and the started jobs, the newest first.
     pub fn list(&self) -> Vec<api::Operation> {
         let caller = &self.caller;
         let mut visible = visible_operations(&self.store, &caller.app, &caller.principal, None);
@@ -222,7 +225,7 @@ impl Reviews {
         visible
     }
 
-    /// An operation with its plan, and up to `limit` results of a job from number `after`. Fails if it is unknown or hidden.
+    /// Returns an operation with its plan. For a job, it includes up to `limit` results, starting at the index `after`. Fails if the operation is unknown or hidden.
     pub async fn get(
         &self,
         id: &str,
@@ -241,13 +244,13 @@ impl Reviews {
         Ok(body)
     }
 
-    /// Up to `limit` changes of a job on trees, from number `after`. Fails unless the caller may read its plan.
+    /// Returns up to `limit` planned changes of a job on trees, starting at the index `after`. Fails unless the caller may read the job's plan.
     pub fn changes(&self, id: &str, after: usize, limit: usize) -> Result<PlannedChanges, Refusal> {
         let operation = self.readable(id)?;
         Ok(tree_job(&operation)?.page(after, limit))
     }
 
-    /// The data and the ACL that the change with this number will write. Fails like [`Self::changes`].
+    /// Returns the data and the ACL that the change at `index` will write. Fails like [`Self::changes`].
     pub async fn change_content(&self, id: &str, index: usize) -> Result<ChangeContent, Refusal> {
         let caller = &self.caller;
         let operation = self.readable(id)?;
@@ -260,7 +263,7 @@ impl Reviews {
         self.store.matching(|known| known.state.is_running())
     }
 
-    /// An operation whose plan the caller may read, with all of its paths.
+    /// Finds an operation, and fails unless the caller may read its plan with all of its paths.
     fn readable(&self, id: &str) -> Result<Arc<Operation>, Refusal> {
         let operation = self
             .find(id)
@@ -268,7 +271,7 @@ impl Reviews {
         Ok(operation.ok_or(OperationRefusal::OperationMissing)?)
     }
 
-    /// The visible operation with this ID. A digest stands for the last job that was started with it, or else for an own plan.
+    /// Finds an operation that the caller may see. `id` may also be the digest of a plan. A digest selects the job that was last started with it, or else one of the caller's own plans.
     fn find(&self, id: &str) -> Option<Arc<Operation>> {
         let caller = &self.caller;
         let mut candidates = self.store.matching(|known| {

@@ -44,7 +44,7 @@ use crate::clock;
 #[derive(Debug)]
 pub struct Runner {
     pub(super) reviews: Reviews,
-    /// All runners share it. It is held from the check that a job overlaps no running one until that job runs itself.
+    /// A lock that all runners share. It is held from the check that a new job overlaps no running job until the new job counts as running.
     job_start: Arc<Mutex<()>>,
 }
 
@@ -53,7 +53,9 @@ impl Runner {
         Self { reviews, job_start }
     }
 
-    /// Repeats the plan on the newest revision, and executes it if it is still the same.
+    /// Plans a reviewed action again on the newest revision, and executes it if the plan is still the same.
+    ///
+    /// The comparison comes before the authorization, because authorizing uses up the plan and its approval.
     pub(super) async fn execute_action(
         &self,
         mut reservation: Reservation,
@@ -68,6 +70,7 @@ impl Runner {
         let (mut plan, payloads) = make_plan(caller, &revision, action).await?;
         let current = with_requirements(caller, plan.clone()).await?;
 
+        // A changed plan is stored as a new operation, so that the user can review and execute it instead.
         if plan.digest != reviewed.digest {
             self.reviews.add(current)?;
             redact_plan(caller, &mut plan);
@@ -82,7 +85,7 @@ impl Runner {
             .pop();
         let permit = permit.ok_or(Refusal::from(ExecutionRefusal::PermitForOtherPaths))?;
 
-        // The keys of different people are independent.
+        // The audit ID is derived from the idempotency key, so a repeated request gets the same commit marker. The subject is included because two users may choose the same key.
         let key = format!("{}/{}", caller.principal.subject, request.idempotency_key);
         let audit_id = commit_marker::execution_id(caller.name(), &plan.digest, &key);
         let mut execution = Execution::new(caller, plan, permit, request, &audit_id);
@@ -94,7 +97,7 @@ impl Runner {
         Ok(result)
     }
 
-    /// Starts a reviewed job, and returns immediately.
+    /// Authorizes a reviewed job and starts it in a background task. Returns without waiting for the job.
     pub(super) async fn start_job(
         &self,
         mut reservation: Reservation,
@@ -105,6 +108,7 @@ impl Runner {
         let revision = caller.mirror.outwait_lapse().await;
         check_live(&revision)?;
 
+        // Authorizing marks the job as running. The lock is held until then, so that two overlapping jobs cannot both pass the check.
         let starting = self.job_start.lock().await;
         self.check_regions(&planned).await?;
 
@@ -127,7 +131,7 @@ impl Runner {
         Ok(operation_summary(caller, &started)?)
     }
 
-    /// Fails if the job would get in the way of a running one. Hold `job_start` while calling this.
+    /// Fails if the job overlaps a running job in a subtree that at least one of them writes to. Hold `job_start` while calling this.
     async fn check_regions(&self, job: &PlannedJob) -> Result<(), Refusal> {
         let caller = &self.reviews.caller;
         let running = self.reviews.running();
@@ -160,7 +164,7 @@ async fn run_job(job: RunningJob) {
     job.reservation.finish(Report::Job { ended, stop_reason });
 }
 
-/// The answer to a request whose idempotency key has already finished this action, or started this job.
+/// Returns the answer to a repeated request, whose idempotency key has already finished this action or started this job.
 pub(super) async fn earlier_answer(
     caller: &Caller,
     operation: &Operation,
@@ -173,7 +177,7 @@ pub(super) async fn earlier_answer(
     })
 }
 
-/// Replaces an unknown outcome by the one that was determined later.
+/// Replaces an unknown outcome with the final one, if the audit log has recorded that in the meantime.
 async fn with_final_outcome(caller: &Caller, result: ExecutionResult) -> ExecutionResult {
     if result.outcome != Outcome::Unknown {
         return result;

@@ -13,12 +13,12 @@ use crate::actions::plan::ReviewedPlan;
 
 /// The parts that the plans of actions and jobs have in common.
 struct Outline<'a> {
-    /// For a batch or a job, the action on each item.
+    /// The kind of the action. For a batch or a job, this is the action on each item.
     kind: ActionKind,
     warnings: &'a [Statement<Warning>],
     effects: &'a [Statement<Effect>],
     is_complete: bool,
-    /// Whether it is neither a batch nor a job.
+    /// Whether the plan is neither a batch nor a job.
     is_single: bool,
 }
 
@@ -57,7 +57,9 @@ impl<'a> Outline<'a> {
     }
 }
 
-/// The requirements of the policy, and those that follow from the risk.
+/// Returns what the user must provide to execute a plan.
+///
+/// This starts with the requirements of the policy, and adds those that follow from the risk. It then decides whether one click is enough, which is only the case if nothing else is required, and whether an undo is offered.
 pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements {
     let mut required: Requirements = match plan {
         ReviewedPlan::Action(_, requirements) => requirements.clone(),
@@ -67,20 +69,20 @@ pub(super) fn requirements(caller: &Caller, plan: &ReviewedPlan) -> Requirements
     required.reason |= required.approvals > 0;
 
     let outline = Outline::of(plan);
-    // The first write to a cluster is reviewed, so that the user learns of the markers.
+    // The first write to a cluster is always reviewed, so that the user learns that the console creates marker znodes.
     let is_first_write = outline.has_effect(EffectCode::CreatesMarkerDirectory);
     let is_harmless =
         outline.kind == ActionKind::Restore || copies_to_empty_path(plan) && !is_first_write;
     let is_plain = outline.warnings.is_empty() && outline.is_complete;
     required.one_click = is_harmless && is_plain && required == Requirements::default();
 
-    // A replay undoes the move of one item to the dead letters.
+    // Moving one item to the dead letters can be undone too, by a replay.
     let is_dead_letter = matches!(plan, ReviewedPlan::Action(plan, _) if plan.work.action.kind() == ActionKind::DeadLetter);
     required.undo = can_undo(caller, plan) || is_dead_letter && !is_final(caller, plan);
     required
 }
 
-/// Whether the user could not take the plan back, and so must type its confirmation.
+/// Whether the user could not reverse the plan after its execution, and so must type its confirmation.
 pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     let outline = Outline::of(plan);
     // In a hand-written queue, a second move may not undo the effects of the first.
@@ -91,7 +93,7 @@ pub(super) fn is_final(caller: &Caller, plan: &ReviewedPlan) -> bool {
     match outline.kind {
         // Creating a znode destroys nothing.
         ActionKind::Create => false,
-        // One item can be moved again by hand. The order of many is lost.
+        // A single item can be moved again by hand, but the order of many items cannot be restored.
         ActionKind::Requeue | ActionKind::Replay => !outline.is_single,
         ActionKind::DeadLetter => !is_allowed_instead(caller, plan, Permission::Replay),
         ActionKind::Restore => {
@@ -111,7 +113,7 @@ fn can_undo(caller: &Caller, plan: &ReviewedPlan) -> bool {
         && is_allowed_instead(caller, plan, Permission::Restore)
 }
 
-/// Whether the policy grants the user this permission wherever the plan writes.
+/// Whether the policy grants the user `permission` wherever the plan writes. Callers pass the permission that is needed to reverse the plan.
 fn is_allowed_instead(caller: &Caller, plan: &ReviewedPlan, permission: Permission) -> bool {
     let policy = caller.app.authorizer.configured_policy();
     let decide = || {
@@ -133,43 +135,45 @@ fn allows_at_writes(
     plan: &ReviewedPlan,
     permission: Permission,
 ) -> bool {
+    let authorizer = &caller.app.authorizer;
     let role = caller.principal.role;
     // Protected znodes need a rule that names the permission.
     let is_protected = Outline::of(plan).warns(WarningCode::Protection);
 
-    // The undo of a job applies the protection of one subtree to all of them.
+    // The undo of a job treats all of its subtrees as protected if one of them is, so each of them needs such a rule.
     if is_protected && let ReviewedPlan::Job(job) = plan {
         let mut paths = job.item_paths();
-        if !paths.all(|path| {
-            caller
-                .app
-                .authorizer
-                .allows_by_name(policy, role, permission, caller.name(), path)
-        }) {
+        if !paths
+            .all(|path| authorizer.allows_by_name(policy, role, permission, caller.name(), path))
+        {
             return false;
         }
     }
 
     let needs = plan.needs(caller.name());
-    let mut writes = needs
+    let writes = needs
         .iter()
         .filter(|need| need.permissions.iter().any(|needed| needed.writes()));
 
-    writes.all(|need| {
+    for need in writes {
+        let cluster = &need.cluster;
         let mut paths = need.paths.iter();
-        let is_named = |path| {
-            caller
-                .app
-                .authorizer
-                .allows_by_name(policy, role, permission, &need.cluster, path)
-        };
+        if !paths.all(|path| policy.check(role, permission, cluster, path).is_ok()) {
+            return false;
+        }
 
-        paths.all(|path| policy.check(role, permission, &need.cluster, path).is_ok())
-            && (!is_protected || need.paths.iter().any(is_named))
-    })
+        let mut paths = need.paths.iter();
+        if is_protected
+            && !paths.any(|path| authorizer.allows_by_name(policy, role, permission, cluster, path))
+        {
+            return false;
+        }
+    }
+
+    true
 }
 
-/// The undo deletes the znodes that the plan creates.
+/// Whether the user may delete the znodes that the plan creates, as an undo would have to.
 fn may_delete_created(caller: &Caller, policy: &Policy, plan: &ReviewedPlan) -> bool {
     let authorizer = &caller.app.authorizer;
     let role = caller.principal.role;
@@ -179,14 +183,13 @@ fn may_delete_created(caller: &Caller, policy: &Policy, plan: &ReviewedPlan) -> 
         let mut paths = Need::to_delete(cluster, [path])
             .into_iter()
             .flat_map(|need| need.paths);
-        let is_named =
-            || authorizer.allows_by_name(policy, role, Permission::Delete, cluster, path);
 
         paths.all(|path| {
             policy
                 .check(role, Permission::Delete, cluster, &path)
                 .is_ok()
-        }) && (!is_protected || is_named())
+        }) && (!is_protected
+            || authorizer.allows_by_name(policy, role, Permission::Delete, cluster, path))
     };
 
     match plan {

@@ -20,7 +20,7 @@ pub(super) const MARKER_LIFETIME_MS: u64 = 24 * 60 * 60 * 1_000;
 /// How many markers are checked for their age after each action.
 const MAX_PRUNED: usize = 50;
 
-/// The ID of an execution, in the audit log and in the name of its marker. It stays the same if the request is repeated.
+/// Returns the ID of an execution, which is used in the audit log and as the name of its marker. A repeated request gets the same ID.
 pub(super) fn execution_id(cluster: &str, digest: &str, key: &str) -> String {
     let mut hash = Sha256::new();
     for part in [cluster, digest, key] {
@@ -49,7 +49,7 @@ pub(super) fn create_marker(id: &str) -> Write {
     }
 }
 
-/// Deletes some old markers. It starts after the marker `id`, so that later calls check other markers.
+/// Deletes some expired markers. Each call checks only the markers whose names follow `id`, so that different calls check different markers.
 pub(super) async fn prune(session: &SessionHandle, id: &str) {
     let Ok(mut names) = session.children(&marker_directory()).await else {
         return;
@@ -68,7 +68,7 @@ pub(super) async fn prune(session: &SessionHandle, id: &str) {
         }
     }
 
-    // The newest marker shows the leader's clock. One wrong clock must not expire the markers of open actions.
+    // The creation time of the newest marker shows the leader's clock. The earlier of that time and the console's time counts, so that one wrong clock cannot expire the markers of actions whose outcome is still unknown.
     let now = markers
         .iter()
         .map(|(_, stat)| stat.ctime)
@@ -90,10 +90,10 @@ pub(super) fn path(id: &str) -> ZnodePath {
         .unwrap_or_else(|_| marker_directory())
 }
 
-/// Whether a transaction was committed. If not, it never will be.
+/// Finds out whether a transaction was committed, by trying to create its marker. After a result of `false`, the transaction can never be committed.
 pub(super) async fn was_committed(session: &SessionHandle, id: &str) -> Result<bool, Error> {
     if !create_parent(session).await? {
-        // The parent was deleted after the transaction, and its markers with it. Retry until an administrator has created it again.
+        // The parent was deleted after the transaction, together with its markers. The caller retries until an administrator has created the parent again.
         return Err(Error::NoAuth);
     }
 

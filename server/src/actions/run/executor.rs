@@ -1,6 +1,6 @@
 //! Executes one plan, between two entries in the audit log.
 //!
-//! Right before the transaction, a session of its own reads the planned znodes again and fails if they have changed. ZooKeeper can
+//! Right before the transaction, a separate ZooKeeper session reads the planned znodes again, and the execution fails if they have changed. ZooKeeper can
 //! check data versions in a transaction, but not czxids or owners. Where these matter, the plan contains `Pin` and `Touch` steps.
 
 use std::time::{Duration, Instant};
@@ -35,35 +35,38 @@ use crate::audit::{AuditError, event_note, event_paths, new_action, recorded_pla
 use crate::clock;
 use crate::config::Cluster;
 
-/// How long a request waits for an unknown outcome.
+/// How long a request tries to find out an unknown outcome before it leaves that to a background task.
 const RESOLVE_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a request waits until the mirror shows the result.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(2);
 /// How long a request waits until a holder has released its lock.
 const REVOKE_TIMEOUT: Duration = Duration::from_secs(10);
-/// How long to retry an action on a returning item. The plan shows this time.
+/// How long to retry an action on a returning item, which consumers keep claiming and putting back. The plan shows this time to the user.
 const FREE_ITEM_TIMEOUT: Duration = Duration::from_secs(15);
 
+/// The execution of one authorized plan: a single action, or one batch of a job.
 #[derive(Debug)]
 pub(super) struct Execution {
     pub(super) plan: Plan,
     permit: Permit,
-    /// The common part of its audit entries. Its ID is also the ID of the commit marker.
+    /// The fields that all audit entries of this execution share. The audit ID is also the name of the commit marker.
     pub(super) entry: AuditEntry,
     pub(super) payloads: Payloads,
-    /// A job uses one session for many transactions. Otherwise a new one is opened.
+    /// The ZooKeeper session of a job, which uses one session for many transactions. If this is `None`, the execution opens its own.
     pub(super) session: Option<SessionHandle>,
     marker: Marker,
 }
 
-/// Without a commit marker, a lost outcome is decided by the znodes in the audit log, which are those of the first attempt.
+/// Whether the transaction may run without a commit marker.
+///
+/// Without a marker, a lost outcome is deduced from the znodes that the audit log names. The log names only those of the first attempt, so an action can be retried only with a marker.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Marker {
-    /// The first attempt does without it if it cannot be created.
+    /// This is the first attempt, which runs without a marker if none can be created.
     Preferred,
-    /// The first attempt did without it, so there is no second one.
+    /// The first attempt ran without a marker, so there will be no second attempt.
     Missing,
-    /// A later attempt has other znodes than the audit log, so only the marker could show its outcome.
+    /// This is a retry. Its znodes differ from those in the audit log, so only the marker can show its outcome.
     Required,
 }
 
@@ -104,6 +107,7 @@ impl Execution {
         execution
     }
 
+    /// Copies the path and the identity of the plan's target into the audit entry.
     fn update_target(&mut self) {
         let work = &self.plan.work;
 
@@ -139,9 +143,11 @@ impl Execution {
                 (Outcome::Unknown, None, Commit::default())
             }
         };
-        let is_mirrored =
-            |revision: &Revision| outcome != Outcome::Done || self.is_mirrored(revision, &commit);
-        let revision = caller.mirror.wait_for(MIRROR_TIMEOUT, is_mirrored).await.id;
+
+        let mirrored = caller.mirror.wait_for(MIRROR_TIMEOUT, |revision| {
+            outcome != Outcome::Done || self.is_mirrored(revision, &commit)
+        });
+        let revision = mirrored.await.id;
 
         let created = commit.created.into_iter().next().map(|(_, new)| new);
         let audit_id = self.entry.audit_id;
@@ -157,24 +163,20 @@ impl Execution {
 
     /// Whether a revision shows the result of the transaction.
     pub(super) fn is_mirrored(&self, revision: &Revision, commit: &Commit) -> bool {
-        let is_gone = |znode: &ExpectedZnode| !Mirror::contains(revision, &znode.path, znode.czxid);
-        let is_written = |step: &Step| match step {
-            Step::SetData { path, version, .. } => revision
-                .tree
-                .get(path)
-                .is_none_or(|znode| znode.stat().version != *version),
-            _ => true,
-        };
+        let work = &self.plan.work;
 
-        self.plan.work.deleted_znodes().all(is_gone)
-            && self.plan.work.steps.iter().all(is_written)
+        work.deleted_znodes()
+            .all(|znode| !Mirror::contains(revision, &znode.path, znode.czxid))
+            && work.steps.iter().all(|step| was_written(revision, step))
             && commit
                 .created
                 .iter()
                 .all(|(_, created)| was_created(revision, &self.plan, created))
     }
 
-    /// Executes the plan, with an audit entry before and after. Fails if the first entry cannot be written.
+    /// Records the intent in the audit log, commits the plan, and records the outcome.
+    ///
+    /// The intent comes first, so that no change is missing from the log and the outcome can be found out after a crash. Fails only before anything is sent to ZooKeeper: in read-only mode, or if the intent cannot be written. All later failures are in the [`CommitResult`].
     pub(super) async fn execute(&mut self, caller: &Caller) -> Result<CommitResult, Refusal> {
         let Caller { app, cluster, .. } = caller;
         if app.config.read_only {
@@ -185,6 +187,7 @@ impl Execution {
         app.audit.record_intent(&self.entry, &self.plan).await?;
         reach("intent").await;
 
+        // Only one action at a time may change a lock. Otherwise a second release could delete the successor of the verified holder.
         let before = caller.mirror.current();
         let znodes = self.plan.work.identities.iter();
         let locks = znodes
@@ -197,6 +200,7 @@ impl Execution {
             drop(turn);
             commit.gone = wait_for_revoke(caller, &self.plan).await;
         } else if let Err(Failure::Unknown { has_marker }) = result {
+            // The transaction may or may not have been committed. If ZooKeeper cannot tell in time, a background task keeps asking.
             let action = OpenAction {
                 entry: self.entry.clone(),
                 plan: Some(self.plan.clone()),
@@ -216,17 +220,12 @@ impl Execution {
         record_result(app, cluster, &self.entry, Some(&self.plan), &result).await;
         reach("concluded").await;
 
+        // No watch reports a changed ACL, so the mirror must read these znodes again.
         if let Some(changes) = AclChange::all_of(&self.plan) {
-            caller
-                .mirror
-                .read_again(
-                    changes
-                        .into_iter()
-                        .map(|change| change.znode.path)
-                        .collect(),
-                )
-                .await;
+            let paths = changes.into_iter().map(|change| change.znode.path);
+            caller.mirror.read_again(paths.collect()).await;
         }
+
         // ZooKeeper sends no event about a znode that the console may not read.
         if let Some(znode) = self.plan.work.unreadable_znode() {
             caller.mirror.read_again(vec![znode.path.clone()]).await;
@@ -235,13 +234,12 @@ impl Execution {
         Ok(result)
     }
 
-    /// A server gives no reason when it closes the connection after a request that is too large.
+    /// Blames the size of the data if a transaction with large data was lost. A server that receives too large a request closes the connection without giving a reason.
     fn with_likely_cause(&self, result: CommitResult) -> CommitResult {
-        let is_lost = |refusal: &Refusal| *refusal == ExecutionRefusal::NotCommitted.into();
-
         match result {
             Err(Failure::Refused { refusal, .. })
-                if is_lost(&refusal) && has_large_data(&self.plan) =>
+                if refusal == ExecutionRefusal::NotCommitted.into()
+                    && has_large_data(&self.plan) =>
             {
                 Err(Failure::refused(ExecutionRefusal::LikelyTooLarge))
             }
@@ -249,7 +247,9 @@ impl Execution {
         }
     }
 
-    /// Commits the plan. For a returning item, it retries whenever the item is free.
+    /// Commits the plan. Most plans get one attempt.
+    ///
+    /// An action on a returning item races with the consumers. It is planned and tried again whenever the item is free, until [`FREE_ITEM_TIMEOUT`] has passed.
     async fn commit_when_free(&mut self, caller: &Caller) -> CommitResult {
         let Caller {
             app,
@@ -261,6 +261,8 @@ impl Execution {
             Some(session) => session,
             None => open_session(&cluster.config).await?,
         };
+
+        // `is_item_free` returns `None` unless the action is about a returning item.
         if is_item_free(&caller.mirror.current(), &self.plan.work.action).is_none() {
             return self.commit(&session, caller).await;
         }
@@ -268,6 +270,8 @@ impl Execution {
         let deadline = Instant::now() + FREE_ITEM_TIMEOUT;
         loop {
             let revision = caller.mirror.current().id;
+
+            // The item may have a new path since the last attempt, and the permit must cover that path.
             caller.check_role()?;
             self.permit = app.authorizer.transfer_permit(
                 principal,
@@ -275,6 +279,7 @@ impl Execution {
                 affected_paths(&self.plan),
             )?;
 
+            // Retry only if a consumer was faster, and only if the first attempt had a commit marker.
             let result = self.commit(&session, caller).await;
             let Err(Failure::Refused { refusal, .. }) = &result else {
                 return result;
@@ -291,7 +296,9 @@ impl Execution {
         }
     }
 
-    /// Verifies the znodes of the plan, and commits its transaction.
+    /// Makes one attempt to commit the plan.
+    ///
+    /// This verifies the planned znodes, builds the transaction with its commit marker, and saves the old content in the audit log for an undo. These steps take time, so the znodes are verified once more right before the transaction is sent.
     async fn commit(&mut self, session: &SessionHandle, caller: &Caller) -> CommitResult {
         let audit = &caller.app.audit;
         let plan = &self.plan;
@@ -305,6 +312,7 @@ impl Execution {
             return Err(Failure::refused(ExecutionRefusal::PermitForOtherPaths));
         }
 
+        // ZooKeeper cannot change ACLs in a transaction.
         if let Some(changes) = AclChange::all_of(plan) {
             return replace_acls(session, &changes, entry, caller).await;
         }
@@ -315,6 +323,7 @@ impl Execution {
             commit_marker::create_parent(session).await? || self.marker == Marker::Required;
         reach("prepared").await;
 
+        // A missing marker is recorded before the commit, because finding out the outcome after a crash depends on whether there is one.
         let mut transaction = Transaction::build(session, plan, entry, payloads, &znodes).await?;
         if has_marker {
             transaction.push(commit_marker::create_marker(&entry.audit_id), None);
@@ -344,7 +353,7 @@ impl Execution {
             session.commit(&transaction.writes).await
         };
 
-        // Deletions in the same transaction make no room below a hard quota.
+        // If an ACL or a hard quota has refused only the marker, commit again without it. Even a transaction that deletes znodes can be refused, because its own deletions make no room below a hard quota.
         if let Err(CommitError::Refused {
             index,
             source: Error::QuotaExceeded | Error::NoAuth,
@@ -367,7 +376,7 @@ impl Execution {
             Ok(created) => {
                 reach("committed").await;
 
-                // Each call deletes many markers, so a job prunes only after every sixteenth transaction: the IDs are hexadecimal hashes.
+                // Each pruning deletes many markers, so a job prunes only after about one in 16 transactions: those whose ID, a hexadecimal hash, starts with 0.
                 if self.session.is_none() || entry.audit_id.starts_with('0') {
                     let session = session.clone();
                     let audit_id = entry.audit_id.clone();
@@ -395,6 +404,7 @@ impl Execution {
         }
     }
 
+    /// Saves the znodes that the transaction will change or delete in the audit log, so that the action can be undone.
     async fn save_changed(
         &self,
         session: &SessionHandle,
@@ -424,18 +434,17 @@ impl Execution {
 
 /// Whether a plan writes data that needs a raised `jute.maxbuffer`.
 fn has_large_data(plan: &Plan) -> bool {
-    let size = |step: &Step| match step {
-        Step::Create { data, .. } => data.0.len(),
-        Step::SetData { size, .. } | Step::Recreate { size, .. } => *size as usize,
-        _ => 0,
-    };
-    plan.work
-        .steps
-        .iter()
-        .any(|step| size(step) > SetData::DEFAULT_MAX_DATA)
+    plan.work.steps.iter().any(|step| {
+        let size = match step {
+            Step::Create { data, .. } => data.0.len(),
+            Step::SetData { size, .. } | Step::Recreate { size, .. } => *size as usize,
+            _ => 0,
+        };
+        size > SetData::DEFAULT_MAX_DATA
+    })
 }
 
-/// Repeats the plan as soon as no consumer has the item.
+/// Waits for a revision after `tried` in which no consumer has the item, and plans the action again on it. Fails at the deadline, or if the new plan differs from the reviewed one.
 async fn wait_until_free(
     caller: &Caller,
     plan: &Plan,
@@ -473,14 +482,26 @@ async fn wait_for_revoke(caller: &Caller, plan: &Plan) -> Option<bool> {
     Some(is_gone(&revision))
 }
 
-/// Whether the mirror has seen a new znode. A consumer may already have taken it.
+/// Whether a revision shows the data that a step has set. Returns `true` for steps that set no data.
+fn was_written(revision: &Revision, step: &Step) -> bool {
+    match step {
+        Step::SetData { path, version, .. } => revision
+            .tree
+            .get(path)
+            .is_none_or(|znode| znode.stat().version != *version),
+        _ => true,
+    }
+}
+
+/// Whether the mirror has seen the creation of a znode. The znode itself may be missing, because a consumer may already have taken it.
 fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
     if revision.tree.get(created).is_some() {
         return true;
     }
 
-    let is_sequential = |step: &Step| matches!(step, Step::Move { .. } | Step::Create { .. });
-    if !plan.work.steps.iter().any(is_sequential) {
+    let mut steps = plan.work.steps.iter();
+    let is_sequential = steps.any(|step| matches!(step, Step::Move { .. } | Step::Create { .. }));
+    if !is_sequential {
         // Only items that return to the head of their queue can be taken this fast.
         return plan
             .work
@@ -488,7 +509,7 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
             .any(|znode| znode.path.parent() == created.parent());
     }
 
-    // Sequence numbers count the children that a directory has had.
+    // A sequence number counts the children that the directory had created before. If the directory's count is higher by now, the mirror has seen the creation.
     let number = created
         .name()
         .get(created.name().len().saturating_sub(10)..)
@@ -507,17 +528,18 @@ fn was_created(revision: &Revision, plan: &Plan, created: &ZnodePath) -> bool {
 /// An action whose outcome is not known, because the connection was lost or the server crashed.
 struct OpenAction {
     entry: AuditEntry,
-    /// `None` if the plan in the audit log cannot be parsed.
+    /// The plan of the action, or `None` if the plan in the audit log cannot be parsed.
     plan: Option<Plan>,
     has_marker: bool,
 }
 
 impl OpenAction {
+    /// Finds out the outcome in a background task, and records it.
     fn resolve_later(self, app: &App, cluster: &MirroredCluster) {
         let app = app.clone();
         let cluster = cluster.clone();
         app.tasks.clone().spawn(async move {
-            // If the server stops, it continues after the next start.
+            // If the server stops first, `resolve_open_actions` tries again after the next start.
             if let Some(result) = app
                 .stop
                 .run_until_cancelled(self.resolve_in_same_tree(&app, &cluster.config))
@@ -528,7 +550,7 @@ impl OpenAction {
         });
     }
 
-    /// Follows changes of the cluster's settings. It gives up if the name stands for no tree or for another, where the marker is missing.
+    /// Finds out the outcome, and starts over whenever the settings of the clusters change. Gives up if the cluster was removed or now points to another tree, because the marker would not be there.
     async fn resolve_in_same_tree(&self, app: &App, original: &Cluster) -> CommitResult {
         let mut changes = app.clusters.subscribe();
         let is_same_tree = |cluster: &MirroredCluster| {
@@ -545,7 +567,7 @@ impl OpenAction {
         Err(Failure::Undecidable)
     }
 
-    /// After a restart, the address may lead to another ZooKeeper than the one that got the transaction.
+    /// Finds out the outcome, unless the ensemble was replaced since the action. After a restart, the same address may lead to another ZooKeeper than the one that got the transaction.
     async fn resolve_in_same_ensemble(&self, cluster: &MirroredCluster) -> CommitResult {
         if cluster.same_ensemble_since().await > self.entry.at {
             return Err(Failure::Undecidable);
@@ -553,7 +575,7 @@ impl OpenAction {
         self.resolve(&cluster.config).await
     }
 
-    /// Retries until ZooKeeper answers.
+    /// Finds out the outcome, and retries until ZooKeeper answers.
     async fn resolve(&self, cluster: &Cluster) -> CommitResult {
         let mut pause = Duration::from_millis(100);
         loop {
@@ -567,6 +589,9 @@ impl OpenAction {
         }
     }
 
+    /// Makes one attempt to find out the outcome. An outer error means that ZooKeeper could not be asked.
+    ///
+    /// For ACL changes, the ACL versions show the outcome. For a transaction, its commit marker does. Without a marker, the deleted znodes give a likely outcome.
     async fn try_resolve(&self, cluster: &Cluster) -> Result<CommitResult, Error> {
         let session = SessionHandle::open_writable(&cluster.action_access, SESSION_TIMEOUT).await?;
         if let Some(changes) = self.plan.as_ref().and_then(AclChange::all_of) {
@@ -582,7 +607,7 @@ impl OpenAction {
             });
         }
 
-        // A transaction deletes all of its znodes or none.
+        // A transaction deletes all of its znodes or none, so one that still exists shows a failure. A plan that deletes nothing leaves no such evidence.
         let Some(plan) = self
             .plan
             .as_ref()
@@ -627,17 +652,13 @@ async fn record_result(
                 false => AuditDetail::HolderKeptLock,
             });
             let created = commit.created.first().map(|(_, new)| new);
-            let release = || {
-                app.audit
-                    .release_detail(plan?, |session| cluster.client_address(session))
-            };
             let unreadable = plan.and_then(|plan| plan.work.unreadable_znode());
             let unsaved = unreadable.map(|_| AuditDetail::NothingSaved);
-            (
-                Outcome::Done,
-                commit.caveat().or(gone).or(unsaved).or_else(release),
-                created,
-            )
+            let detail = commit.caveat().or(gone).or(unsaved).or_else(|| {
+                app.audit
+                    .release_detail(plan?, |session| cluster.client_address(session))
+            });
+            (Outcome::Done, detail, created)
         }
         Err(Failure::Refused { refusal, .. }) => {
             let refusal = refusal.clone();
@@ -663,35 +684,11 @@ async fn record_result(
         cluster.record_action(path.clone(), note.clone());
     }
 
-    // The recorder decides within a second why a hold has ended, so this does not wait for the audit log.
+    // The recorder decides within a second why a hold has ended, so it is informed before the outcome is written to the audit log.
     if result.is_ok()
         && let Some(plan) = plan
     {
-        let action = ItemAction {
-            kind: single_action(&plan.work.action).kind(),
-            user: user_name(entry).map(str::to_owned),
-        };
-        for znode in plan.work.deleted_znodes() {
-            cluster.record_removal(znode, action.clone());
-        }
-
-        let revoked = match &plan.work.action {
-            Action::Revoke(target) => Some(target.czxid),
-            _ => None,
-        };
-        cluster.record_forced_ends(
-            plan.work
-                .deleted_znodes()
-                .map(|znode| znode.czxid)
-                .chain(revoked),
-        );
-
-        // The action on a taken item deletes its claim.
-        let is_return = matches!(plan.work.action, Action::GiveBack(_));
-        let deleted = plan.work.deleted_znodes();
-        for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
-            cluster.add_release_to_incidents(znode, user_name(entry));
-        }
+        record_removals(cluster, entry, plan, &paths);
     }
 
     let skipped = result.iter().flat_map(|commit| &commit.skipped);
@@ -702,6 +699,40 @@ async fn record_result(
 
     for path in &paths {
         cluster.add_action_to_incidents(path);
+    }
+}
+
+/// Tells the recorder and the incidents which znodes a successful action has deleted, and which holds it has ended by force.
+fn record_removals(
+    cluster: &MirroredCluster,
+    entry: &AuditEntry,
+    plan: &Plan,
+    paths: &[ZnodePath],
+) {
+    let action = ItemAction {
+        kind: single_action(&plan.work.action).kind(),
+        user: user_name(entry).map(str::to_owned),
+    };
+    for znode in plan.work.deleted_znodes() {
+        cluster.record_removal(znode, action.clone());
+    }
+
+    let revoked = match &plan.work.action {
+        Action::Revoke(target) => Some(target.czxid),
+        _ => None,
+    };
+    cluster.record_forced_ends(
+        plan.work
+            .deleted_znodes()
+            .map(|znode| znode.czxid)
+            .chain(revoked),
+    );
+
+    // Giving back a taken item deletes the consumer's claim and not the item, so the deleted znode counts whatever its path is.
+    let is_return = matches!(plan.work.action, Action::GiveBack(_));
+    let deleted = plan.work.deleted_znodes();
+    for znode in deleted.filter(|znode| is_return || paths.contains(&znode.path)) {
+        cluster.add_release_to_incidents(znode, user_name(entry));
     }
 }
 
@@ -727,7 +758,7 @@ pub async fn resolve_open_actions(app: &App) -> Result<(), AuditError> {
 
         let plan = recorded_plan(&intent);
 
-        // Old markers may have been deleted.
+        // The marker of an old action may have been pruned, so its absence would prove nothing.
         let has_marker = intent.has_marker == Some(true)
             && intent.at.millis_until(clock::now()) < MARKER_LIFETIME_MS;
         OpenAction {
@@ -746,7 +777,7 @@ fn returns_items(action: &Action) -> bool {
     matches!(single_action(action), Action::Replay(_))
 }
 
-/// The first action of a batch stands for all.
+/// Returns the action itself, or for a batch its first action, which stands for all of them.
 fn single_action(action: &Action) -> &Action {
     match action {
         Action::Batch(batch) => batch.actions.first().unwrap_or(action),

@@ -5,7 +5,7 @@
 //! Each mirror also learns from the marker that the hold did not end by itself.
 //!
 //! A name may be taken although the znode still exists: one transaction can create several znodes, and any client can write markers.
-//! The next name is tried then, and at last the action does without.
+//! The next name is tried then. After several attempts, the transaction is committed without removal markers.
 
 use std::collections::BTreeMap;
 
@@ -20,7 +20,7 @@ use zooscope_protocol::{Plan, ZnodePath, Zxid};
 use super::commit_marker;
 use super::transaction::{Failure, Transaction};
 
-/// Fewer than an action prunes.
+/// The limit on removal markers in one transaction. It is lower than the number of old markers that each action prunes, so that markers do not pile up.
 const MAX_MARKERS: usize = 20;
 const MAX_RETRIES: usize = 8;
 
@@ -34,24 +34,23 @@ pub(super) struct RemovalMarkers {
 struct Marker {
     znode: ZnodePath,
     removal: Removal,
-    /// How many of its names were taken.
+    /// The number of names for this marker that turned out to be taken.
     attempt: u32,
 }
 
 impl RemovalMarkers {
-    /// For the target of an action, and for the contenders and other ephemeral znodes that it deletes.
+    /// Creates the markers for a plan. A deleted znode gets one if it is the target of the action, a member of a lock, or ephemeral.
     pub(super) fn of(plan: &Plan, action: ActionKind, audit_id: &str, revision: &Revision) -> Self {
         let has_target = plan.work.action.target().is_some();
         let target = plan.work.identities.first().filter(|_| has_target);
-        let needs_marker = |znode: &&ExpectedZnode| {
+        let znodes = plan.work.deleted_znodes().filter(|znode| {
             // All private znodes have the czxid 0.
             znode.czxid != Zxid(0)
                 && (znode.session.is_some()
                     || target == Some(*znode)
                     || views::lock_of(revision, &znode.path).is_some())
-        };
+        });
 
-        let znodes = plan.work.deleted_znodes().filter(needs_marker);
         let by_czxid: BTreeMap<Zxid, &ZnodePath> = znodes
             .take(MAX_MARKERS)
             .map(|znode| (znode.czxid, &znode.path))
@@ -68,10 +67,12 @@ impl RemovalMarkers {
         }
     }
 
-    /// Commits a transaction that ends with its commit marker. The result is that of the transaction without the removal markers.
+    /// Commits a transaction with the removal markers in front of it. The transaction must already end with its commit marker.
+    ///
+    /// If a marker causes a refusal, this retries with another name or without removal markers, and verifies the planned znodes again first. The markers are left out of the created paths and the index of a refused write, so the result refers to `transaction` alone.
     ///
     /// # Errors
-    /// If a marker was refused, and the planned znodes have changed since.
+    /// Fails if a marker was refused and the planned znodes have changed since.
     pub(super) async fn commit(
         mut self,
         session: &SessionHandle,
@@ -80,13 +81,14 @@ impl RemovalMarkers {
         payloads: &Payloads,
     ) -> Result<Result<Vec<ZnodePath>, CommitError>, Failure> {
         for _ in 0..MAX_RETRIES {
-            // The mirrors rely on this order.
+            // The mirrors rely on the markers coming before the deletions.
             let markers = self.markers.iter().map(Marker::write);
             let writes: Vec<Write> = markers.chain(transaction.writes.clone()).collect();
             let count = self.markers.len();
 
             match session.commit(&writes).await {
                 Ok(mut created) => return Ok(Ok(created.split_off(count.min(created.len())))),
+                // The name of a marker is taken. Unless another console has removed the znode, try the next name.
                 Err(CommitError::Refused {
                     index,
                     source: Error::NodeExists,
@@ -95,6 +97,7 @@ impl RemovalMarkers {
                         .await?;
                     self.markers[index].attempt += 1;
                 }
+                // The markers cannot be created, or they may be what exceeds a quota or the size limit. Try again without them.
                 Err(CommitError::Refused { index, source })
                     if index < count || count > 0 && source == Error::QuotaExceeded =>
                 {
@@ -113,6 +116,7 @@ impl RemovalMarkers {
         Ok(session.commit(&transaction.writes).await)
     }
 
+    /// Fails if the znode of a marker is gone, which means that another console or an earlier request has removed it.
     async fn check_still_there(
         &self,
         session: &SessionHandle,
@@ -137,7 +141,7 @@ impl RemovalMarkers {
 }
 
 impl Marker {
-    /// Its name looks like that of a commit marker, so that both are pruned alike.
+    /// Returns the write that creates the marker. Its name has the same form as that of a commit marker, so that both kinds are pruned alike.
     fn write(&self) -> Write {
         let parts = [self.removal.removed.0.to_string(), self.attempt.to_string()];
         let id = commit_marker::execution_id("", &parts[0], &parts[1]);

@@ -18,10 +18,10 @@ use zooscope_protocol::{
 use crate::actions::plan::unreadable::verify_unreadable;
 use crate::actions::session::{ZnodeRead, request_refusal};
 
-/// The mirror keeps more data of each znode than this, so it always has the complete origin.
+/// The size limit for the `origin` znode of a dead letter. The mirror keeps more data of each znode than this, so it always has the complete origin.
 const MAX_ORIGIN_BYTES: usize = 4_000;
 const MAX_PIPELINED: usize = 64;
-/// The child that is created and deleted to raise a counter. It is no member of any known lock or queue.
+/// The name of the child that is created and deleted to raise the sequence counter of its parent. No known lock or queue takes this name for a member.
 pub(super) const COUNTER_CHILD: &str = "zooscope-counter";
 
 /// How an execution ended.
@@ -29,7 +29,7 @@ pub(super) type CommitResult = Result<Commit, Failure>;
 
 #[derive(Debug, Clone, Default)]
 pub(super) struct Commit {
-    /// Pairs of old and new paths. For znodes that did not exist before, both are the same.
+    /// The old and the new path of each created znode. Both are the same unless the znode was moved.
     pub(super) created: Vec<(ZnodePath, ZnodePath)>,
     pub(super) warning: Option<AuditDetail>,
     /// Whether the holder has released the lock after a `revoke`.
@@ -40,7 +40,7 @@ pub(super) struct Commit {
 
 #[derive(Debug)]
 pub(super) enum Failure {
-    /// Nothing was changed. Of several znodes, `path` is the one that caused the refusal.
+    /// Nothing was changed. `path` names the znode that caused the refusal, if that is known.
     Refused {
         refusal: Refusal,
         path: Option<ZnodePath>,
@@ -52,7 +52,7 @@ pub(super) enum Failure {
 }
 
 impl Commit {
-    /// A note about a partial or uncertain result.
+    /// Returns a note for the audit log if the result is partial or uncertain.
     pub(super) fn caveat(&self) -> Option<AuditDetail> {
         let skipped = self
             .skipped
@@ -192,7 +192,7 @@ struct Sources<'a> {
 }
 
 impl Sources<'_> {
-    /// The writes of a step between the checks and the unlocking. `touched` has the versions after `Touch` steps.
+    /// Returns the writes that a step adds to the body of the transaction, which lies between the checks and the deletions of try-locks. `touched` has the data versions that `Touch` steps have left.
     fn writes(
         &self,
         step: &Step,
@@ -278,6 +278,7 @@ impl Sources<'_> {
         ])
     }
 
+    /// Returns a write that creates `path` with the ACL of the znode `acl_of`.
     fn create_like(
         &self,
         acl_of: &ZnodePath,
@@ -289,7 +290,7 @@ impl Sources<'_> {
         Ok(create(path, data, Some(acl.clone()), mode))
     }
 
-    /// Fails if the znode already has this data.
+    /// Returns the data that a `SetData` step writes. Fails if the znode already has this data.
     fn new_data(&self, path: &ZnodePath, sha256: &str) -> Result<Option<Vec<u8>>, Failure> {
         let data = match &self.plan.work.action {
             Action::SetData(SetData { data, .. }) if sha256_hex(&data.0) == sha256 => {
@@ -316,7 +317,9 @@ impl Sources<'_> {
 }
 
 impl Transaction {
-    /// Checks come first, then the steps in their order, then the deletions of try-locks.
+    /// Turns the steps of a plan into one transaction. `Pin` and `Touch` steps already write to ZooKeeper here.
+    ///
+    /// The transaction has three parts: the version checks, the writes of the steps in their order, and the deletions of the try-locks. A try-lock is a consumer's claim that is created and deleted in the same transaction, which therefore fails if a consumer has the item.
     pub(super) async fn build(
         session: &SessionHandle,
         plan: &Plan,
@@ -346,6 +349,7 @@ impl Transaction {
                 Step::Check { path, version } => {
                     checks.push((Write::Check(path.clone(), *version), index));
                 }
+                // A transaction cannot check a czxid or an owner. Writing the znode's own data back returns both, and raises the version that the transaction checks.
                 Step::Touch { path, version } => {
                     let znode = sources.verified(path)?;
                     let stat = session
@@ -357,11 +361,13 @@ impl Transaction {
                     transaction.touched.insert(path.clone(), stat.version);
                 }
                 Step::TryLock { path } => unlock.push((Write::Delete(path.clone(), 0), index)),
-                // A move may delete the directory of the claims, too.
+                // A move may also delete the directory of the claims. The try-locks in it must be deleted before it, not at the end.
                 Step::Delete { path, .. } => {
-                    let is_inside = |(write, _): &mut (Write, usize)| matches!(write, Write::Delete(claim, _) if claim.is_within(path));
-                    body.extend(unlock.extract_if(.., is_inside));
+                    body.extend(unlock.extract_if(.., |(write, _): &mut (Write, usize)| {
+                        matches!(write, Write::Delete(claim, _) if claim.is_within(path))
+                    }));
                 }
+                // A directory is not created if it exists, or if an earlier step creates it.
                 Step::CreateDirectory { path, .. }
                     if session.exists(path).await? || !directories.insert(path) =>
                 {
@@ -392,6 +398,7 @@ impl Transaction {
         self.steps.pop();
     }
 
+    /// Reads the planned znodes again, and fails if one has changed other than by a `Touch` step.
     pub(super) async fn verify_again(
         &self,
         session: &SessionHandle,
@@ -416,7 +423,7 @@ impl Transaction {
         Ok(())
     }
 
-    /// The writes that belong to a step, with that step.
+    /// Returns each write together with its step. The commit marker belongs to no step, and is left out.
     pub(super) fn planned_writes<'a>(
         &'a self,
         plan: &'a Plan,
@@ -522,7 +529,7 @@ fn check_acl_complete(acl: &[AclEntry], path: &ZnodePath) -> Result<(), Failure>
     Err(Failure::refused(ExecutionRefusal::AclIncomplete { path: path.into() }).with_path(path))
 }
 
-/// The data of the znode that records where a dead letter comes from. Long reasons are cut.
+/// Returns the data of the znode that records where a dead letter comes from. The reason is shortened until the data fits into [`MAX_ORIGIN_BYTES`].
 fn dead_letter_origin(
     entry: &AuditEntry,
     item: &VerifiedZnode,
@@ -590,7 +597,7 @@ async fn pin(session: &SessionHandle, path: &ZnodePath, czxid: Zxid) -> Result<W
     }))
 }
 
-/// The item that a step is about. The lock of an item has the same name as the item.
+/// Returns the item or other znode that a step is about. For a try-lock, the item is found by its name, which is the same as that of its claim.
 fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
     let path = match step {
         Step::Move { from, .. } | Step::Rename { from, .. } => from,
@@ -603,7 +610,7 @@ fn affected_item(plan: &Plan, step: &Step) -> Option<ZnodePath> {
         Step::Recreate { path, .. } => path,
         Step::RaiseCounter { path, .. } => return path.child(COUNTER_CHILD).ok(),
         Step::TryLock { path } => {
-            // Items of several queues can have this name. Its own is deleted next.
+            // Items of several queues can have this name. The right one is deleted by the next step, so that step is searched first.
             let later = plan
                 .work
                 .steps
@@ -654,7 +661,7 @@ fn write_refusal(write: &Write, step: Option<&Step>, error: &Error) -> Refusal {
     reason.into()
 }
 
-/// A step uses a znode that the plan doesn't identify.
+/// Returns the failure for a step that uses a znode which the plan does not identify.
 pub(super) fn missing_identity() -> Failure {
     Failure::refused(ExecutionRefusal::IdentityMissing)
 }
