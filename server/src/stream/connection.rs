@@ -41,30 +41,30 @@ use crate::clock;
 
 const HEARTBEAT_INTERVAL: Duration = Duration::from_secs(1);
 const SEND_TIMEOUT: Duration = Duration::from_secs(30);
-/// Browsers answer every heartbeat.
+/// How long a browser may be silent before it is disconnected. A working browser answers every heartbeat.
 const IDLE_TIMEOUT: Duration = Duration::from_secs(60);
-/// Browsers send only short messages.
+/// The read buffer is small, because browsers send only short messages.
 const READ_BUFFER_BYTES: usize = 4 * 1024;
 const MAX_FRAME_BYTES: usize = 8 * 1024;
-/// A browser that never stops sending must not keep the connection from its heartbeats.
+/// The limit on messages that are handled in a row, so that a browser that never stops sending cannot delay the heartbeats.
 const MAX_BATCHED_MESSAGES: usize = 256;
 
 type Socket = WebSocketStream<TokioIo<Upgraded>>;
 
 /// Why a connection ends.
 enum Disconnect {
-    /// The browser has closed it.
+    /// The browser has closed the connection.
     Gone,
-    /// The browser does not read.
+    /// The browser has stopped reading or answering.
     Stalled,
-    /// The server closes it for this reason.
+    /// The server closes the connection, and tells the browser this reason.
     Bye(CloseReason),
 }
 
-/// What a connection waits for.
+/// An event that wakes up a connection.
 enum Event {
     ConsoleStopping,
-    /// `None` if the browser has closed the socket.
+    /// The browser has sent a message, or has closed the socket (`None`).
     Received(Option<Result<tungstenite::Message, tungstenite::Error>>),
     /// A cluster was added, edited or removed.
     ClustersReplaced,
@@ -89,7 +89,7 @@ struct Connection<'a> {
     /// Whether a subscription waits for its first content.
     has_new_subscription: bool,
     views: UserViews<'a>,
-    /// Those of the last greeting, to whose order heartbeats refer.
+    /// The clusters that the last `Hello` frame has named. Heartbeats list them in the same order.
     clusters: Arc<[MirroredCluster]>,
 
     cluster_list: watch::Receiver<Arc<[MirroredCluster]>>,
@@ -109,6 +109,8 @@ struct Connection<'a> {
 }
 
 /// Serves one browser until it disconnects.
+///
+/// The socket is opened before the limits per user and per console are checked, so that a refused browser can be told the reason.
 pub(super) async fn serve(
     app: App,
     streams: Arc<Streams>,
@@ -193,11 +195,12 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Frees the subscriptions, because saying goodbye to a slow browser can take long.
+    /// Drops the subscriptions and keeps only the socket, because saying goodbye to a slow browser can take long.
     fn into_browser(self) -> Browser<'a> {
         self.browser
     }
 
+    /// Greets the browser, and then handles one event at a time until the connection ends.
     async fn run(&mut self) -> Result<Infallible, Disconnect> {
         self.greet().await?;
 
@@ -216,7 +219,9 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// After the first change, further ones are ignored until the update is sent, because that update includes them.
+    /// Waits for the next event.
+    ///
+    /// While a change is waiting to be sent, further changes are ignored, because the same update will include them. That update is due when its interval has passed and the browser has drawn the previous one.
     async fn next_event(&mut self) -> Event {
         let has_unsent_change = self.changed_at.is_some();
         let update_due = self.flow.delay(self.update_interval.due());
@@ -234,7 +239,7 @@ impl<'a> Connection<'a> {
         }
     }
 
-    /// Applies all messages that have arrived before it computes a view, because later ones may end a subscription again.
+    /// Applies the messages that have already arrived, and then sends the first content of new subscriptions. No view is computed earlier, because a later message may cancel its subscription.
     async fn on_messages(&mut self, first: tungstenite::Message) -> Result<(), Disconnect> {
         self.apply(first).await?;
 
@@ -260,7 +265,7 @@ impl<'a> Connection<'a> {
             tungstenite::Message::Text(text) => Message::Text(text.as_str().to_owned()),
             tungstenite::Message::Binary(bytes) => Message::Binary(bytes.into()),
             tungstenite::Message::Close(_) => return Err(Disconnect::Gone),
-            // The library answers pings.
+            // `tungstenite` answers pings by itself.
             _ => return Ok(()),
         };
 
@@ -283,6 +288,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
+    /// Sends the new list of clusters, and a new snapshot of every subscribed view.
     async fn on_clusters_replaced(&mut self) -> Result<(), Disconnect> {
         self.greet().await?;
 
@@ -298,6 +304,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
+    /// Computes the updates of all subscriptions, schedules the next update, and sends them. The schedule depends on the time that the computation took, which must not include the time for sending.
     async fn on_update_due(&mut self) -> Result<(), Disconnect> {
         let started = Instant::now();
         let newest = revision_sum(self.app);
@@ -321,7 +328,7 @@ impl<'a> Connection<'a> {
         }
 
         if time_since(self.changed_at) > HEARTBEAT_INTERVAL {
-            // The last heartbeat has told the browser that it is behind. Correct that right after this update.
+            // The last heartbeat has told the browser that its data is behind. Send the next one right after this update to correct that.
             self.heartbeats.reset_immediately();
         }
 
@@ -330,6 +337,7 @@ impl<'a> Connection<'a> {
         self.send_updates(&updates).await
     }
 
+    /// Ends the connection if the user is signed out or the browser is silent. Otherwise sends a heartbeat, followed by fresh views if the policy has changed.
     async fn on_heartbeat_due(&mut self) -> Result<(), Disconnect> {
         if !self.app.authenticator.is_valid(self.principal) {
             return Err(Disconnect::Bye(CloseReason::SignedOut));
@@ -342,7 +350,7 @@ impl<'a> Connection<'a> {
         let heartbeat = heartbeat(self.app, &self.clusters, time_since(self.changed_at));
         self.browser.send(&heartbeat).await?;
 
-        // A new policy may hide what the browser shows, so this update does not wait for its turn.
+        // A new policy may hide what the browser shows, so this update bypasses the update interval and flow control.
         let policy_version = self.app.authorizer.change_count();
         if policy_version != self.policy_version {
             self.policy_version = policy_version;
@@ -353,7 +361,7 @@ impl<'a> Connection<'a> {
         Ok(())
     }
 
-    /// Names the present clusters, and subscribes to their changes.
+    /// Sends the `Hello` frame with the current clusters, and subscribes to their changes.
     async fn greet(&mut self) -> Result<(), Disconnect> {
         self.clusters = self.app.clusters();
         self.browser.send(&hello(self.app, &self.clusters)).await?;
@@ -390,7 +398,7 @@ impl<'a> Connection<'a> {
 
             let visible = self.app.visible(&cluster, self.principal);
 
-            // Boxed, because this large future would otherwise take memory in every connection.
+            // This future is boxed because it is large, and would otherwise take memory in every connection.
             match Box::pin(past_content(visible, &view, at)).await {
                 Ok((revision, content)) => {
                     let view = SharedView::new(content, None);
@@ -488,7 +496,7 @@ pub(super) fn handshake(request: &Request) -> Result<(Codec, Response), tungsten
     Ok((chosen.unwrap_or(Codec::Json), response))
 }
 
-/// Waits until the response was sent.
+/// Waits until the handshake response was sent, and wraps the upgraded connection in a WebSocket.
 async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
     let config = WebSocketConfig::default()
         .read_buffer_size(READ_BUFFER_BYTES)
@@ -499,7 +507,7 @@ async fn open_socket(upgrade: OnUpgrade) -> Result<Socket, hyper::Error> {
     Ok(WebSocketStream::from_raw_socket(upgraded, Role::Server, Some(config)).await)
 }
 
-/// A socket keeps a buffer as large as its longest frame, so long messages are split. The socket is unusable if this is cancelled.
+/// Sends a message in frames of at most [`MAX_FRAME_BYTES`], because a socket keeps a buffer as large as its longest frame. The socket is unusable if this future is cancelled.
 async fn send_in_frames(
     socket: &mut Socket,
     codec: Codec,
@@ -513,7 +521,7 @@ async fn send_in_frames(
         let frame = message.copy_to_bytes(message.remaining().min(MAX_FRAME_BYTES));
         let last = !message.has_remaining();
 
-        // It waits until the previous frame was written.
+        // `feed` waits until the previous frame was written.
         socket
             .feed(tungstenite::Message::Frame(Frame::message(
                 frame, kind, last,
@@ -526,7 +534,7 @@ async fn send_in_frames(
     }
 }
 
-/// Grows with every revision of every cluster.
+/// Returns the sum of the revision numbers of all clusters. The difference between two sums is the number of revisions in between.
 fn revision_sum(app: &App) -> u64 {
     app.clusters()
         .iter()
@@ -534,6 +542,7 @@ fn revision_sum(app: &App) -> u64 {
         .fold(0, u64::wrapping_add)
 }
 
+/// Tells the clusters which details about sessions and watches the subscribed views need.
 fn request_session_details(app: &App, subscriptions: &Subscriptions) {
     for (cluster, view) in subscriptions.views() {
         let Some(cluster) = app.cluster(cluster) else {
@@ -584,16 +593,16 @@ fn time_since(start: Option<Instant>) -> Duration {
     start.map(|start| start.elapsed()).unwrap_or_default()
 }
 
-/// `held_back` is the age of the oldest change that the browser was not sent.
+/// Builds a heartbeat frame. `held_back` is the age of the oldest change that was not yet sent to the browser. No cluster is reported as fresher than that.
 fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> ServerFrame {
     let held_back_ms = u64::try_from(held_back.as_millis()).unwrap_or(u64::MAX);
-    let heartbeat = |cluster: &MirroredCluster| {
+    let heartbeats = clusters.iter().map(|cluster| {
         let MirrorStats {
             revision, stale_ms, ..
         } = cluster.stats();
         let stale_ms = stale_ms.map(|stale_ms| stale_ms.max(held_back_ms));
         ClusterHeartbeat { revision, stale_ms }
-    };
+    });
 
     // Each count only grows, so the sum changes whenever one of them does.
     let notice = app
@@ -602,7 +611,7 @@ fn heartbeat(app: &App, clusters: &[MirroredCluster], held_back: Duration) -> Se
         .change_count()
         .wrapping_add(app.authorizer.change_count());
 
-    let clusters = clusters.iter().map(heartbeat).collect();
+    let clusters = heartbeats.collect();
     ServerFrame::Heartbeat {
         at: app.now(),
         clusters,

@@ -3,19 +3,19 @@
 
 use tokio::time::{Duration, Instant};
 
-/// Has no effect until the client acknowledges for the first time.
+/// The flow control of one connection. It has no effect until the client first acknowledges that it has drawn frames.
 #[derive(Debug)]
 pub(super) struct FlowControl {
-    /// Shared by all connections. Busy pages are updated at the same moments, and so share their deltas.
+    /// The start of the ticks, which all connections share. Busy pages are therefore updated at the same moments, and can share their deltas.
     epoch: Instant,
     sent_frames: u64,
     drawn_frames: Option<u64>,
-    /// When a full burst is available again.
+    /// The time at which the page may again get [`Self::BURST_UPDATES`] updates without delay. Each update moves it one interval further.
     recovered_at: Instant,
 }
 
 impl FlowControl {
-    /// The time between updates of a page that changes constantly. It leaves a slow computer enough of a second to draw.
+    /// The time between updates of a page that changes constantly. It is long enough for a slow computer to draw each update.
     const SUSTAINED_INTERVAL: Duration = Duration::from_millis(400);
     /// A page that was quiet gets this many updates without delay.
     const BURST_UPDATES: u32 = 40;
@@ -33,29 +33,30 @@ impl FlowControl {
         self.drawn_frames = Some(frames);
     }
 
-    /// Records an update of this many snapshots and deltas.
+    /// Counts an update against the rate limit. `frames` is the number of its snapshots and deltas.
     pub(super) fn record_update(&mut self, now: Instant, frames: usize) {
         if frames == 0 {
             return;
         }
 
+        // Round the time down to a shared tick, so that all busy pages become due at the same moments.
         let past_tick =
             now.duration_since(self.epoch).as_nanos() % Self::SUSTAINED_INTERVAL.as_nanos();
         let tick = now - Duration::from_nanos(u64::try_from(past_tick).unwrap_or_default());
 
-        // New subscriptions are answered regardless of the limit, which must not delay later updates further.
+        // New subscriptions are answered even if the burst is used up. The cap keeps those answers from delaying later updates further.
         let latest = tick + Self::SUSTAINED_INTERVAL * Self::BURST_UPDATES;
         self.recovered_at = latest.min(self.recovered_at.max(tick) + Self::SUSTAINED_INTERVAL);
         self.sent_frames += frames as u64;
     }
 
-    /// Whether the browser has drawn all that it was sent.
+    /// Whether the browser has drawn all frames that were sent to it.
     pub(super) fn is_drawn(&self) -> bool {
         self.drawn_frames
             .is_none_or(|drawn| drawn >= self.sent_frames)
     }
 
-    /// The first time from `due` on at which the rate limit allows an update.
+    /// Returns `due`, or a later time if the rate limit does not allow an update by then.
     pub(super) fn delay(&self, due: Instant) -> Instant {
         if self.drawn_frames.is_none() {
             return due;

@@ -21,7 +21,7 @@ use crate::access::Visibility;
 use crate::app::EventCursor;
 
 pub(super) trait ViewSource {
-    /// Returns the newest content of a view. `None` if there is no such cluster, and for events if the cursor has passed them all.
+    /// Returns the newest content of a view. Returns `None` if there is no such cluster, or if the view is the journal and is unchanged since the last call with this `cursor`.
     fn view(
         &self,
         cluster: &str,
@@ -34,12 +34,12 @@ pub(super) trait ViewSource {
         status.is_some()
     }
 
-    /// For a view that is not cached: a number that changes whenever its content may have changed.
+    /// Returns a number that changes whenever the content of an uncached view may have changed, or `None` if the view has no such number.
     fn version(&self, _: &View) -> Option<u64> {
         None
     }
 
-    /// Those of ZooKeeper for an unknown cluster.
+    /// Returns the capabilities of a cluster. An unknown cluster gets those of a live ZooKeeper.
     fn capabilities(&self, _cluster: &str) -> Capabilities {
         Capabilities::ZOOKEEPER
     }
@@ -90,7 +90,7 @@ struct Subscription {
     cluster: String,
     view: View,
     at: Option<Timestamp>,
-    /// Whether the view must be sent. Applies only to views of the past.
+    /// Whether a view of the past still has to be sent. Live views ignore this flag.
     is_due: bool,
     /// The last content that was sent. `None` for a view of the past.
     sent: Option<(RevisionId, Arc<SharedView>)>,
@@ -107,22 +107,19 @@ impl Subscriptions {
         }
     }
 
-    /// Applies a message of the browser. A refusal names its subscription if the message could be decoded.
+    /// Decodes and applies a message of the browser. An error contains the ID of the refused subscription, unless the message could not be decoded.
     pub(super) fn receive(
         &mut self,
         message: &Message,
         codec: Codec,
         source: &impl ViewSource,
     ) -> Result<ClientMessage, (Option<SubscriptionId>, Refusal)> {
-        let frame = codec.decode_client(message);
-        match frame.map_err(|error| {
-            (
-                None,
-                Refusal::from(StreamRefusal::InvalidFrame {
-                    error: Verbatim::new(error_chain(&error)),
-                }),
-            )
-        })? {
+        let frame = codec.decode_client(message).map_err(|error| {
+            let error = Verbatim::new(error_chain(&error));
+            (None, Refusal::from(StreamRefusal::InvalidFrame { error }))
+        })?;
+
+        match frame {
             ClientFrame::Subscribe {
                 id,
                 cluster,
@@ -131,23 +128,16 @@ impl Subscriptions {
             } => {
                 let capabilities = source.capabilities(&cluster);
                 validate(&view, at, capabilities).map_err(|refusal| (Some(id), refusal))?;
+
                 if !source.has_cluster(&cluster) {
-                    return Err((
-                        Some(id),
-                        ReadRefusal::NoSuchCluster {
-                            cluster: Verbatim::new(cluster),
-                        }
-                        .into(),
-                    ));
+                    let cluster = Verbatim::new(cluster);
+                    return Err((Some(id), ReadRefusal::NoSuchCluster { cluster }.into()));
                 }
+
+                // A known ID replaces its subscription, so it does not count against the limit.
                 if self.subscriptions.len() >= self.limit && !self.subscriptions.contains_key(&id) {
-                    return Err((
-                        Some(id),
-                        StreamRefusal::TooManySubscriptions {
-                            max: self.limit as u64,
-                        }
-                        .into(),
-                    ));
+                    let max = self.limit as u64;
+                    return Err((Some(id), StreamRefusal::TooManySubscriptions { max }.into()));
                 }
 
                 let subscription = Subscription {
@@ -171,7 +161,7 @@ impl Subscriptions {
         }
     }
 
-    /// The clusters and their views of the present.
+    /// Returns the cluster and the view of each subscription, except for views of the past.
     pub(super) fn views(&self) -> impl Iterator<Item = (&str, &View)> {
         let present = self
             .subscriptions
@@ -180,7 +170,7 @@ impl Subscriptions {
         present.map(|subscription| (subscription.cluster.as_str(), &subscription.view))
     }
 
-    /// The views of the past since the last call.
+    /// Returns the views of the past that still have to be sent, and marks them as sent.
     pub(super) fn take_past_views(&mut self) -> Vec<PastView> {
         let due = self
             .subscriptions
@@ -203,15 +193,16 @@ impl Subscriptions {
         past.collect()
     }
 
-    /// Resends all views of the past after a change of the user's visibility.
+    /// Marks all views of the past to be sent again, which is needed when the user's visibility has changed.
     pub(super) fn repeat_past_views(&mut self) {
         self.subscriptions
             .values_mut()
             .for_each(|subscription| subscription.is_due = true);
     }
 
-    /// After a change of the clusters, whose revisions may have started again: each view gets a new snapshot. Returns refusals for
-    /// the subscriptions whose cluster is gone. They continue if it comes back.
+    /// Resets all subscriptions, so that each gets a new snapshot. This is needed when the clusters have changed, because their revision numbers may have started again.
+    ///
+    /// Returns a refusal for each subscription whose cluster is gone. Such a subscription is kept, and continues if the cluster comes back.
     pub(super) fn restart(&mut self, source: &impl ViewSource) -> Vec<(SubscriptionId, Refusal)> {
         let mut refusals = Vec::new();
         for (id, subscription) in &mut self.subscriptions {
@@ -249,11 +240,13 @@ impl Subscriptions {
 }
 
 impl Subscription {
+    /// Returns a snapshot the first time, and afterwards the delta to the content that was last sent. Returns `None` if nothing has changed, and for a view of the past.
     fn update(&mut self, id: SubscriptionId, source: &impl ViewSource) -> Option<Update> {
         if self.at.is_some() {
             return None;
         }
 
+        // An uncached view is not computed again while its version stays the same.
         let version = source.version(&self.view);
         if version.is_some() && std::mem::replace(&mut self.version, version) == version {
             return None;
@@ -280,7 +273,7 @@ impl Subscription {
 }
 
 impl Update {
-    /// The message. It refers to the shared encoding instead of copying it for each browser.
+    /// Encodes the update as a message. The message refers to the shared encoding of the content, so that this is not copied for each browser.
     pub(super) fn encode(&self, codec: Codec) -> Result<impl Buf + use<>, EncodeError> {
         let (envelope, field) = match self {
             Self::Snapshot { id, revision, view } => (
@@ -306,7 +299,7 @@ pub(super) struct ViewCache {
     views: Mutex<HashMap<ViewKey, CachedView>>,
 }
 
-/// The number is the instance of the cluster.
+/// The key of a cached view: the instance number of its cluster, the visibility of its users, and the view.
 pub(super) type ViewKey = (u64, Arc<Visibility>, View);
 
 #[derive(Debug)]
@@ -317,10 +310,10 @@ struct CachedView {
 }
 
 impl ViewCache {
-    /// If there are more, all are dropped and computed again.
+    /// The capacity of the cache. A full cache is cleared, and its views are computed again on demand.
     const MAX_VIEWS: usize = 1_024;
 
-    /// Returns the view at the revision `id`, or at an earlier one if it was computed within `max_age`.
+    /// Returns the cached view if it is at the revision `id`, or was computed within `max_age`. Otherwise computes it with `content`, and caches it.
     pub(super) fn get(
         &self,
         key: ViewKey,
@@ -335,6 +328,7 @@ impl ViewCache {
             return (cached.revision, cached.view.clone());
         }
 
+        // The content is computed without holding the lock, so that other connections do not have to wait.
         let content = content();
         let mut views = self.views.lock();
         if views.len() >= Self::MAX_VIEWS {
@@ -346,7 +340,7 @@ impl ViewCache {
             Some(cached) if cached.revision > id => {
                 return (id, SharedView::new(content, None));
             }
-            // Keep the same allocation, because `delta_since` compares pointers first.
+            // The content is unchanged. Keep the same allocation, because `delta_since` compares pointers first.
             Some(cached) if cached.view.content.value == content => {
                 cached.revision = id;
                 cached.created_at = now;
@@ -388,7 +382,7 @@ impl SharedView {
         })
     }
 
-    /// Returns `None` if nothing has changed.
+    /// Returns the delta from the content that a browser has to this content, or `None` if nothing has changed.
     fn delta_since(self: &Arc<Self>, sent: &Arc<Self>) -> Option<Arc<EncodedValue<Delta>>> {
         if Arc::ptr_eq(self, sent) {
             return None;
@@ -400,6 +394,7 @@ impl SharedView {
                 .map(Arc::new)
         };
 
+        // Most browsers have the previous content, and share one delta. A browser that is further behind gets its own.
         let is_previous = std::ptr::eq(self.previous.as_ptr(), Arc::as_ptr(sent));
         if is_previous {
             self.delta.get_or_init(delta).clone()
@@ -510,7 +505,7 @@ mod tests {
 
     use super::*;
 
-    /// Has only the cluster `demo`, whose views all contain the same number.
+    /// A source with the single cluster `demo`, whose views all contain the same number.
     struct CountingSource(RefCell<(u64, Arc<SharedView>)>);
 
     impl CountingSource {
@@ -668,7 +663,7 @@ mod tests {
         assert!(send(&mut subscriptions, &journal, &source).is_err());
     }
 
-    /// Applies the updates to the replica. All codecs decode to the same frame.
+    /// Applies the updates to the replica, and asserts that both codecs decode to the same frame.
     fn deliver(updates: Vec<Update>, replica: &mut Replica) {
         for update in updates {
             let [binary, text] = [Codec::Postcard, Codec::Json].map(|codec| {

@@ -5,7 +5,7 @@ use tokio::time::{Duration, Instant};
 
 #[derive(Debug)]
 pub(super) struct UpdateInterval {
-    /// Shared by all connections, so that they update at the same moments.
+    /// The start of the shared ticks. All connections have the same epoch, so that they update at the same moments.
     epoch: Instant,
     interval: Duration,
     due: Instant,
@@ -17,11 +17,11 @@ impl UpdateInterval {
     const MIN: Duration = Duration::from_millis(5);
     const MAX: Duration = Duration::from_millis(50);
     const PER_BROWSER: Duration = Duration::from_micros(100);
-    /// Ten updates a second still look smooth.
+    /// The longest interval, however many browsers there are. Ten updates a second still look smooth.
     const MAX_WITH_MANY_BROWSERS: Duration = Duration::from_millis(100);
     /// The minimum interval, as a multiple of the time that the last update took.
     const COST_FACTOR: u32 = 10;
-    /// From this number of revisions per update on, the interval grows.
+    /// The interval grows if an update covers at least this many revisions.
     const BURST_REVISIONS: u64 = 3;
 
     pub(super) fn new(epoch: Instant) -> Self {
@@ -48,7 +48,9 @@ impl UpdateInterval {
         };
     }
 
-    /// Records an update that took `cost` and contained this many revisions.
+    /// Schedules the next update after one that took `cost` to compute and covered this many revisions.
+    ///
+    /// The interval doubles after a burst of revisions, and halves otherwise. It is then raised for an expensive update, and kept within the bounds for the number of browsers.
     pub(super) fn record_update(
         &mut self,
         now: Instant,
@@ -67,6 +69,7 @@ impl UpdateInterval {
             .max(cost * Self::COST_FACTOR)
             .clamp(self.min_interval, Self::MAX.max(self.min_interval));
 
+        // With many browsers, wait for the shared tick, so that cached views can be reused.
         self.due = if self.has_many_browsers() {
             self.next_shared_tick(now)
         } else {
