@@ -1,6 +1,6 @@
 //! Delivers the alerts of all clusters to webhooks, Slack and Alertmanager.
 //!
-//! Each receiver has its own task, which retries while it is down. Nothing else waits for a receiver.
+//! Each receiver has its own task, which retries while the receiver is down. Nothing else waits for a receiver.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -42,21 +42,21 @@ pub use heartbeat::HeartbeatAddress;
 use message::Message;
 pub use message::{Addresses, Format, incident_link, problem_link};
 
-/// Contains `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
+/// The header that signs a request. Its value is `sha256=` and the HMAC-SHA-256 of the body in hexadecimal.
 const SIGNATURE_HEADER: &str = "x-zooscope-signature";
 
-/// A console that cannot do its work for this long stops its heartbeat, and leaves the alerts to the others of its group.
+/// A console that cannot detect problems or deliver alerts for this long stops its heartbeat, and leaves the alerts to the other consoles of its group.
 const MAX_DELAY: Duration = Duration::from_secs(20);
 
-/// `[[alert]]` in the configuration.
+/// The settings of one destination for alerts, from an `[[alert]]` table in the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Receiver {
-    /// It often contains a token.
+    /// The URL to post to. It is a secret because it often contains a token.
     pub url: Secret,
     /// The host of the URL, for logs.
     pub host: String,
     pub format: Format,
-    /// The types of problems, by the names in the configuration. Empty for all.
+    /// The types of problems that the receiver wants, keyed by their names in the configuration. An empty map means all types.
     pub types: BTreeMap<String, FindingCode>,
     pub min_severity: Severity,
     pub path: Option<PathPattern>,
@@ -67,7 +67,7 @@ pub struct Receiver {
 
 #[derive(Debug)]
 pub struct Alerts {
-    /// In the order of the configuration.
+    /// One channel for each receiver, in the order of the configuration.
     pub(crate) channels: Vec<Arc<Channel>>,
     pub(crate) heartbeat: Option<Heartbeat>,
     pub(crate) group: Option<Group>,
@@ -84,7 +84,7 @@ pub(crate) enum SendError {
 }
 
 impl Alerts {
-    /// Reads what each receiver knows from the data folder.
+    /// Opens a channel for each receiver, with the outbox that was saved in the data folder.
     pub fn open(
         receivers: &[Receiver],
         data_dir: &Path,
@@ -92,13 +92,14 @@ impl Alerts {
         authorizer: &Arc<Authorizer>,
         metrics: &Metrics,
     ) -> Self {
-        let open = |receiver| {
-            Arc::new(Channel::open(
-                receiver, data_dir, addresses, authorizer, metrics,
-            ))
-        };
+        let channels = receivers
+            .iter()
+            .map(|receiver| Channel::open(receiver, data_dir, addresses, authorizer, metrics))
+            .map(Arc::new)
+            .collect();
+
         Self {
-            channels: receivers.iter().map(open).collect(),
+            channels,
             heartbeat: None,
             group: None,
         }
@@ -109,7 +110,7 @@ impl Alerts {
         Self { heartbeat, ..self }
     }
 
-    /// `own_key` differs for each data folder. The other consoles of the group link to `public_url`.
+    /// Makes this console a member of a group, if there are settings for one. Its ID is derived from `own_key`, which differs for each data folder. The other consoles of the group link to `public_url`.
     pub fn with_group(
         self,
         settings: Option<GroupSettings>,
@@ -121,7 +122,7 @@ impl Alerts {
         Self { group, ..self }
     }
 
-    /// Starts the calls of the heartbeat, if there is one. `detection_stall` returns for how long detection has made no progress.
+    /// Starts the task that calls the heartbeat URL, if one is configured. `detection_stall` returns for how long the detection of problems has made no progress.
     pub fn start_heartbeat(
         self: Arc<Self>,
         tasks: &Tasks,
@@ -143,19 +144,24 @@ impl Alerts {
 
     /// Whether a new alert would be delivered, or a working receiver would report the failure.
     fn can_alert(&self, detection_stall: Duration, now: Timestamp) -> bool {
-        let is_heard = |severity: Severity| {
-            self.channels.iter().any(|channel| {
-                let receiver = &channel.receiver;
-                channel.lasting_failure(now).is_none()
-                    && receiver.path.is_none()
-                    && receiver.has_type(FindingCode::ReceiverFailing)
-                    && receiver.min_severity <= severity
-            })
+        if detection_stall >= MAX_DELAY {
+            return false;
+        }
+        let Some(severity) = self.lasting_failure(now) else {
+            return true;
         };
-        detection_stall < MAX_DELAY && self.lasting_failure(now).is_none_or(is_heard)
+
+        // A receiver is failing. Look for a working one whose filters let the alert about that failure through.
+        self.channels.iter().any(|channel| {
+            let receiver = &channel.receiver;
+            channel.lasting_failure(now).is_none()
+                && receiver.path.is_none()
+                && receiver.has_type(FindingCode::ReceiverFailing)
+                && receiver.min_severity <= severity
+        })
     }
 
-    /// The severity of the worst alert that a receiver has not accepted for [`MAX_DELAY`].
+    /// Returns the severity of the worst undelivered alert among the receivers that have been failing for [`MAX_DELAY`].
     fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
         let channels = self.channels.iter();
         channels.filter_map(|it| it.lasting_failure(now)).max()
@@ -187,12 +193,12 @@ impl AlertListener for Alerts {
     }
 }
 
-/// Whether the problem is that of one console, so that the others of its group do not have it.
+/// Whether a problem concerns only this console, so that the other consoles of its group do not have it.
 fn is_own_problem(finding: &Finding) -> bool {
     finding.is_about_console() || finding.code() == FindingCode::NoLiveData
 }
 
-/// Whether a console sends an alert even while it stands by. An outage may exist for it alone.
+/// Whether each console of a group sends this alert, even a standby. This includes an outage of the ensemble, because only one console may be seeing it.
 fn is_sent_by_each(alert: &Alert) -> bool {
     let finding = &alert.incident.finding;
     is_own_problem(finding) || finding.code() == FindingCode::EnsembleDown
@@ -214,7 +220,7 @@ pub(crate) async fn send_test(
 }
 
 impl Receiver {
-    /// The severity of an alert for this receiver. `None` if the alert is hidden, or neither its cause nor a symptom passes the filters.
+    /// Returns the severity with which this receiver gets an alert. Returns `None` if the alert is hidden, or if neither its cause nor a symptom passes the receiver's filters.
     fn severity_of(&self, alert: &Alert, reader: &dyn Reader) -> Option<Severity> {
         let (_, severity) = alert.identity(reader)?;
         let mut findings = alert.record.findings.iter();
@@ -224,7 +230,7 @@ impl Receiver {
         (is_wanted && severity >= self.min_severity).then_some(severity)
     }
 
-    /// Whether an alert says that a receiver at its host fails.
+    /// Whether the alert is about the failure of this receiver, or of another receiver on the same host.
     fn is_subject_of(&self, alert: &Alert) -> bool {
         let fact = alert.incident.finding.statement.fact();
         let host = Verbatim::new(self.host.as_str());
@@ -232,10 +238,11 @@ impl Receiver {
     }
 
     fn matches(&self, finding: &Finding) -> bool {
-        let matches_path =
-            |pattern: &PathPattern| finding.paths().any(|path| pattern.matches(path));
-
-        self.has_type(finding.code()) && self.path.as_ref().is_none_or(matches_path)
+        self.has_type(finding.code())
+            && self
+                .path
+                .as_ref()
+                .is_none_or(|pattern| finding.paths().any(|path| pattern.matches(path)))
     }
 
     fn has_type(&self, code: FindingCode) -> bool {
@@ -254,7 +261,7 @@ impl Receiver {
     }
 }
 
-/// The error does not contain the address.
+/// Fails unless the response has a success status. The URL is removed from the error, because it may contain a token.
 fn check_answer(response: reqwest::Result<reqwest::Response>) -> Result<(), SendError> {
     let status = response
         .map_err(|error| SendError::Request(error.without_url()))?
@@ -344,7 +351,7 @@ mod tests {
         }
     }
 
-    /// Its hold began before the wait.
+    /// Returns a holder that runs in a pod, and that took the lock before the wait in [`finding`] began.
     pub(super) fn holder_in_pod() -> Blocker {
         let znode = "/locks/a&b/holder";
         let blocker = json!({

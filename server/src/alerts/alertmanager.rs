@@ -1,7 +1,6 @@
 //! Alerts for Alertmanager's API v2, and their series for Prometheus.
 //!
-//! Alertmanager keeps alerts only in memory, and resolves those that are not repeated. So nothing is queued: it gets all alerts again
-//! and again. Their labels are their identity. These come from the first finding, so they survive a new blocker, a new cause and a restart.
+//! Alertmanager keeps alerts only in memory, and resolves those that are not repeated. So nothing is queued, and all alerts are posted again and again. Alertmanager identifies an alert by its labels. The labels come from the alert's first finding, so they stay the same after a new blocker, a new cause or a restart.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -22,7 +21,7 @@ use crate::clock;
 pub const ALERTS_PATH: &str = "/api/v2/alerts";
 /// How long an alert stays open without a repetition, whatever `resolve_timeout` is. It covers a restart of the console.
 const LIFETIME_MS: u64 = 10 * 60 * 1_000;
-/// As in Prometheus.
+/// The number of alerts in one request. Prometheus uses the same number.
 pub(super) const BATCH_SIZE: usize = 64;
 
 pub(crate) type Labels = BTreeMap<&'static str, String>;
@@ -35,7 +34,7 @@ pub(crate) struct Series {
     pub(crate) incident: u64,
 }
 
-/// `postableAlert` in Alertmanager's OpenAPI document.
+/// An alert as it is posted. Alertmanager's OpenAPI document calls this type `postableAlert`.
 #[derive(Debug, Serialize)]
 #[serde(rename_all = "camelCase")]
 pub(super) struct PostableAlert {
@@ -45,10 +44,10 @@ pub(super) struct PostableAlert {
     ends_at: Timestamp,
     #[serde(rename = "generatorURL")]
     generator_url: String,
-    /// `None` if it has ended.
+    /// The severity at which the alert fires, or `None` if it has ended.
     #[serde(skip)]
     pub(super) firing_at: Option<Severity>,
-    /// Its cluster and its number.
+    /// The cluster and the number of the alert's incident.
     #[serde(skip)]
     pub(super) incident: (String, u64),
 }
@@ -63,19 +62,22 @@ pub(super) struct Wording<'a> {
 }
 
 impl Wording<'_> {
-    /// All alerts of a problem have the same labels. The one that fires speaks for them, or else the newest.
+    /// Returns the alerts to post, one for each set of labels.
+    ///
+    /// Successive alerts of one problem have the same labels. Among those, a firing alert is chosen, or else the newest.
     pub(super) fn alerts(&self, alerts: &[Alert]) -> Vec<PostableAlert> {
-        let may_be_open = |alert: &&Alert| {
+        // An alert that ended more than a lifetime ago has expired in Alertmanager anyway.
+        let recent = alerts.iter().rev().filter(|alert| {
             alert
                 .ended_at()
                 .is_none_or(|at| at.millis_until(self.now) < LIFETIME_MS)
-        };
-        let recent = alerts.iter().rev().filter(may_be_open);
+        });
         let mut all: Vec<PostableAlert> = recent
             .filter_map(|alert| self.by_severity(alert))
             .flatten()
             .collect();
 
+        // The sort is stable and puts firing alerts first, and `dedup_by` keeps the first of each run.
         all.sort_by(|a, b| {
             (&a.labels, a.firing_at.is_none()).cmp(&(&b.labels, b.firing_at.is_none()))
         });
@@ -83,7 +85,9 @@ impl Wording<'_> {
         all
     }
 
-    /// A warning stays open beside the critical alert, because Alertmanager would otherwise report it as resolved.
+    /// Returns one postable alert for each severity that an alert has reached, or `None` if the receiver does not get the alert.
+    ///
+    /// The severity is a label, so an escalation creates a second alert. The warning stays open beside the critical alert, because Alertmanager would otherwise report it as resolved.
     fn by_severity(&self, alert: &Alert) -> Option<Vec<PostableAlert>> {
         let highest = self.receiver.severity_of(alert, self.reader)?;
         let (first, _) = alert.identity(self.reader)?;
@@ -98,34 +102,36 @@ impl Wording<'_> {
         }
 
         let blocker = alert.incident.redacted(self.reader)?.blocker();
-        let postable = |severity| {
+        let severities = [Severity::Warn, Severity::Critical].into_iter();
+        let reached = severities.filter(|severity| (lowest..=highest).contains(severity));
+
+        let mut postable = Vec::new();
+        for severity in reached {
             let mut labels = labels(self.cluster, first, severity);
-            // The ending from one console would otherwise resolve the same problem of another.
+            // Without this label, the end of one console's own problem would also resolve the same problem of another console.
             if self.addresses.is_in_group && is_own_problem(first) {
                 labels.insert("console", self.addresses.public_url.clone());
             }
 
             let firing = PostableAlert::firing(labels, &message, blocker.as_deref(), self.now);
-            match alert.ended_at().and(alert.incident.until) {
+            postable.push(match alert.ended_at().and(alert.incident.until) {
                 Some(until) => firing.resolved(until),
                 None => firing,
-            }
-        };
+            });
+        }
 
-        let severities = [Severity::Warn, Severity::Critical].into_iter();
-        let reached = severities.filter(|severity| (lowest..=highest).contains(severity));
-        Some(reached.map(postable).collect())
+        Some(postable)
     }
 }
 
 impl PostableAlert {
-    /// It resolves by itself.
+    /// Creates a test alert. It is never repeated, so Alertmanager resolves it by itself.
     pub(super) fn test(message: &Message<'_>) -> Self {
         let labels = common_labels("ZooscopeTest", message.cluster, message.severity);
         Self::firing(labels, message, None, clock::now())
     }
 
-    /// Its labels, and whether it fires.
+    /// Returns the labels of the alert, and whether it fires.
     pub(super) fn state(&self) -> (Labels, bool) {
         (self.labels.clone(), self.firing_at.is_some())
     }
@@ -151,7 +157,7 @@ impl PostableAlert {
         }
     }
 
-    /// Alertmanager refuses an end before the start, which a clock that was set back can cause.
+    /// Marks the alert as ended at `until`. The start is moved back if necessary, because Alertmanager refuses an end before the start, which can happen after a clock was set back.
     fn resolved(self, until: Timestamp) -> Self {
         Self {
             starts_at: self.starts_at.min(until),
@@ -167,7 +173,7 @@ pub(super) fn body(alerts: &[PostableAlert]) -> String {
     serde_json::to_string(alerts).unwrap_or_default()
 }
 
-/// They are spelled as in the rules for Prometheus, so that the same routes apply.
+/// Returns the labels that every alert has. They are spelled as in the alert rules for Prometheus, so that the same routes apply.
 fn common_labels(name: &str, cluster: &str, severity: Severity) -> Labels {
     Labels::from([
         ("alertname", name.to_owned()),
@@ -176,7 +182,7 @@ fn common_labels(name: &str, cluster: &str, severity: Severity) -> Labels {
     ])
 }
 
-/// The number of the incident is no label, so that a silence also covers the return of the problem.
+/// Returns the labels that identify an alert. The incident number is not a label, so that a silence still applies when the problem returns.
 fn labels(cluster: &str, first: &Finding, severity: Severity) -> Labels {
     let subject = match &first.about {
         FindingScope::Lock(_) | FindingScope::Sessions(_) => {
@@ -195,8 +201,9 @@ fn labels(cluster: &str, first: &Finding, severity: Severity) -> Labels {
     labels
 }
 
-/// The open alerts: the critical ones first, and then the oldest, so that a new one does not displace one that has paged. The rule in
-/// Prometheus adds the label `alertname`.
+/// Returns one series for each open alert. The label `alertname` is left out, because the rule in Prometheus adds it.
+///
+/// Critical alerts come first, and older ones before newer ones, so that a new alert does not displace one that has already paged.
 pub(crate) fn series(cluster: &str, alerts: &[Alert], reader: &dyn Reader) -> Vec<Series> {
     let open = alerts.iter().filter(|alert| alert.ended_at().is_none());
     let mut open: Vec<_> = open
@@ -217,7 +224,7 @@ pub(crate) fn series(cluster: &str, alerts: &[Alert], reader: &dyn Reader) -> Ve
         .collect()
 }
 
-/// Everything that may change while an alert is open.
+/// Returns the annotations of an alert, which hold everything that may change while it is open.
 fn annotations(message: &Message<'_>, blocker: Option<&str>) -> Annotations {
     let summary = format!("{} ({})", message.title, message.cluster);
     let incident = message.incident.to_string();
@@ -235,9 +242,10 @@ fn annotations(message: &Message<'_>, blocker: Option<&str>) -> Annotations {
         ("note", note),
         ("runbook_url", runbook.or(Some(message.url.as_str()))),
     ];
-    let annotation =
-        |(name, text): (&str, Option<&str>)| Some((name.to_owned(), escape_invisible(text?)));
-    let mut annotations: Annotations = texts.into_iter().filter_map(annotation).collect();
+    let mut annotations: Annotations = texts
+        .into_iter()
+        .filter_map(|(name, text)| Some((name.to_owned(), escape_invisible(text?))))
+        .collect();
 
     for link in &message.links {
         add_link(&mut annotations, link);
@@ -245,7 +253,7 @@ fn annotations(message: &Message<'_>, blocker: Option<&str>) -> Annotations {
     annotations
 }
 
-/// `Pod logs` becomes `link_pod_logs`, and for the next client `link_pod_logs_2`. Older versions of Alertmanager refuse other characters.
+/// Adds a link as an annotation. The link `Pod logs` is named `link_pod_logs`, and `link_pod_logs_2` for the next client. Other characters are replaced, because older versions of Alertmanager refuse them.
 fn add_link(annotations: &mut Annotations, link: &Link) {
     let word = link.name.replace(|c: char| !c.is_ascii_alphanumeric(), "_");
     let first = format!("link_{}", word.to_ascii_lowercase());

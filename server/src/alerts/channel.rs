@@ -26,13 +26,14 @@ use crate::clock;
 use crate::metrics::Metrics;
 
 const MIN_RETRY_DELAY: Duration = Duration::from_secs(1);
-/// Also the longest delay of a retry.
+/// The interval at which alerts are repeated to Alertmanager. It is also the longest delay between retries for other receivers.
 const REPEAT_INTERVAL: Duration = Duration::from_secs(10);
-/// A request that is cut off by the console's stop is repeated after its start. Requests and the stop both time out after 10 s.
+/// How long a running request may continue when the console stops. Requests and the shutdown both time out after 10 s. A request that is cut off is repeated after the next start.
 const STOP_TIMEOUT: Duration = Duration::from_millis(9_500);
-/// The texts of [`ReceiverFailing`] name it.
+/// How long a receiver must fail before that is reported as a problem. The texts of [`ReceiverFailing`] mention this duration.
 const MAX_FAILURE_MS: u64 = 5 * 60_000;
 
+/// The delivery state of one receiver. Webhooks and Slack get each notification once, from the outbox. Alertmanager gets all current alerts repeatedly.
 #[derive(Debug)]
 pub(crate) struct Channel {
     pub(crate) receiver: Receiver,
@@ -41,11 +42,11 @@ pub(crate) struct Channel {
     authorizer: Arc<Authorizer>,
     metrics: Metrics,
     outbox: Mutex<Outbox>,
-    /// Only for Alertmanager: the alerts of each cluster.
+    /// The current alerts of each cluster, which are repeated to Alertmanager. The map is empty for other receivers.
     repeated: Mutex<BTreeMap<String, Vec<Alert>>>,
-    /// The alerts that Alertmanager has accepted, and whether they fire. Repetitions do not count as deliveries.
+    /// The alerts that Alertmanager has accepted in the last round, and whether each was firing. They are kept so that a repetition does not count as a new delivery.
     accepted: Mutex<BTreeSet<(Labels, bool)>>,
-    /// Asks for a delivery before the next one is due.
+    /// Wakes up the delivery loop before its next attempt is due.
     pub(crate) news: Notify,
     unsaved: Notify,
 }
@@ -74,6 +75,7 @@ impl Channel {
         }
     }
 
+    /// Takes the current alerts of a cluster, and wakes up the delivery loop if the receiver has something new to learn. `stands_by` means that another console of the group is the sender.
     pub(super) fn update(
         &self,
         cluster: &str,
@@ -81,6 +83,7 @@ impl Channel {
         stands_by: bool,
         now: Timestamp,
     ) {
+        // Alertmanager has no queue of notifications. Its alerts are only stored for the next repetition.
         if self.receiver.format == Format::Alertmanager {
             alerts.retain(|alert| !stands_by || is_sent_by_each(alert));
             let earlier = self
@@ -100,7 +103,7 @@ impl Channel {
             .visibility(self.receiver.role, cluster);
         let mut outbox = self.outbox.lock();
 
-        // It would hear of its own failure only when that is over.
+        // A failing receiver is not alerted about its own failure, because that alert would arrive only after the failure is over.
         for alert in alerts
             .iter_mut()
             .filter(|alert| self.receiver.is_subject_of(alert))
@@ -113,7 +116,7 @@ impl Channel {
         }
     }
 
-    /// The severity of its worst undelivered alert, once it has failed for [`MAX_DELAY`].
+    /// Returns the severity of the worst undelivered alert, if the receiver has been failing for [`MAX_DELAY`].
     pub(super) fn lasting_failure(&self, now: Timestamp) -> Option<Severity> {
         let failure = self.outbox.lock().failure?;
         let failing = Duration::from_millis(failure.since.millis_until(now));
@@ -137,7 +140,7 @@ impl Channel {
             .then(|| Finding::new(fact, severity, FindingScope::Ensemble, Vec::new()))
     }
 
-    /// `find` returns an incident of the cluster, unless it is hidden from the reader.
+    /// Describes the receiver and its deliveries for the settings of a cluster. `find` looks up an incident of that cluster by its number, and returns `None` if it is hidden from the reader.
     pub(crate) fn listed(
         &self,
         cluster: &str,
@@ -188,7 +191,7 @@ impl Channel {
         }
     }
 
-    /// A test that fails is not tried again, so it raises no problem.
+    /// Sends a test message. A failed test is not retried, and so is not recorded as a failure of the receiver.
     pub(crate) async fn test(&self, cluster: &str) -> ReceiverTest {
         let error = send_test(&self.receiver, cluster, &self.addresses.public_url)
             .await
@@ -215,26 +218,14 @@ impl Channel {
         self.unsaved.notify_one();
     }
 
+    /// Delivers alerts and saves the outbox until the console stops.
+    ///
+    /// The two loops run concurrently, so that the outbox is saved even while a request hangs. A last save follows when both have ended.
     pub(super) async fn run(self: Arc<Self>, client: reqwest::Client, stop: CancellationToken) {
-        let post = |body: String| {
-            let (receiver, client) = (&self.receiver, &client);
-            async move { receiver.post(client, &body).await }
-        };
-        let deliver = async {
-            while !stop.is_cancelled() {
-                let delay = self.deliver(post, clock::now()).await;
-                stop.run_until_cancelled(tokio::time::timeout(delay, self.news.notified()))
-                    .await;
-            }
-        };
-        let give_up = async {
-            stop.cancelled().await;
-            tokio::time::sleep(STOP_TIMEOUT).await;
-        };
         let deliver = async {
             tokio::select! {
-                () = deliver => {}
-                () = give_up => {}
+                () = self.deliver_until_stop(&client, &stop) => {}
+                () = stop_deadline(&stop) => {}
             }
         };
         let save = async {
@@ -252,7 +243,25 @@ impl Channel {
         run_blocking(move || self.save()).await;
     }
 
-    /// Sends the oldest notification, or all alerts to Alertmanager. Returns when to call it again without [news](Self::news).
+    /// Calls [`Self::deliver`] whenever it is due or there is news. A stop ends the pause between two calls, but not a running request.
+    async fn deliver_until_stop(&self, client: &reqwest::Client, stop: &CancellationToken) {
+        let receiver = &self.receiver;
+
+        while !stop.is_cancelled() {
+            let delivery = self.deliver(
+                move |body: String| async move { receiver.post(client, &body).await },
+                clock::now(),
+            );
+            let delay = delivery.await;
+
+            stop.run_until_cancelled(tokio::time::timeout(delay, self.news.notified()))
+                .await;
+        }
+    }
+
+    /// Makes one delivery attempt, and returns how long to wait before the next one unless there is [news](Self::news).
+    ///
+    /// Alertmanager gets all alerts. Any other receiver gets the oldest notification, which then either leaves the outbox or stays for a retry.
     pub(crate) async fn deliver<F>(&self, post: impl Fn(String) -> F, now: Timestamp) -> Duration
     where
         F: Future<Output = Result<(), SendError>>,
@@ -276,11 +285,13 @@ impl Channel {
             let incident = outbox.pending().next();
             outbox.delivery = Some(Delivery { at: now, incident });
         }
+
+        // Even a failed request may have reached the receiver, unless no connection was made.
         if !error.as_ref().is_some_and(SendError::is_unconnected) {
             outbox.mark_oldest_as_sent();
         }
 
-        // A refused notification must not block the next one. Until there is one, its retries show when the receiver is repaired.
+        // A notification is retried after a temporary error. After a permanent error it is dropped, so that it does not block the next one. If there is no next one, it is still retried, which shows when the receiver works again.
         let is_kept = error.is_some_and(|error| error.is_temporary() || !outbox.has_several());
         if let Some(failure) = outbox.failure.filter(|_| is_kept) {
             let failing = Duration::from_millis(failure.since.millis_until(now));
@@ -291,12 +302,14 @@ impl Channel {
         Duration::ZERO
     }
 
-    /// Rules may change while a notification waits, so it is redacted again for each attempt.
+    /// Returns the request body for the oldest notification. The policy may change while a notification waits, so it is redacted again for each attempt.
     fn next_body(&self) -> Option<String> {
         let policy = self.authorizer.policy();
-        let reader = |cluster: &str| policy.visibility(self.receiver.role, cluster);
+        let notification = self
+            .outbox
+            .lock()
+            .oldest(|cluster: &str| policy.visibility(self.receiver.role, cluster))?;
 
-        let notification = self.outbox.lock().oldest(reader)?;
         Some(
             notification
                 .message(&self.addresses)
@@ -304,14 +317,14 @@ impl Channel {
         )
     }
 
-    /// The repetition is also the retry.
+    /// Posts all current alerts to Alertmanager in batches, and records the result. A failed batch is not retried here, because the next repetition sends it again.
     async fn repeat<F>(&self, post: impl Fn(String) -> F, now: Timestamp)
     where
         F: Future<Output = Result<(), SendError>>,
     {
         let alerts = self.postable_alerts(now);
         let mut batches: Vec<&[PostableAlert]> = alerts.chunks(BATCH_SIZE).collect();
-        // An empty list shows whether it has recovered.
+        // If there are no alerts, post an empty list to find out whether a failing Alertmanager has recovered.
         if batches.is_empty() && self.outbox.lock().failure.is_some() {
             batches.push(&[]);
         }
@@ -324,19 +337,20 @@ impl Channel {
                 continue;
             };
 
-            // A refusal concerns only this batch.
+            // A permanent error concerns only this batch. A temporary error would probably hit the other batches too.
             if last_error.insert(error).is_temporary() {
                 break;
             }
         }
 
+        // Only alerts that were not accepted in the previous round count as deliveries.
         let mut earlier = self.accepted.lock();
         let new_count = accepted.difference(&earlier).count();
         self.metrics.alerts_delivered.inc_by(new_count as u64);
-        let is_new = |alert: &&PostableAlert| {
-            accepted.contains(&alert.state()) && !earlier.contains(&alert.state())
-        };
-        if let Some(alert) = alerts.iter().find(is_new) {
+        let first_new = alerts
+            .iter()
+            .find(|alert| accepted.contains(&alert.state()) && !earlier.contains(&alert.state()));
+        if let Some(alert) = first_new {
             self.note_delivery(Some(alert.incident.clone()), now);
         }
         *earlier = accepted;
@@ -365,7 +379,7 @@ impl Channel {
         postable
     }
 
-    /// Notes the result of an attempt. `severity` is that of the worst open alert that was due.
+    /// Records the result of an attempt in the outbox, the metrics and the log. `severity` is the severity of the worst open alert that was waiting for delivery.
     fn record(
         &self,
         outbox: &mut Outbox,
@@ -404,7 +418,7 @@ impl Channel {
         }
     }
 
-    /// Blocks.
+    /// Writes the outbox to its file. This blocks the thread.
     pub(crate) fn save(&self) {
         let json = SCHEMA.encode(&*self.outbox.lock());
         if let Err(error) = write_atomic_unsynced(&self.file, &json) {
@@ -412,4 +426,10 @@ impl Channel {
             tracing::warn!(error, "cannot save the undelivered alerts");
         }
     }
+}
+
+/// Completes [`STOP_TIMEOUT`] after the console has begun to stop.
+async fn stop_deadline(stop: &CancellationToken) {
+    stop.cancelled().await;
+    tokio::time::sleep(STOP_TIMEOUT).await;
 }

@@ -35,29 +35,29 @@ pub struct Addresses {
     pub links: Vec<LinkTemplate>,
 }
 
-/// An alert has opened, escalated or ended. It is worded only when it is sent.
+/// The news that an alert has opened, escalated or ended. It holds only facts, and its text is made when it is sent.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Notification {
     pub(super) event: Event,
     pub(super) cluster: String,
     pub(super) incident: u64,
-    /// Set if a later incident continues the alert of `incident`.
+    /// The number of a later incident that continues the alert of `incident`, if there is one.
     continued_by: Option<u64>,
-    /// `None` if the alert is lost.
+    /// The type of the problem, or `None` if the console has lost its record of the alert.
     code: Option<FindingCode>,
     pub(super) severity: Severity,
-    /// `None` if it is hidden from the receiver.
+    /// The finding that caused the incident, or `None` if it is hidden from the receiver.
     pub(super) finding: Option<Finding>,
     severity_reason: Option<Finding>,
     pub(super) clients: Vec<ProblemClient>,
     /// The blocker of a problem that is about one lock.
     holder: Option<Blocker>,
     pub(super) since: Timestamp,
-    /// `None` while the incident is open.
+    /// The end of the incident, or `None` while it is open.
     pub(super) until: Option<Timestamp>,
     ended_after: Option<Timestamp>,
     lesson: Option<Lesson>,
-    /// Its durations are those of this time, however late it is delivered.
+    /// The time at which the notification was created. Durations in its text are measured up to this time, however late it is delivered.
     pub(super) raised_at: Timestamp,
 }
 
@@ -67,7 +67,7 @@ pub(super) enum Event {
     Opened,
     Escalated,
     Resolved,
-    /// It has ended only because the console can no longer see its fault.
+    /// The alert has ended only because the console can no longer observe the problem.
     Unwatched,
     EndedBySetting,
 }
@@ -78,7 +78,7 @@ pub(super) struct Message<'a> {
     event: Event,
     pub(super) cluster: &'a str,
     pub(super) incident: u64,
-    /// The same for all incidents of one problem.
+    /// The key of the problem, which is the same for all of its incidents.
     problem: Option<ProblemKey>,
     pub(super) title: String,
     /// The type of the problem, `test` or `unknown`.
@@ -87,7 +87,7 @@ pub(super) struct Message<'a> {
     pub(super) severity: Severity,
     about: Option<FindingScope>,
     pub(super) sentence: String,
-    /// Only while the incident is open.
+    /// The explanation of this type of problem. It is included only while the incident is open.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(super) explanation: Option<Explanation>,
     clients: &'a [ProblemClient],
@@ -97,10 +97,10 @@ pub(super) struct Message<'a> {
     pub(super) note: Option<&'a TeamNote>,
     pub(super) since: Timestamp,
     until: Option<Timestamp>,
-    /// Set if it ended in a gap: between this time and `until`.
+    /// If the incident ended while the console had no live data, its end lies between this time and `until`.
     #[serde(skip_serializing_if = "Option::is_none")]
     ended_after: Option<Timestamp>,
-    /// Set in an ending if the incident raises a limit.
+    /// The limit that the incident has raised, if any. Only an ending has this field.
     #[serde(skip_serializing_if = "Option::is_none")]
     lesson: Option<Lesson>,
     pub(super) url: String,
@@ -108,7 +108,7 @@ pub(super) struct Message<'a> {
 }
 
 impl Notification {
-    /// About the newest incident of an alert, as the reader may see it.
+    /// Creates a notification about the newest incident of an alert, redacted for the reader.
     pub(super) fn new(cluster: &str, alert: &Alert, reader: &dyn Reader, now: Timestamp) -> Self {
         let visible = alert.incident.redacted(reader);
         let incident = visible.as_ref().unwrap_or(&alert.incident);
@@ -141,7 +141,7 @@ impl Notification {
         notification.redacted(reader)
     }
 
-    /// Ends an alert of which the console has no record, for example because its file was damaged.
+    /// Creates the ending for an alert of which the console has no record, for example because its file was damaged.
     pub(super) fn of_lost_alert(
         cluster: &str,
         id: u64,
@@ -175,7 +175,7 @@ impl Notification {
         self.incident == other.incident && self.cluster == other.cluster
     }
 
-    /// A hidden incident loses its finding. Its ending is still needed if the receiver knows it from the time before.
+    /// Redacts the notification. If the incident is hidden, all details are removed but the notification remains, because a receiver that got the opening earlier still needs the ending.
     pub(super) fn redacted(mut self, reader: &dyn Reader) -> Self {
         self.finding = self.finding.and_then(|finding| finding.redacted(reader));
         self.severity_reason = self
@@ -193,7 +193,7 @@ impl Notification {
         self
     }
 
-    /// About its holder, or else about its clients that do not wait. Redact the alert first.
+    /// Fills in the link templates for the holder, or without a holder for the clients that are not waiters. The notification must already be redacted.
     fn links(&self, templates: &[LinkTemplate]) -> Vec<Link> {
         let Some(finding) = &self.finding else {
             return Vec::new();
@@ -205,6 +205,7 @@ impl Notification {
             None => suspects.map(LinkClient::from).collect(),
         };
 
+        // The links cover the time from the start of the hold, the finding or the incident, whichever was first.
         let held_since = self.holder.as_ref().map(|holder| holder.since);
         let starts = [held_since, finding.began(), Some(self.since)];
         let began = starts.into_iter().flatten().min();
@@ -235,6 +236,7 @@ impl Notification {
         sentences.join(" ")
     }
 
+    /// Turns the notification into the message that is sent, with its title, sentence and links.
     pub(super) fn message(&self, addresses: &Addresses) -> Message<'_> {
         let finding = self.finding.as_ref();
         let about = finding.map(|finding| finding.about.clone());
@@ -309,7 +311,7 @@ impl<'a> Message<'a> {
         }
     }
 
-    /// The body for a webhook or Slack. Alertmanager gets all open alerts instead of one message.
+    /// Returns the request body for a webhook or Slack. Alertmanager does not use this, because it gets all open alerts instead of one message.
     pub(super) fn body(&self, format: Format) -> String {
         if format == Format::Slack {
             return serde_json::json!({ "text": self.slack_text() }).to_string();
@@ -320,7 +322,7 @@ impl<'a> Message<'a> {
     }
 
     fn slack_text(&self) -> String {
-        // Otherwise the name of a client could mention a whole channel.
+        // Texts are escaped, because otherwise a client named `<!channel>` could notify a whole channel.
         let escape = |text: &str| {
             let text = escape_invisible(text);
             text.replace('&', "&amp;")
@@ -349,8 +351,11 @@ impl<'a> Message<'a> {
             format!("Clients: {}\n", escape(&names.join(", ")))
         };
 
-        let link = |link: &Link| format!(" · <{}|{}>", escape(&link.url), escape(&link.label()));
-        let links: String = self.links.iter().map(link).collect();
+        let links: String = self
+            .links
+            .iter()
+            .map(|link| format!(" · <{}|{}>", escape(&link.url), escape(&link.label())))
+            .collect();
 
         format!(
             "{state}: {title}*\n{}\n{clients}{note}<{}|Open in Zooscope>{links}",
@@ -360,12 +365,12 @@ impl<'a> Message<'a> {
     }
 }
 
-/// The page of one incident. It stays the same if the problem returns.
+/// Returns the URL of the page of one incident. It keeps showing that incident even if the problem returns.
 pub fn incident_link(public_url: &str, cluster: &str, incident: u64) -> String {
     format!("{public_url}/c/{cluster}/incident?id={incident}")
 }
 
-/// The page of a problem, or the list of all.
+/// Returns the URL of the page of a problem, or without a key the URL of the list of all problems.
 pub fn problem_link(public_url: &str, cluster: &str, key: Option<&ProblemKey>) -> String {
     let Some(key) = key else {
         return format!("{public_url}/c/{cluster}/problems");

@@ -1,4 +1,4 @@
-//! What one receiver knows, and the notifications that wait for it. They are the difference between that and the alerts.
+//! The outbox of one receiver: the alerts that the receiver considers open, and the notifications that wait for delivery. A notification is queued whenever the current alerts differ from what the receiver was told.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -13,7 +13,7 @@ use zooscope_protocol::{Severity, Timestamp};
 use super::message::{Event, Notification};
 use super::{Receiver, is_sent_by_each};
 
-/// Each receiver has its own file.
+/// The pattern for the names of the outbox files. Each receiver has its own file.
 pub(crate) const FILES: &str = "alerts-*.json";
 pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
     steps: &[
@@ -26,46 +26,49 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
         add_optional_fields,
     ],
 };
-/// Further openings and escalations wait for room. Each ending follows an opening, so those are bounded, too.
+/// The queue length at which further openings and escalations wait for room. Endings are always queued, but each follows an opening, so their number is bounded too.
 const QUEUE_LENGTH: usize = 1_000;
-/// For so long a standby keeps an ending, because the sender may have failed before it has sent that.
+/// How long a standby console remembers that an alert has ended. If it takes over within this time, it sends the ending, because the previous sender may have failed before doing so.
 const TAKEOVER_MS: u64 = 120_000;
 
 #[derive(Debug, Default, Serialize, Deserialize)]
 pub(super) struct Outbox {
     pending: VecDeque<Notification>,
-    /// The alerts that are open for the receiver once it has got all notifications, by cluster and number. Each has the severity that
-    /// it was sent with, which version 4 did not save. An info stands for an opening that is still due.
+    /// The alerts that the receiver will consider open once it has got all pending notifications, by cluster and alert ID.
+    ///
+    /// The value is the severity that was sent, or `None` in files of version 4, which did not save it. `Severity::Info` means that this console has not sent the opening yet.
     open: BTreeMap<String, BTreeMap<u64, Option<Severity>>>,
     /// Whether a failed attempt may have delivered the oldest notification.
     #[serde(default)]
     may_have_sent_oldest: bool,
     pub(super) failure: Option<Failure>,
-    /// The last one that has succeeded.
+    /// The last successful delivery.
     pub(super) delivery: Option<Delivery>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 pub(super) struct Delivery {
     pub(super) at: Timestamp,
-    /// Its cluster and its number. `None` for a test.
+    /// The cluster and the number of the delivered incident, or `None` for a test message.
     pub(super) incident: Option<(String, u64)>,
 }
 
-/// No delivery has succeeded since one failed.
+/// A run of failed delivery attempts, with no success since the first of them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 pub(super) struct Failure {
     pub(super) since: Timestamp,
-    /// Of the last answer.
+    /// The HTTP status of the last attempt, if the receiver answered.
     pub(super) status: Option<u16>,
-    /// Of the worst alert that was not delivered.
+    /// The severity of the worst alert that was not delivered.
     pub(super) severity: Severity,
 }
 
 impl Outbox {
-    /// Queues what the receiver does not know about the alerts of a cluster. Returns whether there is any.
+    /// Compares the alerts of a cluster with what the receiver was told, and queues a notification for each difference. Returns whether it has queued any.
     ///
-    /// A console that `stands_by` opens only the alerts about itself. It still ends each alert that it has opened.
+    /// Each alert is taken out of the earlier open alerts, and is put back if it stays open for the receiver. The ones that are left over have vanished without an ending, and are ended last.
+    ///
+    /// A console that `stands_by` opens only the alerts that [each console sends](is_sent_by_each). It still ends every alert that it has opened.
     pub(super) fn update(
         &mut self,
         cluster: &str,
@@ -81,17 +84,15 @@ impl Outbox {
 
         for alert in alerts {
             let notification = || Notification::new(cluster, alert, reader, now);
-            let first_severity = || {
-                let first = alert.record.findings.first();
-                receiver
-                    .min_severity
-                    .max(first.map_or(Severity::Warn, |first| first.severity))
-            };
+
+            // `known` is the severity that the receiver was told: `None` if the alert is new, and `Info` if its opening was not sent.
             let mut known = earlier
                 .remove(&alert.record.id)
-                .map(|sent| sent.unwrap_or_else(first_severity));
+                .map(|sent| sent.unwrap_or_else(|| first_severity(alert, receiver)));
 
             let is_left_to_sender = stands_by && !is_sent_by_each(alert);
+
+            // An ended alert is reported only if it is known. A standby that has not opened it holds the ending back, in case it takes over.
             if let Some(at) = alert.ended_at() {
                 if !is_left_to_sender || known > Some(Severity::Info) {
                     self.pending.extend(known.map(|_| notification()));
@@ -101,6 +102,7 @@ impl Outbox {
                 continue;
             }
 
+            // An open alert is reported when its severity rises above the known one.
             let may_page = alert.may_page && !is_left_to_sender;
             let severity = receiver.severity_of(alert, reader);
             if severity > known && may_page && self.pending.len() < QUEUE_LENGTH {
@@ -112,7 +114,7 @@ impl Outbox {
                 self.pending.push_back(notification().with_event(event));
                 known = severity;
             } else if !may_page && !receiver.is_subject_of(alert) {
-                // A receiver whose settings have changed may know the alert from before, or from another console. So it gets at least the ending.
+                // The opening is not sent now. But the receiver may know the alert from another console, or from before its settings changed, so it must at least get the ending.
                 known = known.or(severity.and(Some(Severity::Info)));
             }
             if known.is_some() {
@@ -120,6 +122,7 @@ impl Outbox {
             }
         }
 
+        // The remaining alerts have no record any more. End them, except for those that a standby has never opened.
         earlier.retain(|_, severity| !stands_by || *severity != Some(Severity::Info));
         for (id, severity) in earlier {
             let severity = severity.unwrap_or(Severity::Warn);
@@ -132,7 +135,9 @@ impl Outbox {
         self.pending.len() > earlier_count
     }
 
-    /// The next notification, redacted by the reader for its cluster. Drops those that are hidden by now, or would page too late.
+    /// Returns the next notification to send, redacted by the reader for its cluster.
+    ///
+    /// An ending is always returned. An opening or escalation is dropped if it is hidden by now, or if its resolution is already queued, because it would page too late.
     pub(super) fn oldest<R: Reader>(&mut self, reader: impl Fn(&str) -> R) -> Option<Notification> {
         loop {
             let oldest = self.pending.front()?;
@@ -158,7 +163,7 @@ impl Outbox {
         })
     }
 
-    /// The receiver must not learn of a hidden alert from its ending.
+    /// Removes all traces of an alert whose opening was never sent, so that the receiver does not learn of a hidden alert from its ending.
     fn forget(&mut self, opening: &Notification) {
         self.pending.retain(|other| !other.has_same_alert(opening));
         if let Some(open) = self.open.get_mut(&opening.cluster) {
@@ -166,7 +171,7 @@ impl Outbox {
         }
     }
 
-    /// The cluster and the number of each notification, the oldest first.
+    /// Returns the cluster and the incident number of each pending notification, the oldest first.
     pub(super) fn pending(&self) -> impl Iterator<Item = (String, u64)> {
         self.pending
             .iter()
@@ -186,7 +191,7 @@ impl Outbox {
         self.may_have_sent_oldest = false;
     }
 
-    /// Of the waiting openings and escalations.
+    /// Returns the highest severity among the pending openings and escalations.
     pub(super) fn worst_pending(&self) -> Option<Severity> {
         let pages = self
             .pending
@@ -194,6 +199,14 @@ impl Outbox {
             .filter(|pending| pending.until.is_none());
         pages.map(|page| page.severity).max()
     }
+}
+
+/// Estimates the severity with which an alert was opened for a receiver. Version 4 of the file did not save it.
+fn first_severity(alert: &Alert, receiver: &Receiver) -> Severity {
+    let first = alert.record.findings.first();
+    receiver
+        .min_severity
+        .max(first.map_or(Severity::Warn, |first| first.severity))
 }
 
 /// Version 1 does not say when an alert was raised. The start of its incident is the closest time that it has.
@@ -207,7 +220,7 @@ fn add_raised_at(mut state: Value) -> Value {
     state
 }
 
-/// Version 2 has no `holder`. Version 3 has no `continued_by`, `ended_after` and `severity_reason`. Version 6 has no `delivery`.
+/// Changes nothing, because these upgrades only add optional fields: version 2 has no `holder`, version 3 has no `continued_by`, `ended_after` and `severity_reason`, and version 6 has no `delivery`.
 fn add_optional_fields(state: Value) -> Value {
     state
 }
@@ -256,7 +269,7 @@ fn merge_types(mut state: Value) -> Value {
     state
 }
 
-/// Depends on the receiver's settings: after a change of the configuration, saved alerts must not reach another receiver.
+/// Returns the name of a receiver's outbox file. The name depends on the receiver's settings, so that saved alerts cannot reach another receiver after a change of the configuration.
 pub(super) fn file_name(receiver: &Receiver) -> String {
     let Receiver {
         url,
@@ -350,7 +363,7 @@ mod tests {
         }
     }
 
-    /// Each step has the second, whether the console stands by, and whether the alert is open. It ends in second 5.
+    /// Each step is a tuple of the time in seconds, whether the console stands by, and whether the alert is open. The alert ends at second 5.
     #[test]
     fn standby_sends_only_what_the_sender_may_have_missed() {
         use Event::{Opened, Resolved};
