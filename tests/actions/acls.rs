@@ -1,4 +1,4 @@
-//! Changes of ACLs.
+//! Tests of the actions and jobs that change ACLs.
 
 use std::time::Duration;
 
@@ -27,7 +27,7 @@ fn entry(scheme: &str, id: &str, permissions: u32) -> AclEntry {
     }
 }
 
-/// Replaces the ACL that the znode has now.
+/// Returns the action that replaces the current ACL of a znode with `acl`.
 async fn set_acl(console: &Console, path: &str, acl: &[AclEntry]) -> Action {
     let target = console.wait_for_target(path).await;
     let acl_version = console.wait_for_znode(path).await.stat.aversion;
@@ -143,7 +143,7 @@ async fn lockout_is_announced_only_if_it_would_happen() {
         assert_eq!(ana.lockout_warning("/app", &acl).await, expected, "{acl:?}");
     }
 
-    // No trial can run below an ephemeral znode.
+    // The console tries out an ACL on a new child, and an ephemeral znode cannot have children.
     let own_address = [("ip:127.0.0.1", 31)];
     assert_eq!(ana.lockout_warning("/member", &own_address).await, None);
 
@@ -177,7 +177,7 @@ async fn check_secrets(console: &Console, audit_id: &str) {
     }
 }
 
-/// Replaces the ACLs of a znode and of everything below it.
+/// Returns the request for a job that replaces the ACLs of a znode and of everything below it.
 async fn set_acls(console: &Console, path: &str, acl: &[AclEntry]) -> JobRequest {
     let node = console.wait_for_znode(path).await;
     let action = JobAction::SetAcl {
@@ -202,7 +202,7 @@ async fn run_job(console: &Console, request: &JobRequest, key: &str) -> JobProgr
     console.wait_for_job_end(&plan.digest, JOB_TIMEOUT).await
 }
 
-/// How many znodes at or below a path have an entry for a user.
+/// Counts the znodes at or below `path` whose ACL has an entry for a user.
 async fn count_user_acls(client: &Client, path: &str) -> usize {
     let mut count = 0;
     for path in zookeeper::walk(client, path).await.into_keys() {
@@ -346,7 +346,7 @@ async fn assert_lockout_is_refused(console: &Console) {
     );
 }
 
-/// There is no commit marker. The version of the ACL shows the outcome.
+/// A change of an ACL writes no commit marker, so the console derives its outcome from the version of the ACL.
 #[tokio::test]
 async fn interrupted_change_gets_an_outcome() {
     let mut fixture = Fixture::start().await;

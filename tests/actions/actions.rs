@@ -113,7 +113,7 @@ async fn repeated_execution_returns_first_outcome() {
         kazoo.start_acquiring(name).await;
     }
 
-    // The audited plan is made again, and would differ if an address became known in between.
+    // Wait until the addresses of all waiters are known. The execution makes the plan again for the audit log, and that plan would differ if an address became known in between.
     let is_complete = |lock: &Lock| {
         lock.waiter_count == 2 && lock.waiters.iter().all(|waiter| waiter.client.is_some())
     };
@@ -246,7 +246,7 @@ async fn item_taken_after_planning_is_not_moved() {
     let plan = console.plan(&requeue_action(&items[0])).await.unwrap();
     assert_eq!(kazoo.take("lq").await, "only");
 
-    // Either the mirror or the transaction notices it.
+    // The item is now taken. Either the mirror already shows that and the request is rejected, or the transaction fails.
     let taken = match console.execute_plan(&plan, "race").await {
         Ok(executed) => {
             assert_eq!(executed.outcome, Outcome::Refused);
@@ -279,7 +279,7 @@ async fn lost_reply_is_resolved_by_marker() {
         let key = format!("lost-{round}");
         let executing = console.execute_plan(&plan, &key);
 
-        // At different moments of the execution.
+        // Each round loses the reply at a later moment of the execution.
         let cutting = async {
             tokio::time::sleep(Duration::from_millis(round * 3)).await;
             proxy.lose_next_reply();

@@ -169,7 +169,7 @@ async fn action_is_logged_before_and_after() {
         .text;
     assert!(!secret.contains("twenty"), "{secret}");
 
-    // The server is still running.
+    // The audit log can be verified while the console is still running.
     assert_chain_of_six_entries(&fixture.console).await;
 
     let unknown = fixture.console.get("/audit/0000").await;

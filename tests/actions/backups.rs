@@ -1,4 +1,4 @@
-//! `export`, `import`, `copy`, `diff` and `undo` say what they lack, and accept what ZooKeeper and other tools accept.
+//! Tests that `export`, `import`, `copy`, `diff` and `undo` report anything that they leave out, and accept the same input as ZooKeeper and other tools.
 
 use std::path::Path;
 
@@ -15,7 +15,7 @@ use zooscope_protocol::{Action, Bytes, RefusalCode, Zxid};
 
 use crate::moves::{put_all, values};
 
-/// Runs a command, and checks its exit code and a part of its output, which it returns.
+/// Runs a command, checks its exit code and that its output contains `text`, and returns the output.
 pub(crate) async fn expect(console: &Console, command: &str, code: i32, text: &str) -> String {
     let arguments: Vec<&str> = command.split(' ').collect();
     let (actual, output) =
@@ -97,7 +97,7 @@ async fn incomplete_result_has_its_own_exit_code() {
         .unwrap();
     assert!(format!("{:?}", download.headers()).contains("-incomplete.jsonl.gz"));
 
-    // A different znode is kept, and an undo keeps one that was edited.
+    // The move leaves out a znode that has other data in the target, and its undo keeps a znode that was edited afterwards.
     put_all(
         &trees.client,
         "",
@@ -121,7 +121,7 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // A script can run twice.
+    // Repeating the command succeeds, so a script can run twice.
     expect(
         console,
         "copy /m /n --reason test --confirm n --allow-incomplete",
@@ -144,7 +144,7 @@ async fn incomplete_result_has_its_own_exit_code() {
     )
     .await;
 
-    // Only members of a lock may stay behind.
+    // The copy cannot write into the held lock in the target. Leaving out a znode that is not a contender makes the copy incomplete.
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("holder", "/used/job").await;
     put_all(

@@ -420,7 +420,7 @@ async fn expect_refusal(stream: &mut StreamClient, expected: RefusalCode) {
     }
 }
 
-/// URL, name and maximum.
+/// The numeric query parameters, each as its URL, its name and its maximum.
 const NUMBER_PARAMETERS: [(&str, &str, u64); 20] = [
     ("/clusters/test/locks?", "limit", 10_000),
     ("/clusters/test/queues?", "limit", 10_000),
@@ -443,7 +443,7 @@ const NUMBER_PARAMETERS: [(&str, &str, u64); 20] = [
     ("/clusters/test/plans/x?", "after", u32::MAX as u64),
     ("/clusters/test/plans/x?", "limit", 10_000),
 ];
-/// URL and name of parameters with a fixed set of words.
+/// The query parameters that accept only a fixed set of words, each as its URL and its name.
 const WORD_PARAMETERS: [(&str, &str); 13] = [
     ("/clusters/test/export?path=/&", "acl"),
     ("/clusters/test/locks?", "sort"),
@@ -482,7 +482,7 @@ fn sample<S: Strategy>(runner: &mut TestRunner, strategy: &S) -> S::Value {
 
 #[tokio::test]
 async fn invalid_parameters_are_refused() {
-    // The large bodies of other tests would count in the memory of a shared console.
+    // This test has its own console, because the large request bodies of other tests would add to the memory of a shared one.
     let Fixture { console, .. } = &Fixture::start().await;
     let mut runner = TestRunner::deterministic();
     let before = console.resident_kib();
@@ -597,7 +597,7 @@ async fn no_other_spelling_reveals_hidden_path() {
     assert_eq!(vic.get(&node("/hidden/lock")).await.status, 404);
 
     for other in PATH_SPELLINGS {
-        // Decoded once, and encoded twice for a proxy that decodes.
+        // Send each spelling percent-encoded once, and also twice, in case a proxy decodes it.
         for text in [encode_once(other), encode_query(other)] {
             for url in [
                 node(&text),
@@ -639,7 +639,7 @@ async fn no_other_spelling_reveals_hidden_path() {
     }
 }
 
-/// Keeps existing percent-encodings.
+/// Percent-encodes a text, but leaves its existing percent-encodings as they are.
 fn encode_once(text: &str) -> String {
     encode_query(text).replace("%25", "%")
 }

@@ -1,4 +1,4 @@
-//! `zooscope locks` and the other commands.
+//! Tests of `zooscope locks` and the other commands.
 
 mod terminal;
 mod watch;
@@ -103,7 +103,7 @@ async fn reading_works_directly_and_through_console() {
         .get_json("/clusters/test/node?path=/app")
         .await;
 
-    // They may arrive between the two requests.
+    // The list of watchers may reach the console between the two requests, so it is not compared.
     expected["watchers"] = node["watchers"].clone();
     assert_eq!(node, expected);
 

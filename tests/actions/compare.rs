@@ -112,7 +112,7 @@ async fn subtrees_and_files_are_compared_within_rules() {
     let page = "source=/a&path=/b&acl=false&after=1&limit=2";
     assert_eq!(differences(&bob, page).await, for_admin[2..4]);
 
-    // A file with the right secrets must not confirm them.
+    // An operator who uploads a file with the correct masked data must not learn from the comparison that it is correct.
     let file = download(&bob, "export?path=/a").await;
     let of_ann = upload(&ann, &file).await.unwrap().id;
     let query = format!("upload={of_ann}&path=/b");
@@ -144,11 +144,11 @@ async fn subtrees_and_files_are_compared_within_rules() {
     assert_eq!(code, RefusalCode::BadBody);
     assert!(detail.starts_with("line 10 "), "{detail}");
 
-    // The client gets the refusal although it is still sending.
+    // The client receives the refusal although it is still sending the file.
     let (code, _) = upload(&ann, &vec![b'x'; 20_000_000]).await.unwrap_err();
     assert_eq!(code, RefusalCode::BadBody);
 
-    // The saved znodes equal the export from before the deletion.
+    // The znodes that a deletion saves in the audit log equal an export from before the deletion.
     let target = bob.wait_for_target("/b").await;
     let before = upload(&bob, &download(&bob, "export?path=/b").await).await;
     let (_, deleted) = bob.execute_action(&Action::DeleteTree(target)).await;

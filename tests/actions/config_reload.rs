@@ -38,7 +38,7 @@ async fn role_change_ends_session() {
     }
 
     console.wait_for_log("configuration reload failed", 1).await;
-    // A change that needs a restart is not applied in part.
+    // If one of the changes needs a restart, the console applies none of them.
     console.reload_config(&before.replace("mode = 'static'", "mode = 'static'\nidle = '3m'"));
     console.wait_for_log("requires a restart", 1).await;
     assert_eq!(ann.get("/session").await.status, 200);
@@ -98,7 +98,7 @@ async fn role_change_ends_session() {
     );
 }
 
-/// ann is the first operator in the file.
+/// Returns the configuration with ann as a viewer. It relies on ann being the first operator in the file.
 fn config_with_ann_as_viewer(before: &str) -> String {
     let viewer = before.replacen("role = 'operator'", "role = 'viewer'", 1);
     assert_ne!(viewer, before);

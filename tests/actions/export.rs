@@ -18,7 +18,7 @@ async fn wait_for_children(user: &ApiClient, path: &str, count: u64) {
         .await;
 }
 
-/// The uncompressed lines.
+/// Decompresses the body of a response, and returns its lines.
 async fn read_lines(response: reqwest::Response) -> Vec<String> {
     assert_eq!(response.status(), 200);
     assert_eq!(response.headers()[CONTENT_TYPE], "application/gzip");
@@ -39,7 +39,7 @@ async fn export(user: &ApiClient, query: &str) -> Vec<String> {
     .await
 }
 
-/// The lines of the znodes, after checking their number and checksum.
+/// Returns the znode lines of an export, after checking their number and their checksum.
 fn znodes(lines: &[String]) -> Vec<Value> {
     let [_, znodes @ .., end] = lines else {
         panic!("{lines:?}")
@@ -98,7 +98,7 @@ async fn create_app(client: &Client) {
         client.delete(&path, None).await.unwrap();
     }
 
-    // This comes last, so that a mirror with all children of `/app` has the earlier changes, too.
+    // This child is created last. Once the mirror shows all children of `/app`, it therefore has the earlier changes too.
     client
         .create("/app/ephemeral", b"", &EPHEMERAL)
         .await
@@ -359,7 +359,7 @@ async fn export_and_opened_znode_see_hidden_changes_of_leaves() {
     zookeeper::create_children(&owner, "/large", "n", LEAVES, b"").await;
     let console = harness::Console::start_live(&server.connect()).await;
 
-    // The search needs 100 seconds to get to these.
+    // The console's background search for hidden changes needs 100 seconds to reach these two leaves.
     let [opened, exported] = [1, 2].map(|back| format!("/large/n{:06}", LEAVES - back));
     let private = harness::private::options(CreateMode::Persistent);
     for leaf in [&opened, &exported] {

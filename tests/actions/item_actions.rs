@@ -70,7 +70,7 @@ async fn taken_item_is_returned_by_force() {
         "another consumer takes the same znode"
     );
 
-    // The old consumer cannot finish it any more.
+    // The old consumer can no longer finish the item.
     assert!(!kazoo.finish("old").await);
 
     let taken = eventually(
@@ -107,7 +107,7 @@ async fn taken_item_is_returned_by_force() {
         "kazoo reports a missing znode: {error}"
     );
 
-    // Only a new queue object gets past the item.
+    // kazoo's queue object stays stuck on this item. Only a new queue object continues with the next one.
     let release = json!({"do": "give_back", "object": "new"});
     assert!(kazoo.try_command(release).await.is_err());
     assert_eq!(kazoo.take("new").await, "first");
@@ -344,7 +344,7 @@ async fn history_of_a_queue_tells_how_claims_ended() {
     assert_eq!(kazoo.take("new").await, "first");
     wait_for_claims(&[returned, (&new, None)]).await;
 
-    // This claim has the path of the returned one.
+    // The new consumer's claim has the same path as the claim that the console removed.
     assert!(kazoo.finish("new").await);
     assert_eq!(kazoo.take("new").await, "second");
     let finished = (&new, Some(ContenderEnd::Released));

@@ -1,4 +1,4 @@
-//! One action on many items.
+//! Tests of jobs, which apply one action to many items.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -255,7 +255,7 @@ async fn unknown_outcome_ends_job() {
     assert_eq!(unknown, 50);
 
     proxy.heal();
-    // The audit log learns the outcome later.
+    // The console learns the outcome later, and then adds it to the audit log.
     eventually("the audit log has all outcomes", JOB_TIMEOUT, async || {
         let reply = console
             .get("/audit?each=action&outcome=open&limit=100")

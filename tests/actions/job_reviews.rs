@@ -1,4 +1,4 @@
-//! The plan of a transfer says what will be written and what can be undone, to each reader within their rules.
+//! Tests that the plan of a transfer shows what will be written and what can be undone, and shows each user only what the policy allows.
 
 use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
@@ -20,7 +20,7 @@ const RULES: &str = "[[policy]]\npath = '/**'\nallow = { operator = ['create', '
                      [[policy]]\npath = '/two/t/private/**'\ndeny = { operator = ['view'], viewer = ['view'] }\n\
                      [[mask]]\npath = '/*/t/pin*'\nunless = 'admin'\n";
 
-/// The data that the job will write to a path, as this user may see it, and whether the change is outdated.
+/// Returns the data that the job will write to `path`, as this user may see it, and whether that change is outdated.
 async fn reviewed(user: &ApiClient, id: &str, path: &str) -> (Option<String>, bool) {
     let url = format!("/clusters/test/plans/{id}");
     let changes: PlannedChanges = user.get_json(&format!("{url}/changes")).await;
@@ -92,7 +92,7 @@ async fn approver_sees_the_data_that_the_job_holds() {
         ["/limit=10", "/name=shop"]
     );
 
-    // The data of an import is in a file of another user, and that of an undo is in the audit log.
+    // The data of an import comes from a file that another user has uploaded. The data of an undo comes from the audit log.
     let upload = ann.upload(ann.export("test", "/team/draft").await).await;
     let review = ann
         .review(&import(
@@ -258,7 +258,7 @@ async fn imported_application_is_protected_once_it_is_used() {
     console.perform(&first.undo).await;
     assert_eq!(values(&client, "/k").await, ["/config/topics/orders=own"]);
 
-    // A broker has run, and has stopped again.
+    // A Kafka broker registers and stops again before the undo. The subtree stays protected.
     let undo = console.perform(&request).await;
     client
         .create("/k/brokers/ids/1", b"", &EPHEMERAL)
@@ -354,7 +354,7 @@ async fn one_user_cannot_use_up_comparisons_or_exports() {
     zookeeper::create_children(&client, "/wide", "n", 10_000, b"").await;
     put(&client, "/small", b"").await;
 
-    // A page keeps only its own paths. A plan would keep all.
+    // A page of a comparison keeps only the paths on that page in memory, whereas a plan would keep all paths.
     let long = format!("/{}", "a".repeat(4_000));
     let compare = async |path: &str| {
         let url = format!("/clusters/test/compare?source=/wide&path={path}");
@@ -374,7 +374,7 @@ async fn one_user_cannot_use_up_comparisons_or_exports() {
         .await;
     assert_eq!(problem.unwrap_err().code, RefusalCode::DataTooLarge);
 
-    // These wait for the server's answers.
+    // These requests wait for ZooKeeper's replies, so they stay open while the server is paused.
     for url in [
         "/clusters/test/export?path=/small",
         "/clusters/test/compare?source=/small&path=/other",

@@ -1,4 +1,4 @@
-//! A copy or a move never trusts its plan: it checks its sources, the copies of what it deletes, and the ensemble.
+//! Tests that a copy or a move does not rely on its plan alone. While it runs, it checks its sources, the ensemble, and that each znode has a copy before it is deleted.
 
 use harness::console::CLUSTER;
 use harness::operation::{Review, assert_copies_see_writes, transfer, transfer_from_other};
@@ -12,7 +12,7 @@ use zooscope_protocol::RefusalCode;
 use zooscope_protocol::action::WarningCode;
 use zooscope_protocol::action::job::{JobOutcome, JobProgress};
 
-/// Each znode below `top` that has data, as `NAME=DATA`.
+/// Lists each znode below `top` that has data, as `NAME=DATA`.
 pub(crate) async fn values(client: &Client, top: &str) -> Vec<String> {
     let znodes = walk(client, top).await.into_iter();
     let with_data = znodes.filter(|(_, znode)| !znode.data.is_empty());
@@ -40,7 +40,7 @@ async fn finish(console: &ApiClient, review: &Review) -> JobProgress {
     console.wait_for_job_end(&review.digest, TIMEOUT).await
 }
 
-/// The reason for the first change of this path that is not done.
+/// Returns the reason why the first unfinished change of `path` was not made.
 fn reason(progress: &JobProgress, path: &str) -> String {
     let mut results = progress.results.iter();
     let skipped =
@@ -136,7 +136,7 @@ async fn changed_and_consumed_sources_are_skipped() {
         );
         assert!(reason(&progress, &format!("{to}/deleted")).contains("no longer exists"));
 
-        // The same request completes it.
+        // Repeating the same request completes the move.
         console.perform(&request).await;
         let arrived = values(&clusters.own.client, &to).await;
         assert_eq!(
@@ -206,7 +206,7 @@ async fn move_between_clusters_reports_what_clients_did() {
     )
     .await;
 
-    // The same path is no overlap in another ensemble.
+    // Source and target may have the same path if they are in different ensembles.
     let review = console
         .review(&transfer_from_other("move", "/app", "/app"))
         .await;
@@ -270,7 +270,7 @@ async fn deletion_checks_its_copy_in_the_transaction() {
         .await;
     put_all(&client, "/to", &["/acl=edited"]).await;
 
-    // The second transaction has read its copies.
+    // Pause the job in its second transaction, after it has read the copies of the znodes that it will delete.
     console.arm_failpoint("read_again", 2);
     start(console, &review).await;
     console.wait_for_failpoint().await;
@@ -337,7 +337,7 @@ async fn second_name_of_an_ensemble_is_recognized() {
         ["/zookeeper=zk1:2181", "/zookeeper/child=2"]
     );
 
-    // While a job runs, no other one starts on its znodes, under either name.
+    // While a job runs, no other job may start on its znodes, even through the other cluster name of the same ensemble.
     put_all(&client, "/jail", &["/a/x=1", "/b/x=1", "/c/x=1"]).await;
     let running = console
         .review(&transfer("move", "/a", "/b", json!({})))
@@ -360,7 +360,7 @@ async fn second_name_of_an_ensemble_is_recognized() {
     console.run(&elsewhere).await;
     console.disarm_failpoint();
 
-    // Afterwards it may start, and finds no copy.
+    // Once the first job has ended, the second one may start. It finds no copy, so it changes nothing.
     console.wait_for_job(&running.digest).await;
     assert_eq!(finish(&console, &back).await.done, 0);
     assert_eq!(values(&client, "/jail/b").await, ["/x=1"]);
@@ -447,7 +447,7 @@ async fn undo_does_not_destroy_the_last_copy_unannounced() {
             .has_warning(WarningCode::OriginalsGone)
     );
 
-    // An undo creates nothing in a lock that has stayed.
+    // The held lock stays at the source. An undo never creates znodes inside such a lock, so none is promised if the move takes a znode out of it.
     let kazoo = fixture.kazoo().await;
     kazoo.hold_lock("holder", "/app/job").await;
     put_all(&client, "/app", &["/other=1"]).await;
@@ -509,7 +509,7 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
     let request = transfer_from_other("move", "/both", "/both");
     let reviews = [first.review(&request).await, second.review(&request).await];
 
-    // The first job has seen its copies, and is about to delete.
+    // Pause the first job after it has checked its copies, just before it deletes the sources.
     first.arm_failpoint("intent", 1);
     first
         .start_job(&reviews[0].digest, &reviews[0].confirmation())
@@ -531,7 +531,7 @@ async fn opposite_moves_of_two_consoles_lose_nothing() {
     let failure = stopped.failure.unwrap();
     assert!(failure.contains("OppositeMove"), "{failure}");
 
-    // The notice has ended with its job.
+    // The first job has ended, so it no longer blocks the opposite move.
     second.perform(&request).await;
     assert_eq!(
         clients[1].get_data("/both/a").await.unwrap().0,

@@ -1,4 +1,4 @@
-//! Plans confirm only a few guesses of the console's ZooKeeper password.
+//! Tests that plans cannot be used to try out more than a few guesses of the console's ZooKeeper password.
 
 use harness::exact_tree::{ALL, ExactZnode, TreeClient, anyone, digest_entry, exact_tree};
 use harness::operation::{import, transfer};
@@ -40,7 +40,7 @@ async fn all_plans_share_one_limit_of_password_guesses() {
         with_options(set_acl(&logins), target.clone())
     };
 
-    // Each entry is a guess, but a repeated one counts once.
+    // Each ACL entry counts as one guess, but repeating an entry does not count again.
     for round in [0, 0, 0, 1, 2, 3, 4] {
         assert_eq!(dry_run(&ann, &guesses("console", round)).await, None);
     }

@@ -16,7 +16,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let console = &fixture.console;
     let client = fixture.client().await;
 
-    // Separate transactions, so that each item has its own czxid.
+    // Create the items in separate transactions, so that each has its own czxid.
     for _ in 0..4 {
         create_items(&client, "/ticket/queue", "item", 1).await;
     }
@@ -24,7 +24,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let [ann, eve] = console.sign_in_each(["ann", "eve"]).await;
     let items = ann.wait_for_items("/ticket/queue", 4).await;
 
-    // Any difference in the identity is refused.
+    // The action is refused if any field that identifies its target differs.
     let action = dead_letter_action(&items[0]);
     for (field, value) in [
         ("path", json!(items[1].path)),
@@ -95,7 +95,7 @@ async fn plan_is_bound_to_user_and_executed_once() {
     let again = ann.execute_plan(&plan, "ticket-2").await.unwrap();
     assert_eq!(again.audit_id, done.audit_id);
 
-    // Idempotency keys of other users are unknown too.
+    // Another user cannot get the outcome by repeating the idempotency key: for that user the plan is unknown.
     assert_eq!(
         eve.execute_plan(&plan, "ticket-2").await.unwrap_err().code,
         RefusalCode::UnknownPlan
@@ -231,7 +231,7 @@ async fn assert_refused_after(
     assert_eq!((executed.outcome, code), refused, "{point}: {executed:?}");
 }
 
-/// Only the czxid differs.
+/// Deletes a znode and creates it again, so that only its czxid differs.
 async fn recreate(client: &Client, path: &str) {
     client.delete(path, None).await.unwrap();
     zookeeper::put(client, path, b"another").await;
@@ -245,7 +245,7 @@ async fn item_changed_before_transaction_is_kept() {
     create_items(&client, "/changed/queue", "item", 5).await;
 
     let items = console.wait_for_items("/changed/queue", 5).await;
-    // Before the znode is read, after it, and right before the transaction.
+    // Change the znode at three moments of the execution: before it is read, after it is read, and right before the transaction.
     let changes = [
         ("intent", true),
         ("intent", false),

@@ -1,4 +1,4 @@
-//! The way out that the refusal of a protected znode names works, and lifts no other protection.
+//! The refusal for a protected znode suggests a configuration that lifts the protection. Tests that this advice works, and lifts no other protection.
 
 use harness::operation::transfer;
 use harness::zookeeper::{self, options, put};
@@ -30,7 +30,7 @@ async fn refusal(console: &ApiClient, request: &Value) -> String {
     problem.detail
 }
 
-/// The configuration that a reader of the refusal writes.
+/// Returns the configuration that a user would write by following the advice in the refusal.
 fn advised_config(refusal: &str) -> String {
     let (_, advice) = refusal.split_once("anyway").expect("advice");
     let mut config = String::new();
@@ -100,7 +100,7 @@ async fn advised_rules_allow_the_action_and_no_other() {
         console.run(&review).await;
     }
 
-    // An application has started around a copy.
+    // After the copy, an application starts to use the parent of the copied znode. The undo is then refused until the advice is followed.
     put(&client, "/late", b"").await;
     let copy = transfer("copy", "/live/kept/config", "/late/copy", json!({}));
     let undo = console.perform(&copy).await;
@@ -131,7 +131,7 @@ async fn advice_works_without_a_configuration_file() {
     let advice = refusal(&console, &request).await;
     assert!(advice.contains("`--config FILE`"), "{advice}");
 
-    // An empty file needs the same lines.
+    // With an empty configuration file, the refusal advises the same lines.
     console.write_config("");
     console.restart().await;
     console.wait_until_live(TIMEOUT).await;

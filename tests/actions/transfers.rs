@@ -38,7 +38,7 @@ fn target_tree() -> ExactTree {
     ])
 }
 
-/// The target after [`source_tree`] was written over [`target_tree`].
+/// Returns the expected target after [`source_tree`] was written over [`target_tree`].
 fn merged_tree(options: &Value) -> ExactTree {
     let mut tree = target_tree();
     if options["surplus"] == "delete" {
@@ -242,7 +242,7 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
     let foreign = import(&upload, "/open/foreign", json!({}));
     assert!(ann.try_review(&foreign).await.is_err());
 
-    // An operator neither sees nor moves them.
+    // An operator can neither see nor move the masked and hidden znodes.
     let request = transfer("copy", "/app", "/open/own", json!({}));
     let compare = "/clusters/test/compare?path=/open/own&source=/app";
     let znode = "/clusters/test/compare/znode?path=/open/own&source=/app&znode=/open/own/masked";
@@ -267,7 +267,7 @@ async fn masked_and_hidden_znodes_are_never_exposed() {
         assert!(ann.try_review(&request).await.is_err(), "{source}");
     }
 
-    // Nor does an operator replace or delete them as the target of a copy.
+    // An operator cannot replace or delete the masked and hidden znodes by copying over them either.
     let other = exact_tree([
         ("", ExactZnode::null()),
         ("/masked", ExactZnode::new("guess")),

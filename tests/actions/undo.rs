@@ -1,4 +1,4 @@
-//! A plan promises an undo only if it is possible, and the undo gives back what was there.
+//! Tests that a plan promises an undo only if one is possible, and that the undo restores the earlier state.
 
 use harness::exact_tree::{
     ALL, ExactTree, ExactZnode, OWNER, TreeClient, anyone, assert_continues, assert_identical,
@@ -112,7 +112,7 @@ async fn undos_keep_null_data_and_work_in_any_sequence() {
     let is_null = |line: &String| serde_json::from_str::<Value>(line).unwrap()["null"] == true;
     assert!(lines.iter().map(is_null).eq([true, false, true]));
 
-    // An undone change of the ACL leaves the czxid and the data version as they were.
+    // After a change of the ACL is undone, the znode has the same czxid and data version as before.
     let target = console.wait_for_target("/u").await;
     let set_acl = Action::SetAcl(SetAcl {
         target: target.clone(),
@@ -233,7 +233,7 @@ async fn undo_works_around_later_changes_of_clients() {
     assert_eq!(data("/from/b").await.unwrap(), b"b");
     assert_eq!(data("/to/b").await, None);
 
-    // ZooKeeper removes an empty container in the same way.
+    // The parent disappears before the undo, as it does when ZooKeeper removes an empty container.
     let undo = perform(console, &trees, deletion(console, "/to/a").await).await;
     client.delete("/to", None).await.unwrap();
     trees.wait_for_mirror(console).await;
@@ -241,7 +241,7 @@ async fn undo_works_around_later_changes_of_clients() {
     perform(console, &trees, undo).await;
     assert_eq!(data("/to/a").await.unwrap(), b"a");
 
-    // A copied directory with a new child stays.
+    // The undo of a copy keeps a copied directory that has got a new child since.
     let copied = transfer("copy", "/from", "/copy", json!({}));
     let undo = perform(console, &trees, copied).await;
     put(client, "/copy/new", b"").await;
@@ -290,7 +290,7 @@ async fn moves_and_copies_name_what_they_cannot_keep() {
             .has_warning(WarningCode::CopiesGone)
     );
 
-    // The mirror ends at level 256.
+    // The mirror contains only the first 256 levels of the tree.
     let deepest = "/d".repeat(260);
     put(client, &deepest, b"deep").await;
     let copy = transfer("copy", "/d", "/e", json!({}));

@@ -83,7 +83,7 @@ async fn only_an_admin_deletes_the_planned_unreadable_leaf() {
     assert_eq!(late.unwrap().outcome, Outcome::Refused);
     assert!(exists(&owner, "/app/leaf").await);
 
-    // A new sibling does not stop it.
+    // A new sibling of the znode does not prevent its deletion.
     let top = delete("/top").await;
     let review: Value = admin.post("/clusters/test/plans", &top).await.json();
     let required = &review["requirements"];

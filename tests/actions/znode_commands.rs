@@ -25,7 +25,7 @@ struct Shell {
 }
 
 impl Shell {
-    /// The line runs as an administrator, unless it sets another `ZOOSCOPE_TOKEN`.
+    /// Builds the command that runs a shell line. The line runs as an administrator, unless it sets another `ZOOSCOPE_TOKEN`.
     fn command(&self, program: &str, option: &str, line: &str) -> Command {
         let line = line.replace("zooscope ", &format!("'{}' ", binary().display()));
 
@@ -39,7 +39,7 @@ impl Shell {
         command
     }
 
-    /// Checks the exit code and a part of the output, which it returns.
+    /// Runs a shell line, checks its exit code and that its output contains `text`, and returns the output.
     async fn expect(&self, line: &str, code: i32, text: &str) -> String {
         let mut command = self.command("sh", "-c", line);
         let output = timeout(TIMEOUT, command.stdin(Stdio::null()).output()).await;
@@ -183,7 +183,7 @@ async fn set_never_overwrites_a_change(shell: &Shell) {
     assert_eq!(shell.answer(set, other_client, "y\n").await.0, Some(1));
     assert_eq!(shell.data("/config").await.unwrap(), b"theirs");
 
-    // The data is in the pipe, and the answer in the terminal.
+    // The command reads the data from the pipe, and the confirmation from the terminal.
     let piped = "cat new.json | zooscope set /config -";
     assert_eq!(shell.answer(piped, async {}, "y\n").await.0, Some(0));
     assert_eq!(shell.data("/config").await.unwrap(), NEW);
@@ -236,7 +236,7 @@ async fn rm_deletes_subtrees_only_on_request(shell: &Shell) {
     shell.undo(&output).await;
     assert_eq!(shell.data("/small/leaf").await.unwrap(), b"1");
 
-    // These don't fit into one transaction.
+    // The deletion of this many children does not fit into one transaction.
     create_children(&shell.client, "/large", "n", 1_001, b"").await;
     let rm = "zooscope rm /large --recursive --yes";
     let output = shell.expect(rm, 0, "Done: 1002 of 1002.").await;

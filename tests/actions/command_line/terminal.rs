@@ -29,7 +29,7 @@ enum Screen {
     Pipe,
 }
 
-/// Returns the output without colours, and whether it had any.
+/// Runs a command, and returns its output with the colours removed, and whether it had any colours.
 async fn run(fixture: &Fixture, command: &str, screen: Screen) -> (String, bool) {
     let mut process = match screen {
         Screen::Pipe => harness::command(binary()),
@@ -52,7 +52,7 @@ async fn run(fixture: &Fixture, command: &str, screen: Screen) -> (String, bool)
     let output = output.unwrap();
     assert!(output.status.success(), "{command}: {output:?}");
 
-    // A progress bar erases itself.
+    // A progress bar erases itself, so it is not part of the final output.
     let written = String::from_utf8(output.stdout).unwrap();
     let erased = Regex::new(".*\r\x1b\\[2K").unwrap();
     let painted = erased.replace_all(&written, "");

@@ -13,7 +13,7 @@ use tempfile::TempDir;
 use zookeeper_client::{Acls, CreateMode};
 use zooscope_demo::child::Child;
 
-/// A running command.
+/// A running `zooscope watch` process.
 struct Watch {
     child: Child,
     folder: TempDir,
@@ -117,7 +117,7 @@ async fn rows_explain_a_lock_and_a_value_without_a_console() {
     assert_eq!(time.replace(char::is_numeric, "0"), "00:00:00.000");
     assert!(rest.starts_with("deleted     /app/lock/"), "{handover}");
 
-    // Znodes that go in one transaction suggest the end of their session, but a multi does that too.
+    // If several ephemeral znodes are deleted in one transaction, their session seems to have ended. Here a multi deletes them, and the session continues.
     put(&client, "/app/pair", b"").await;
     let ephemerals = ["/app/one", "/app/pair/other"];
     let mut multi = client.new_multi_writer();
