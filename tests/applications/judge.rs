@@ -1,6 +1,6 @@
-//! Samples the console's problems and findings, and scores them against the state of an application.
+//! Samples the console's problems and findings, and scores them against the real state of an application.
 //!
-//! It reads them as plain JSON, as a monitoring system does.
+//! The samples are read as plain JSON, as a monitoring system would read them.
 
 use std::collections::BTreeSet;
 use std::fmt::{self, Display};
@@ -17,7 +17,7 @@ use tokio_util::task::AbortOnDropHandle;
 use crate::score::Score;
 
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(500);
-/// More than twice the longest threshold of any fault.
+/// How long to wait for the problem of a fault. This is more than twice the longest threshold of any fault.
 const VERDICT_TIMEOUT: Duration = Duration::from_secs(70);
 
 /// Scores one application. A trial is about the znodes whose paths contain its `scope`.
@@ -27,7 +27,7 @@ pub(crate) struct Judge {
     _sampler: AbortOnDropHandle<()>,
 }
 
-/// The problem that a fault must open. `None` accepts any value.
+/// The problem that the console must open for a fault. A field that is `None` accepts any value.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Verdict {
     pub(crate) code: &'static str,
@@ -69,7 +69,7 @@ impl Judge {
         }
     }
 
-    /// Waits for the samples of this much time. Time does not count while the console is not live, because it proves nothing.
+    /// Waits until the console was sampled for `duration`. Time in which the console is not live does not count, because its samples prove nothing.
     pub(crate) async fn observe(&self, duration: Duration) {
         let mut samples = self.new_samples();
         for _ in 0..duration.as_millis() / SAMPLE_INTERVAL.as_millis() {
@@ -78,7 +78,7 @@ impl Judge {
         }
     }
 
-    /// Any alarm during `work` is false. `work` must assert that the application is healthy.
+    /// Runs `work`, and scores every alarm during it as a false alarm. `work` must assert that the application is healthy.
     pub(crate) async fn expect_silence(&self, trial: &str, scope: &str, work: impl Future) {
         self.expect_at_most(trial, scope, &[], work).await;
     }
@@ -110,13 +110,13 @@ impl Judge {
         self.record_healthy(trial, &false_alarms);
     }
 
-    /// The alarms about a fault that has ended must end, too.
+    /// Waits until the alarms in `scope` have cleared. Call this after the fault has ended.
     pub(crate) async fn expect_all_clear(&self, trial: &str, scope: &str) {
         let remaining = self.wait_for(scope, <[Alarm]>::is_empty).await.err();
         self.record_healthy(trial, &remaining.unwrap_or_default());
     }
 
-    /// The caller has asserted that the application has the fault.
+    /// Waits for the problem that `verdict` describes, and scores the result. The caller must have asserted that the application really has the fault.
     pub(crate) async fn expect_problem(&self, trial: &str, scope: &str, verdict: Verdict) {
         let has_verdict = |alarms: &[Alarm]| alarms.iter().any(|alarm| alarm.matches(verdict));
         let result = self.wait_for(scope, has_verdict).await;
@@ -136,7 +136,7 @@ impl Judge {
         assert!(score.is_perfect(), "{score}");
     }
 
-    /// The error has the alarms of the last sample.
+    /// Waits until the alarms in `scope` pass `check`. On a timeout, the error lists the alarms of the last sample.
     async fn wait_for(
         &self,
         scope: &str,
@@ -242,7 +242,7 @@ async fn next_sample(samples: &mut watch::Receiver<Vec<Alarm>>, scope: &str) -> 
     alarms
 }
 
-/// `None` while the console is not live.
+/// Reads the current alarms. Returns `None` while the console is not live.
 async fn read_alarms(console: &ApiClient) -> Option<Vec<Alarm>> {
     let problems = format!("/clusters/{CLUSTER}/problems?open=true&limit=100");
     let problems: Value = console.get_json(&problems).await;

@@ -15,12 +15,12 @@ use crate::judge::{Judge, Verdict};
 const THRESHOLDS: &str =
     "[thresholds]\nheld_s = [10, 13, 16]\nwaiting_s = [10, 13, 16]\noutage_s = [13, 16]\n";
 const PAST_THRESHOLDS: Duration = Duration::from_secs(20);
-/// Long enough for a cycle to be seen, and far below the thresholds.
+/// A hold that is long enough for the console to see a wait cycle, but far below its thresholds.
 const LONG_HOLD: Duration = Duration::from_secs(4);
 const SHORT_HOLD_COUNT: usize = 12;
 const FLAPPING_TERM_COUNT: usize = 14;
 
-/// Right for a stuck lock and for a healthy election, if nothing tells them apart.
+/// The verdict that is correct for both a stuck lock and a healthy election, if the console has no evidence to tell them apart.
 const UNDECIDED: Verdict = Verdict {
     code: "held_long_or_election",
     severity: Some("warn"),
@@ -36,16 +36,16 @@ const DEADLOCK: Verdict = Verdict {
     ..Verdict::of("deadlock")
 };
 
-/// The kinds are those of the peer.
+/// A client library under test. The `…_kind` fields name recipes as the library's peer process knows them.
 struct Library {
     name: &'static str,
     lock_kind: &'static str,
     lock_root: &'static str,
-    /// An election with the same znodes as a lock.
+    /// The library's election recipe that writes the same znodes as a lock.
     election_kind: &'static str,
-    /// Its name says that it contains elections.
+    /// A directory whose name suggests that it contains elections.
     election_root: &'static str,
-    /// An election with znodes that no lock has.
+    /// The library's election recipe whose znodes differ from those of any lock, if it has one.
     latch_kind: Option<&'static str>,
     /// Whether ZooKeeper removes the empty directory of a lock.
     has_containers: bool,
@@ -143,14 +143,14 @@ struct Trials {
     fixture: Fixture,
 }
 
-/// Elections for which the console has evidence.
+/// A recipe and a directory with which the console can tell an election from a lock.
 #[derive(Clone, Copy)]
 struct Elections {
     kind: &'static str,
     root: &'static str,
 }
 
-/// The healthy trials.
+/// The trials in which the clients are healthy.
 impl Trials {
     async fn busy_lock(&self) {
         let path = self.lock_path("busy");
@@ -191,14 +191,14 @@ impl Trials {
             self.assert_holds(&leader, &[&standby]).await;
         };
 
-        // The long wait is a detail in the same row.
+        // The finding `waiting_long` is accepted too, because it is only a detail of the same problem.
         let warnings = [UNDECIDED.code, "waiting_long"];
         self.judge
             .expect_at_most("election without evidence", path, &warnings, work)
             .await;
     }
 
-    /// Each process is replaced while it leads, so each step is a failover.
+    /// Replaces each process while it is the leader, so that each step causes a failover.
     async fn rolling_restart(&self, Elections { kind, root }: Elections) {
         let path = format!("{root}/restarted");
         let work = async {
@@ -374,7 +374,7 @@ impl Trials {
         self.judge.expect_all_clear(&trial, &path).await;
     }
 
-    /// A holder never lets go while one client waits. Returns the holder.
+    /// Starts a holder that never releases the lock, and one client that waits for it. Returns the holder.
     async fn hang(&self, trial: &str, path: &str, verdict: Verdict) -> String {
         let [holder, waiter] = self.line_up(self.library.lock_kind, path).await;
 
@@ -414,7 +414,7 @@ impl Trials {
         object
     }
 
-    /// Returns when the object has its znode, behind `ahead` others.
+    /// Lets an object queue for the lock, and returns when its znode exists behind `ahead` others.
     async fn enqueue(&self, object: &str, path: &str, ahead: usize) {
         if ahead == 0 {
             return self.peer.hold(object).await;
@@ -431,7 +431,7 @@ impl Trials {
         object
     }
 
-    /// New clients queue up in order. The first one holds.
+    /// Starts `N` new clients that queue for the lock in order. The first one gets the lock.
     async fn line_up<const N: usize>(&self, kind: &str, path: &str) -> [String; N] {
         let mut line = self.connect::<N>(path).await;
         for (ahead, name) in line.iter_mut().enumerate() {
@@ -457,7 +457,7 @@ impl Trials {
         self.peer.release(object).await.unwrap();
     }
 
-    /// Holds just long enough for the console to see it.
+    /// Holds the lock just long enough for the console to see the hold.
     async fn hold_briefly(&self, object: &str, path: &str) {
         self.peer.hold(object).await;
         self.wait_until_shown(object, path).await;
@@ -489,7 +489,7 @@ impl Trials {
             .await;
     }
 
-    /// By the library's own answers.
+    /// Asserts that the library itself reports this holder and these waiters.
     async fn assert_holds(&self, holder: &str, waiters: &[&String]) {
         let report = self.peer.report().await;
 

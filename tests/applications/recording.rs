@@ -21,7 +21,7 @@ use zooscope_protocol::{
 
 #[derive(Debug)]
 pub(crate) struct Recording {
-    /// That of its script.
+    /// The name of the script that produced the recording.
     pub(crate) name: String,
     pub(crate) header: Header,
     pub(crate) trials: Vec<Trial>,
@@ -45,7 +45,7 @@ struct ShortThresholds {
     abandoned_s: u64,
 }
 
-/// A period, in milliseconds since 1970, with what the application said of itself at its end.
+/// One trial of a run: its period, in milliseconds since 1970, and the state that the application itself reported at the end of it.
 #[derive(Debug, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(crate) struct Trial {
@@ -53,14 +53,14 @@ pub(crate) struct Trial {
     pub(crate) name: String,
     pub(crate) from: i64,
     pub(crate) to: i64,
-    /// The code of the problem that its fault must open. `None` for a healthy application.
+    /// The code of the problem that the trial's fault must open. `None` if the application is healthy.
     pub(crate) problem: Option<String>,
     /// A text that the problem must mention.
     pub(crate) names: Option<String>,
     pub(crate) leader: Option<String>,
     #[serde(default)]
     pub(crate) members: Vec<String>,
-    /// Locks that are held.
+    /// The paths of the locks that are held at the end of the trial.
     #[serde(default)]
     pub(crate) held: Vec<ZnodePath>,
 }
@@ -86,7 +86,7 @@ impl Recording {
         Path::new(env!("CARGO_MANIFEST_DIR")).join("applications/recordings")
     }
 
-    /// Sorted by name.
+    /// Reads all recordings, sorted by name.
     pub(crate) fn all() -> Vec<Self> {
         let files = fs::read_dir(Self::folder())
             .unwrap()
@@ -137,7 +137,7 @@ impl Recording {
         self.header.thresholds.parse()
     }
 
-    /// Visits the revision of each second, and that at the end of each trial.
+    /// Replays the recording. Calls `visit` with the revision of each second, and with the revision at the end of each trial.
     pub(crate) fn replay(&self, visit: impl FnMut(&Revision)) {
         let end = self.trials.iter().map(|trial| trial.to).max().unwrap();
         self.replay_period(self.frames[0].at..=end, visit);
@@ -225,7 +225,7 @@ impl Frame {
 }
 
 impl ServerAnswers {
-    /// The console asks for the watches of a lock only when it has a reason. Here it gets all of them, all the time.
+    /// Builds a session report with the watches of all locks. A real console asks for the watches of a lock only when it has a reason to.
     fn report(&self, revision: &Revision, at: Timestamp) -> SessionReport {
         let reported = self
             .clients

@@ -1,4 +1,4 @@
-//! The recordings of all applications give the same verdicts as their runs.
+//! Tests that replaying the recording of each application gives the same verdicts as its live run.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -36,7 +36,7 @@ fn problems(revision: &Revision) -> Vec<Finding> {
         .collect()
 }
 
-/// A console with default thresholds that has seen nothing but this tree for some seconds.
+/// Returns the revision of a console with default thresholds that has watched only this unchanging tree for `seconds`.
 fn watched(tree: Tree, since: i64, seconds: i64) -> Revision {
     let first = live_revision(tree, Timestamp(since), Thresholds::default());
     let times = [since, since + seconds * 1_000].map(Timestamp);
@@ -129,12 +129,12 @@ fn recordings_have_a_perfect_score() {
 /// Each trial gets a console of its own, which starts when the fault is already there.
 #[test]
 fn late_console_finds_the_faults_that_go_on() {
-    /// A run waits at least 30 seconds after it has caused a fault.
+    /// How long each console watches its fault. A run waits at least 30 seconds after it has caused a fault.
     const WATCHED_MS: i64 = 25_000;
     const MISSED: &[&str] = &[
-        // It has watched fewer than ten terms.
+        // The console has seen fewer than ten terms of leadership.
         "hdfs: lock deleted again and again",
-        // ZooKeeper has removed the containers of the earlier holds, so the warning stays.
+        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere warning.
         "spring-integration: stuck lock",
     ];
 
@@ -156,14 +156,14 @@ fn late_console_finds_the_faults_that_go_on() {
 #[test]
 fn first_look_finds_the_faults_that_the_tree_dates() {
     const MISSED: &[&str] = &[
-        // The fault is a deletion, and no later write dates it.
+        // These faults are deletions, and no later write shows how long ago they happened.
         "accumulo: all managers killed",
         "dubbo: no provider, register-mode all",
         "dubbo: no provider, register-mode instance",
         "hbase: all masters killed",
         "patroni: the only replica lags too far",
         "solr: only replica killed",
-        // The only later writes are too recent, because each replaces the one before it.
+        // Each later write replaces the one before it, so the tree has no write that is old enough to date the fault.
         "elasticjob: shard of a dead instance",
         "storm: no Nimbus left",
         // The console's clock may be ahead, so it must see for itself that the controller has stopped writing.
@@ -174,7 +174,7 @@ fn first_look_finds_the_faults_that_the_tree_dates() {
         "patroni: the replica cannot start",
         // The two leaders keep replacing each other's znodes.
         "flink: leader's latch deleted",
-        // ZooKeeper has removed the containers of the earlier holds, so the warning stays.
+        // ZooKeeper has removed the containers of the earlier holds, so the problem stays a mere warning.
         "spring-integration: stuck lock",
     ];
 

@@ -1,4 +1,4 @@
-//! Runs each script of `runs/` beside a live console. `ZOOSCOPE_RECORD=1` replaces its recording.
+//! Runs each script of `runs/` beside a live console. With `ZOOSCOPE_RECORD=1`, the run replaces the script's recording.
 
 use std::fs;
 use std::path::Path;
@@ -21,7 +21,7 @@ struct Line {
 }
 
 fn run(name: &str) {
-    // It stays, for the logs.
+    // This folder is not removed after the test, so that the logs in it can be read.
     let output = Path::new(env!("CARGO_TARGET_TMPDIR")).join("applications");
 
     harness::run(
@@ -53,7 +53,7 @@ fn read_answers(folder: &Path) -> Vec<Answer> {
             applications,
         } = serde_json::from_str(line).unwrap();
 
-        // A console that is not live proves nothing.
+        // An answer of a console that is not live proves nothing, so it is skipped.
         (!problems.incomplete).then(|| Answer {
             at,
             problems: problems.items.into_iter().map(|row| row.finding).collect(),

@@ -10,7 +10,7 @@ use crate::recording::{Recording, Trial};
 /// What the console said at one moment.
 #[derive(Debug)]
 pub(crate) struct Answer {
-    /// In milliseconds since 1970.
+    /// The time of the answer, in milliseconds since 1970.
     pub(crate) at: i64,
     /// The cause of each open problem.
     pub(crate) problems: Vec<Finding>,
@@ -24,7 +24,7 @@ pub(crate) struct Score {
     pub(crate) faulty_trials: usize,
     pub(crate) false_alarms: Vec<String>,
     pub(crate) missed_faults: Vec<String>,
-    /// Leaders, members and holders that are not shown.
+    /// The leaders, members and holders that the application reported, but the console did not show.
     pub(crate) wrong_names: Vec<String>,
 }
 
@@ -66,7 +66,7 @@ impl Score {
             .extend(first.map(|problem| describe(trial, problem)));
     }
 
-    /// A second row for the same fault is a false alarm.
+    /// Scores a trial with a fault. Exactly one problem is expected: a second problem for the same fault counts as a false alarm.
     fn add_fault(&mut self, trial: &Trial, code: &str, answer: &Answer) {
         self.faulty_trials += 1;
 
