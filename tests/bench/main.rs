@@ -28,7 +28,7 @@ fn main() -> ExitCode {
     let mut update_readme = false;
     for argument in arguments {
         match argument.as_str() {
-            // Added by Cargo.
+            // Cargo adds this argument when it runs a benchmark.
             "--bench" => {}
             "--write" => update_readme = true,
             row if rows::ROWS.contains(&row) => selected.push(argument),

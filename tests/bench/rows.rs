@@ -24,7 +24,7 @@ use harness::wait;
 
 use crate::table::Row;
 
-/// In the order in which they are measured.
+/// The names of all measurements, in the order in which they run.
 pub(crate) const ROWS: &[&str] = &[
     "demo",
     "health",
@@ -58,7 +58,7 @@ pub(crate) const ROWS: &[&str] = &[
     "impact",
     "memory",
 ];
-/// With this argument the program reads a tree and exits: the reference for a scan.
+/// The argument that makes this program only read a tree and exit. That run is the reference for the console's scan.
 pub(crate) const WALK_COMMAND: &str = "walk-a-tree";
 
 const NO_MEMORY_REPORT: &str = "the operating system does not report memory";
@@ -97,7 +97,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     ];
     measurements.retain(|(name, _)| is_selected(name));
 
-    // If their shared tree cannot be created, the first of them reports the failure.
+    // These rows share one large tree. If it cannot be created, the failure is reported under the first selected row.
     let tree_rows = ["scan", "rescan", "search", "compare", "impact", "memory"];
     if let Some(first) = tree_rows.into_iter().find(|&name| is_selected(name)) {
         measurements.push((first, tree::large_tree(is_selected).boxed_local()));
@@ -115,7 +115,7 @@ pub(crate) async fn measure(selected: &[String]) -> Vec<Row> {
     rows
 }
 
-/// An error or a panic becomes a missed row, so that the other measurements still run.
+/// Runs one measurement. An error or a panic becomes a row that has missed its target, so that the other measurements still run.
 async fn rows_or_failure(
     name: &'static str,
     measurement: impl Future<Output = Outcome>,
@@ -128,7 +128,7 @@ async fn rows_or_failure(
                 .collect();
         }
         Ok(Err(error)) => eprintln!("`{name}` failed: {error}"),
-        // The panic has printed its message.
+        // The measurement has panicked, and the panic hook has already printed the message.
         Err(_) => {}
     }
 

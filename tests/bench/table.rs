@@ -13,13 +13,13 @@ const COLUMNS: [&str; 6] = ["what", "measured", "reference", "ratio", "target", 
 
 #[derive(Debug, Clone)]
 pub(crate) struct Row {
-    /// The argument that repeats it, such as `fleet`.
+    /// The argument of `make bench` that measures this row again, such as `fleet`.
     argument: Option<&'static str>,
     name: String,
     measured: String,
-    /// From the same run.
+    /// The figure that the measurement is compared with. It comes from the same run.
     reference: String,
-    /// Measured divided by reference.
+    /// The measured value divided by the reference.
     ratio: Option<f64>,
     target: String,
     kind: TargetKind,
@@ -28,9 +28,9 @@ pub(crate) struct Row {
 
 #[derive(Debug, Clone)]
 enum TargetKind {
-    /// It has never been lowered.
+    /// An original target, which has never been lowered.
     Goal,
-    /// It was derived from measurements, and only guards against regressions.
+    /// A target that was derived from measurements, and only guards against regressions.
     Limit { origin: String },
 }
 
@@ -55,7 +55,7 @@ impl Row {
         }
     }
 
-    /// Keeps an argument that is already set.
+    /// Sets the argument of the row, unless it already has one.
     pub(crate) fn with_argument(self, argument: &'static str) -> Self {
         Self {
             argument: self.argument.or(Some(argument)),
@@ -141,7 +141,7 @@ impl Tables {
         }
     }
 
-    /// Adds the lines of an earlier [`Self::markdown`] whose arguments are not `selected`. `order` has all arguments.
+    /// Keeps the rows that this run did not measure. `earlier` is the output of an earlier [`Self::markdown`], and its lines are added unless their argument is `selected`. `order` lists all arguments in the order of the table.
     pub(crate) fn merge(&mut self, earlier: &str, selected: &[String], order: &[&str]) {
         let (introduction, tables) = earlier.split_once(GOALS_HEADING).unwrap_or_default();
         let (goals, limits) = tables.split_once(LIMITS_HEADING).unwrap_or_default();
@@ -208,7 +208,7 @@ pub(crate) fn plain(rows: &[Row]) -> String {
     })
 }
 
-/// `replace` gets the present text between them.
+/// Replaces the text between the [`MARKERS`] of a file. `replace` gets the current text, and returns the new one.
 pub(crate) fn replace_between_markers(
     file: &Path,
     replace: impl FnOnce(&str) -> String,

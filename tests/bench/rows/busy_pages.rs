@@ -1,4 +1,4 @@
-//! Pages of the frontend while locks change hands all the time, and a busy queue.
+//! Measures pages of the frontend while locks change hands all the time, and while a queue is busy.
 
 use std::error::Error;
 use std::time::Duration;

@@ -1,4 +1,4 @@
-//! Measurements of reading a data directory, whose log a real server writes first.
+//! Measures how fast the console reads a data directory. A real server first writes the transaction log in it.
 
 use std::error::Error;
 use std::fs::{self, File};
@@ -56,7 +56,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let listed = measure(log(&["--data"]), &output, transactions)?;
     let replayed = measure(log(&["--deletion", DELETED]), &output, 1)?;
 
-    // The last step, because it adds a snapshot.
+    // This step comes last, because it adds a snapshot to the directory.
     let start = Instant::now();
     zookeeper.restart().await?;
     let started = start.elapsed();
@@ -87,7 +87,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Kills the server at the end, so that it writes no snapshot.
+/// Lets the server write `rounds` rounds of transactions to its log, and then kills it, so that it writes no snapshot.
 async fn write_log(zookeeper: &mut PrivateZooKeeper, rounds: usize) {
     let mut clients = Vec::new();
     for _ in 0..SESSIONS {
@@ -112,7 +112,7 @@ async fn write_log(zookeeper: &mut PrivateZooKeeper, rounds: usize) {
     zookeeper.kill9();
 }
 
-/// One turn at a lock, one item through a queue, two znodes that stay, and four new values.
+/// Writes one round: one turn at a lock, one item through a queue, two znodes that stay, and four new values.
 async fn write_round(client: &Client, round: usize) {
     let number = round % DIRECTORIES;
     let service = format!("/services/{number}");
@@ -142,7 +142,7 @@ async fn write_round(client: &Client, round: usize) {
     }
 }
 
-/// Runs a command that prints at least `min_lines` into the file `output`.
+/// Runs a command with its output in the file `output`, and returns its cost. The command must print at least `min_lines` lines.
 fn measure(mut command: Command, output: &Path, min_lines: usize) -> Result<Usage, Box<dyn Error>> {
     command.stdin(Stdio::null()).stdout(File::create(output)?);
 

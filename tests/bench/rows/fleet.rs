@@ -1,4 +1,4 @@
-//! An ordinary day: what the console costs beside a production ZooKeeper in small, while no browser is open.
+//! Measures what the console costs on an ordinary day, beside a scaled-down production ZooKeeper, while no browser is open.
 
 use std::error::Error;
 use std::time::Duration;
@@ -13,11 +13,11 @@ use harness::wait::env_count;
 use super::{format_count, format_mebibytes, format_seconds, measurement_time, znode_count};
 use crate::table::Row;
 
-/// Its events have no zxid.
+/// An older ZooKeeper version, whose watch events carry no zxid.
 const PREVIOUS_VERSION: &str = "3.8.6";
 const MOMENTS: usize = 20;
 const MIN_LOAD_SHARE: f64 = 0.97;
-/// The default limit of the container.
+/// The default memory limit of the console's container.
 const MAX_MEMORY_BYTES: u64 = 1 << 30;
 const LIMIT_ORIGIN: &str =
     "Derived from the costs of a console that read the whole tree all the time.";
@@ -87,7 +87,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// It has a console of its own, because the search that a visit starts would last through the other periods.
+/// Measures a quiet period. It gets its own console, because a visiting session starts a search for hidden changes that would last through the other periods.
 pub(super) async fn quiet() -> Result<Vec<Row>, Box<dyn Error>> {
     let measure = async |fleet: Fleet<'_>| fleet.measure_quiet().await;
     let costs = with_fleet(DEFAULT_VERSION, measure).await?;
@@ -98,7 +98,7 @@ pub(super) async fn quiet() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// Shorter, and without the recording, which needs three minutes and does not depend on the server.
+/// Measures the same with [`PREVIOUS_VERSION`], but for a shorter time. The recording is left out, because it needs three minutes and does not depend on the server.
 pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     let [idle, busy] = with_fleet(PREVIOUS_VERSION, async |fleet| {
         Ok(measure_idle_and_busy(fleet, fleet.span).await?.0)
@@ -111,7 +111,7 @@ pub(super) async fn previous_version() -> Result<Vec<Row>, Box<dyn Error>> {
     ])
 }
 
-/// kazoo never deletes the directory of a lock. The reference is the same console after a restart, which has seen none of them in use.
+/// Measures the cost of idle lock directories, which kazoo never deletes. The reference is the same console after a restart, when it has seen none of these locks in use.
 pub(super) async fn left_over_locks() -> Result<Vec<Row>, Box<dyn Error>> {
     let count = env_count("ZOOSCOPE_BENCH_LOCKS", 70_000) as usize;
     let home = installed("zookeeper").join(DEFAULT_VERSION);
@@ -186,7 +186,7 @@ async fn measure_idle_and_busy(
     Ok(([idle, busy], load))
 }
 
-/// The rows come only after the last period, and not at all if one fails.
+/// Prints the costs of a period at once, because the rows are printed only after the last period, and not at all if a period fails.
 fn print_costs(state: &str, costs: &Costs) {
     println!("{state}: {costs:.2?}");
 }
@@ -195,7 +195,7 @@ fn session_count() -> usize {
     env_count("ZOOSCOPE_BENCH_SESSIONS", 3_000) as usize
 }
 
-/// Why the costs of a period do not count.
+/// Returns the reason why the measurement of a period is invalid, or `None` if it is valid.
 fn flaw(costs: &Costs) -> Option<String> {
     if costs.load_share < MIN_LOAD_SHARE {
         Some(format!(

@@ -25,7 +25,7 @@ const HEAP_MIB: u32 = 4_096;
 const MOMENTS: usize = 20;
 const SECOND: Duration = Duration::from_secs(1);
 
-/// The times count from the start of the process.
+/// A running `zooscope open` and the times of its start-up, each counted from the start of the process.
 struct Opened {
     console: Console,
     listening: Duration,
@@ -39,7 +39,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     let folder = directory(transactions).await?;
     let data = folder.join("data");
     let zookeeper = zookeeper_start(&data).await?;
-    // Right after their reference: the later steps can push these files out of the page cache.
+    // Measure the commands right after their reference, because the later steps can push the files out of the page cache.
     let commands = command_rows(&folder, zookeeper).await?;
 
     let opened = open(&data).await?;
@@ -75,7 +75,7 @@ pub(super) async fn rows() -> Result<Vec<Row>, Box<dyn Error>> {
     Ok(rows)
 }
 
-/// A real server writes it once, because that takes minutes. It has `data`, and the truth of some holds in `holds`.
+/// Returns a folder with a large data directory in `data`, and a list of some real holds in `holds`. A real server needs minutes to write it, so later runs reuse it.
 async fn directory(transactions: usize) -> Result<PathBuf, Box<dyn Error>> {
     let tests = Path::new(env!("CARGO_MANIFEST_DIR"));
     let folder = tests.join(format!(
@@ -87,7 +87,7 @@ async fn directory(transactions: usize) -> Result<PathBuf, Box<dyn Error>> {
     }
     fs::remove_dir_all(&folder).ok();
 
-    // A snapshot about every 750,000 transactions.
+    // With these settings, the server writes a snapshot about every 750,000 transactions.
     let extra = vec![
         format!("dataDir={}", folder.join("data").display()),
         "snapCount=1000000".to_owned(),
@@ -119,9 +119,9 @@ async fn directory(transactions: usize) -> Result<PathBuf, Box<dyn Error>> {
     Ok(folder)
 }
 
-/// Reads all files first, so that every program finds them in the page cache.
+/// Measures how long ZooKeeper takes to start on the directory. All files are read first, so that every program finds them in the page cache.
 async fn zookeeper_start(data: &Path) -> Result<Duration, Box<dyn Error>> {
-    // The server adds a snapshot, so it gets a folder of links.
+    // The server adds a snapshot to its directory, so it runs on a temporary folder with links to the files.
     let copy = tempfile::tempdir()?;
     let links = copy.path().join("version-2");
     fs::create_dir(&links)?;

@@ -91,7 +91,7 @@ async fn large_directory() -> Result<Vec<Row>, Box<dyn Error>> {
 async fn lock_list() -> Result<Vec<Row>, Box<dyn Error>> {
     let locks = ManyLocks::start().await?;
 
-    // A new browser each time, so that nothing is cached.
+    // Each load uses a new browser, so that nothing is cached.
     let mut cold_loads = Vec::new();
     for _ in 0..COLD_LOADS {
         let browser = Browser::start().await;

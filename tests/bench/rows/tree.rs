@@ -18,10 +18,10 @@ use super::{
 };
 use crate::table::Row;
 
-/// For a million znodes.
+/// ZooKeeper's heap size, which is enough for a million znodes.
 const HEAP_MIB: u32 = 3_072;
 pub(super) const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
-/// The fastest scan counts, for the console and for the reference.
+/// The number of scans. The fastest one counts, both for the console and for the reference.
 pub(super) const SCANS: usize = 3;
 const SCANS_PER_CACHE: usize = 5;
 pub(super) const BYTES_PER_ZNODE: usize = 64;
@@ -35,7 +35,7 @@ pub(super) async fn library_caches() -> Result<Vec<Row>, Box<dyn Error>> {
         data_bytes: BYTES_PER_ZNODE,
     };
     let whole = SeededZooKeeper::start(size, 1_024).await?;
-    // Only once, because it takes a minute.
+    // kazoo's cache is measured only once, because it takes a minute.
     let kazoo = caches::time_kazoo_cache(&whole.zookeeper.connect(), ROOT).await?;
     let mut rows = vec![compare_with_cache(&whole, "kazoo's TreeCache", &[kazoo], 200.0).await];
     drop(whole);
@@ -407,7 +407,7 @@ async fn memory_rows(seeded: &SeededZooKeeper, count: &str) -> Result<Vec<Row>, 
     let remaining = (size.directories * left + size.directories) as u64;
     harness::eventually("the tree has become smaller", SCAN_TIMEOUT, async || {
         let znodes = console.cluster_info().await.info.znodes;
-        // ZooKeeper's own znodes are included.
+        // The count includes ZooKeeper's own znodes, so it may be a little higher.
         if (remaining..remaining + 20).contains(&znodes) {
             Ok(())
         } else {
