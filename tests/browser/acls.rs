@@ -51,7 +51,7 @@ async fn acl_is_replaced_by_keyboard() {
     let acl = client.get_acl("/access/config").await.unwrap().0;
     assert_eq!((acl.len(), acl[1].auth_id().scheme()), (2, "digest"));
 
-    // Only ana would be left.
+    // After these changes only ana would be left in the ACL, so the plan warns of a lock-out.
     browser.press_key(Key::Enter).await;
     browser
         .click_selector(&format!("{NEW_ENTRY} .acl-choice:nth-child(5) input"))

@@ -7,7 +7,7 @@ use serde_json::json;
 
 use crate::helpers::{click_in_row, open_screen, plan_text};
 
-/// Visible controls without a label.
+/// A script that finds visible controls without a label.
 const FIND_UNLABELLED: &str = "
     const isVisible = element => element.checkVisibility() && element.getClientRects().length > 0;
     const labelText = element => {
@@ -22,7 +22,7 @@ const FIND_UNLABELLED: &str = "
         .filter(element => isVisible(element) && name(element) === '')
         .map(element => element.outerHTML.slice(0, 200));";
 
-/// Elements that cut off text without an ellipsis or a scroll bar.
+/// A script that finds elements which cut off text without an ellipsis or a scroll bar.
 const FIND_CLIPPED: &str = "
     return [...document.querySelectorAll('main *, dialog *, .bar *, .rail *')].filter(element => {
         const style = getComputedStyle(element);
@@ -31,7 +31,7 @@ const FIND_CLIPPED: &str = "
             && style.textOverflow !== 'ellipsis';
     }).map(element => element.outerHTML.slice(0, 200));";
 
-/// Texts and tooltips with the raw markup of a sentence, also in closed details. Data and code may contain backticks.
+/// A script that finds texts and tooltips with unrendered backticks, also inside closed `details` elements. It skips data and code, which may contain backticks.
 const FIND_BACKTICKS: &str = "
     const texts = element => [
         ...[...element.childNodes].filter(node => node.nodeType === Node.TEXT_NODE).map(node => node.data),
@@ -44,7 +44,7 @@ const FIND_BACKTICKS: &str = "
 
 #[tokio::test]
 async fn every_screen_fits_and_is_accessible() {
-    // Not shared with other tests, so that the screenshots are always the same.
+    // This test has its own fixture, so that the screenshots are always the same.
     let fixture = Fixture::start_with(zookeeper::options(), QUICK_DEADLOCKS).await;
     let connect = fixture.zookeeper.connect();
     let kazoo = fixture.kazoo().await;

@@ -1,4 +1,4 @@
-//! The page Applications, and the overview of a ZooKeeper that only applications use.
+//! Tests of the Applications page, and of the overview of a ZooKeeper that only known applications use.
 
 use harness::Fixture;
 use harness::browser::Browser;

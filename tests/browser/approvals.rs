@@ -25,7 +25,7 @@ const PROGRESS: &str = "[data-testid=job-progress]";
 async fn open_two_browsers(console: &Console, approver: &str) -> (Browser, Browser) {
     let ann = Browser::start().await;
     let other = Browser::start().await;
-    // A card reads its plan again when the znodes change. If the execution has changed them, the plan is gone.
+    // An approval card reloads its plan when the znodes change. If the execution caused that change, the plan no longer exists and the request fails.
     other.ignore_failed_requests("/plans/");
 
     open_as(&ann, console, "ann", "lock?path=/two/lock").await;
@@ -38,7 +38,7 @@ async fn request_approval(browser: &Browser, reason: &str) -> String {
     browser.click_selector(RELEASE_BUTTON).await;
     browser.wait_for_text(PLAN_DIALOG, "second person").await;
 
-    // That note is in the folded details.
+    // The note about commit markers is in the folded details, so it is not part of the visible text.
     let has_note =
         format!("return document.querySelector({PLAN_DIALOG:?}).textContent.includes({MARKERS:?})");
     browser.wait_for_script(&has_note, true.into()).await;
@@ -176,7 +176,7 @@ async fn rejection_shows_person_and_reason() {
     ann.click("plan-execute").await;
     ann.wait_for_attribute(REQUEST, "data-state", "waiting")
         .await;
-    // The stream can bring the request before the response. Until then, Escape does nothing.
+    // The stream can deliver the approval request before the HTTP response arrives. Escape does nothing until the response is there.
     ann.wait_for_text(EXECUTE, "Ask for approval").await;
     ann.press_key(Key::Escape).await;
     ann.wait_until_gone(PLAN_DIALOG).await;
@@ -191,7 +191,7 @@ async fn rejection_shows_person_and_reason() {
         "users cannot approve their own requests"
     );
 
-    // Approved while the dialog is closed.
+    // bob approves the request while the requester's dialog is closed.
     bob.wait_for_text(&waiting, "the team agreed").await;
     bob.click_selector(&format!("{waiting} [data-testid=approval-approve]"))
         .await;
@@ -308,7 +308,7 @@ async fn job_delete_is_requested_approved_stopped_and_undone() {
     }
     check_appearance(&eve, "approvals-job").await;
 
-    // The request outlives its dialog.
+    // The approval request stays open after its dialog is closed.
     bob.click("plan-cancel").await;
     approve_job(&eve, &["Delete znodes in", "bob", "nobody reads these"]).await;
     bob.click_selector(".rail-item[href$=approvals]").await;
@@ -388,7 +388,7 @@ async fn job_that_starts_without_the_stream_is_followed() {
     bob.fill("plan-reason", "nobody reads these").await;
     bob.wait_until_enabled(EXECUTE, true).await;
 
-    // No frame can be read from the click on, but HTTP still works.
+    // After the click, the page can read no more frames of the stream, but HTTP still works.
     bob.script(
         "window.realData = Object.getOwnPropertyDescriptor(MessageEvent.prototype, 'data');
          Object.defineProperty(MessageEvent.prototype, 'data', { get: () => new ArrayBuffer(0) });
@@ -428,7 +428,7 @@ async fn discarded_request_for_a_job_is_planned_again() {
     bob.wait_for_attribute(REQUEST, "data-state", "approved")
         .await;
 
-    // A reload of the policy removes the request, as its expiry does.
+    // Reloading the policy removes the approval request, just as its expiry would.
     let rule = "[[policy]]\npath = '/other/**'\nrequire = { reason = true }\n";
     fixture.console.add_rules(rule).await;
     bob.wait_until_gone(REQUEST).await;

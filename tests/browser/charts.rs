@@ -40,7 +40,7 @@ async fn charts_share_a_cursor_zoom_and_rewind() {
     let [busy, calm] = ["/busy", "/calm"].map(map_row);
     browser.find(&format!("{calm} path")).await;
 
-    // The newest column is not complete, but its missing part does not count.
+    // The newest column covers only a part of its interval. The missing part must not lower its value.
     browser
         .script(&format!("document.querySelector({busy:?}).focus()"))
         .await;
@@ -101,7 +101,7 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     let console = Console::start_live(&server.connect()).await;
     let browser = Browser::start().await;
 
-    // As in the link of a finding.
+    // Open the page with the same URL that the link of a finding has.
     open_screen(&browser, &console, "ensemble?panel=watches").await;
     browser
         .wait_for_text("[data-testid=watches]:focus", "Each server in turn")
@@ -170,7 +170,7 @@ async fn ensemble_shows_its_load_its_clients_and_its_past() {
     browser.close().await;
 }
 
-/// While the check of the connection limit fails.
+/// Asserts that the main facts of the page are visible without scrolling. It expects the health check of the connection limit to be failing.
 async fn assert_answers_are_above_the_fold(browser: &Browser) {
     browser.wait_for_text(CHART, "Requests").await;
     browser
@@ -206,7 +206,7 @@ async fn pages_say_which_queries_would_harm_the_server() {
     let console = Console::start_configured(&config).await;
     let browser = Browser::start().await;
 
-    // The first answers of a new AdminServer can time out, and are then paused.
+    // The first queries of a new AdminServer can time out, and the console then pauses its queries.
     let has_total = |lock: &serde_json::Value| lock.to_string().contains("too_many_watches");
     console
         .wait_for_json_within(

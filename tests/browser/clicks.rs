@@ -1,4 +1,4 @@
-//! The other tests rely on clicks that reach their element.
+//! Tests that the harness's clicks reach their element, which all other browser tests rely on.
 
 use harness::browser::Browser;
 

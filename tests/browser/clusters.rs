@@ -79,7 +79,7 @@ async fn one_form_leads_from_first_start_to_protected_tree() {
         .await;
     browser.find_id("unencrypted").await;
 
-    // A request for the replaced cluster may have been under way.
+    // A request for the replaced cluster may have been in flight, and then fails.
     browser.ignore_failed_requests("/api/");
     browser
         .open(&console.url("/c/shop/tree?path=/shop/settings"))

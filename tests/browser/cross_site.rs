@@ -117,7 +117,7 @@ async fn dns_rebinding_is_refused() {
             );
         }
 
-        // For the browser this is a same-origin request.
+        // The browser treats these requests as same-origin, so only the console's check of the host name stops them.
         assert_eq!(
             browser.async_script(SAME_ORIGIN_REQUESTS).await,
             json!([421, 421, "refused"]),

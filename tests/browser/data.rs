@@ -97,7 +97,7 @@ async fn data_is_decoded_and_loaded_in_parts() {
         .click_selector("[data-testid=charset] option[value=GB18030]")
         .await;
 
-    // What is shown as text is edited as text, and saved in its old form.
+    // Data that is shown as text is also edited as text, and is saved in its original encoding.
     edit(&browser, "中文", "中한").await;
     browser
         .wait_for_text("[data-testid=editor-problem]", "lacks a character")

@@ -11,9 +11,13 @@ use zooscope_protocol::stream::view::Deadlock;
 
 use crate::helpers::{PLAN_DIALOG, open_finder, wait_for_focus, wait_until_live};
 
-/// Text that is cut off, with or without an ellipsis. Two kinds of text have no limit and open with a click: the data of a znode,
-/// which needs room for 24 characters, and generated names such as those with a UUID, which keep their end. So do the
-/// path and the meaning of an event.
+/// A script that finds text which is cut off, with or without an ellipsis.
+///
+/// It allows this for text that can be of any length and is shown in full after a click:
+///
+/// - the data of a znode, if it has room for 24 characters
+/// - generated names, such as those with a UUID, whose end stays visible
+/// - the path and the description of an event
 const FIND_CLIPPED: &str = "
     const isClipped = element => element.checkVisibility({opacityProperty: true}) && element.clientWidth > 1
         && element.scrollWidth > element.clientWidth + 1
@@ -30,7 +34,7 @@ const FIND_CLIPPED: &str = "
         .map(element => `${element.parentElement.className} > ${element.className}: `
             + `${element.textContent.slice(0, 80)} (${element.scrollWidth} px in ${element.clientWidth} px)`);";
 
-/// Each with an element that shows that it has loaded.
+/// The screens of the demo, each with the selector of an element that appears once the screen has loaded.
 const SCREENS: [(&str, &str); 26] = [
     ("overview", ".summary .path"),
     ("problems", "[data-testid=problem-row]"),
@@ -72,7 +76,7 @@ const SCREENS: [(&str, &str); 26] = [
     ("ensemble", "[data-testid=server]"),
     ("settings", ".catalogue"),
     ("audit", "[data-testid=export-csv]"),
-    // Last, because the orders become a family only after some seconds.
+    // This screen comes last, because the locks of the orders become a family only after some seconds.
     ("family?pattern=/locks/order-*", "[data-testid=lock-row]"),
 ];
 
@@ -111,7 +115,7 @@ async fn demo_has_no_clipped_text() {
     browser.close().await;
 }
 
-/// With the hints and the problems above them, the queues and the servers are still on the screen.
+/// Asserts that the queues and the servers are visible without scrolling, although the hints and the problems are above them.
 async fn assert_overview_is_above_the_fold(browser: &Browser, console: &Console) {
     browser.set_width(1440).await;
     browser.open(&console.url("/c/demo/overview")).await;
@@ -274,7 +278,7 @@ async fn run_command(browser: &Browser, query: &str, first_row: &str) {
     browser.press_key(Key::Enter).await;
 }
 
-/// Returns a session in the deadlock.
+/// Waits for the demo's workload, and returns one of the sessions in its deadlock.
 async fn wait_for_workload(console: &Console) -> String {
     eventually(
         "the demo has its locks, queues and deadlock",

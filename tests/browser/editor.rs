@@ -176,7 +176,7 @@ async fn draft_survives_navigation_in_memory() {
     save(&browser).await;
     wait_for_data(&client, PATH, b"user=my-secret\r\nport=2\r\n").await;
 
-    // A deletion leaves the text on the page.
+    // When the znode is deleted, the edited text stays on the page.
     edit(&browser, "port=2", "port=3").await;
     // The page may still be reading the saved version.
     browser.ignore_failed_requests(&format!("/node?path={PATH}&"));

@@ -10,13 +10,12 @@ use crate::FIXTURE;
 use crate::appearance::check_appearance;
 use crate::helpers::{confirm_plan, open_screen, press, row_paths, row_selector, tab_to};
 
-/// Not the rows about the connection, which have no path.
+/// Selects the event rows about znodes. It skips the rows about the connection, which have no path.
 const CHANGES: &str = "[data-testid=event-row][data-path]";
 const NEW_EVENTS: &str = "[data-testid=new-events]";
 const SKIPPED: &str = "[data-testid=events-skipped]";
 
-/// The changes as `KIND PATH: SUMMARY (DETAIL)`, the newest first. Durations and kazoo's UUIDs vary, and so does whether the servers
-/// have told how a session ended.
+/// A script that returns the event rows as `KIND PATH: SUMMARY (DETAIL)`, the newest first. It removes the parts that vary between runs: durations, kazoo's UUIDs, and the note on how a session ended.
 const READ_CHANGES: &str = r"
     return [...document.querySelectorAll('[data-testid=event-row][data-path]')].map(row => {
         const [kind, path, summary, detail] = ['.event-kind', '.c-path', '.event-summary', '.event-detail']
@@ -25,7 +24,7 @@ const READ_CHANGES: &str = r"
             .replace(/[0-9a-f]{32}|[0-9a-f]{4}…/, '').replace(/[\d.]+\sm?s\b/g, 'N s').replace(', which was closed', '');
     })";
 
-/// The rows of the tree as `[path, mark]`, except those of deleted znodes.
+/// A script that returns the rows of the tree as `[path, mark]`, except the rows of deleted znodes.
 const READ_MARKS: &str = r"
     return [...document.querySelectorAll('[data-testid=tree-row][data-path]')]
         .map(row => [row.dataset.path.replace(/[0-9a-f]{32}/, ''), row.querySelector('[data-testid=tree-mark]')?.textContent ?? ''])
@@ -34,12 +33,12 @@ const READ_MARKS: &str = r"
 /// The page of `/shop`, and all rows that it must have so far.
 struct ShopPage<'a> {
     browser: &'a Browser,
-    /// The newest first.
+    /// The expected event rows, the newest first.
     rows: Vec<&'static str>,
 }
 
 impl ShopPage<'_> {
-    /// Waits until exactly these rows were added, the oldest first. The mirror has then read their znodes.
+    /// Waits until exactly these rows were added to the list. `added` has the oldest row first. When this returns, the mirror has read the znodes of the rows.
     async fn expect_rows(&mut self, added: &[&'static str]) {
         // The list renders only the rows that are in view.
         const COMPARED_ROWS: usize = 8;
@@ -57,7 +56,7 @@ impl ShopPage<'_> {
             .await;
     }
 
-    /// The marks of a directory and its children, from top to bottom, as `NAME: MARK`.
+    /// Waits until a directory and its children have the expected marks, given from top to bottom as `NAME: MARK`.
     async fn expect_marks(&self, directory: &str, expected: &[&str]) {
         let read = async || {
             let rows: Vec<(String, String)> = self.browser.script_as(READ_MARKS).await;
@@ -84,7 +83,7 @@ async fn kazoo_clients_are_followed_step_by_step() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
 
-    // The tree opens on the events of the root.
+    // The tree page starts with the events of the root.
     open_screen(&browser, &fixture.console, "tree").await;
     browser.find_id("pause-button").await;
     zookeeper::put(&client, "/shop", b"").await;
@@ -171,7 +170,7 @@ async fn pass_lock(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     page.expect_marks(LOCK, &marks).await;
 }
 
-/// A claim of kazoo has no name, so the consumers are named after their contenders.
+/// Passes items through a queue. kazoo's claims carry no client name, so the console names each consumer after the lock contender of the same session.
 async fn pass_items(page: &mut ShopPage<'_>, kazoo: &Peer) {
     const QUEUE: &str = "/shop/jobs";
 
@@ -239,7 +238,7 @@ async fn pass_items(page: &mut ShopPage<'_>, kazoo: &Peer) {
     .await;
 }
 
-/// The console asks for the end of a session only if it deletes znodes in two directories at once.
+/// Ends a session that has znodes in two directories. The console asks the servers how a session ended only if znodes of two directories disappear at once.
 async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     const LOCK: &str = "/shop/till";
 
@@ -260,7 +259,7 @@ async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
         "deleted till/__lock__0000000000: worker-c no longer holds the lock (Went with its session; held for N s; the lock is free)",
     ];
 
-    // ZooKeeper deletes the znodes of a session in any order. Their cause comes later, and adds no row.
+    // ZooKeeper deletes the znodes of a session in any order. The console learns the cause of the deletions later, which adds no row.
     let read_newest = async || {
         let shown: Vec<String> = page.browser.script_as(READ_CHANGES).await;
         match &shown[..] {
@@ -286,7 +285,7 @@ async fn end_session(page: &mut ShopPage<'_>, client: &Client, kazoo: &Peer) {
     page.expect_marks("/shop/stock", &marks).await;
 }
 
-/// The filter searches the meanings. At the handover, `worker-c` was still waiting.
+/// Finds the event of a handover by its description, and opens its details. At that handover, `worker-c` was still waiting.
 async fn open_handover(browser: &Browser) {
     browser.fill("event-filter", "passes worker-b").await;
     browser.wait_for_count(CHANGES, 1).await;
@@ -314,7 +313,7 @@ async fn open_handover(browser: &Browser) {
 
 #[tokio::test]
 async fn busy_list_is_paused_held_and_filtered() {
-    // Not the shared fixture, because each event about its connection would be counted.
+    // This test has its own fixture, because each event about the connection of the shared one would be counted.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -511,7 +510,7 @@ async fn wait_for_newest(browser: &Browser, path: &str) {
     browser.wait_for_attribute(CHANGES, "data-path", path).await;
 }
 
-/// Neither the tree nor the events move under the pointer.
+/// Moves the pointer away, because the rows of the tree and of the events stand still while it is over them.
 async fn move_pointer_away(browser: &Browser) {
     browser.move_mouse("h1", [0.1, 0.1], false).await;
 }

@@ -12,7 +12,7 @@ use crate::helpers::{CONNECTION_STATE, row_selector};
 
 const LOCK: &str = "/shop/locks/billing";
 const DELETED_ZNODE: &str = "/shop/config/service-1/limits";
-/// The session that deleted the holder of the lock, and the znode.
+/// The session of the operator who deleted both the lock's holder and the znode that this test follows.
 const OPERATOR: &str = "0x01000033e56a0004";
 const CHANGES: &str = "[data-testid=logged-changes]";
 const ZNODE_PANEL: &str = "[data-testid=node-panel]";
@@ -51,7 +51,7 @@ async fn incident_is_explored_in_files() {
         .await;
     check_appearance(&browser, "files-overview").await;
 
-    // The holder of a moment, without a way to release it.
+    // The list shows who held the lock at a past moment, and offers no release.
     let at = middle_of_deleted_hold(&directory.truth());
     open(&browser, &format!("{pages}/locks?at={at}")).await;
     let holder = format!("{} .c-holder", row_selector("lock", LOCK));
@@ -86,7 +86,7 @@ async fn incident_is_explored_in_files() {
     browser.close().await;
 }
 
-/// From a deleted znode to its last data, and to the other changes of the session that deleted it.
+/// Follows the links from a deleted znode to its last data, and to the other changes of the session that deleted it.
 async fn follow_deletion(browser: &Browser, pages: &str) {
     let row = row_selector("tree", DELETED_ZNODE);
 

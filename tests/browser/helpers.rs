@@ -12,7 +12,7 @@ pub(crate) const CONNECTION_STATE: &str = "[data-testid=connection-state]";
 pub(crate) const RELEASE_BUTTON: &str = "[data-testid=lock-page] [data-testid=release-button]";
 const FORCE: &str = "[data-testid=plan-option-force]";
 pub(crate) const EXECUTE: &str = "[data-testid=plan-execute]";
-/// Shown if the plan has changed since the dialog was opened.
+/// The notice that appears if the plan has changed since the dialog was opened.
 pub(crate) const CHANGED: &str = "[data-testid=plan-changed]";
 /// The result of an action that has failed or is incomplete. A success is a toast.
 pub(crate) const OUTCOME: &str = "[data-testid=plan-outcome]";
@@ -43,7 +43,7 @@ pub(crate) async fn click_in_row(browser: &Browser, kind: &str, path: &str, id: 
         .await;
 }
 
-/// From top to bottom.
+/// Returns the paths of the rows of this kind, from top to bottom.
 pub(crate) async fn row_paths(browser: &Browser, kind: &str) -> Vec<String> {
     browser
         .attributes(&format!("[data-testid={kind}-row]"), "data-path")
@@ -67,7 +67,7 @@ pub(crate) async fn plan_text(browser: &Browser) -> String {
         .await
 }
 
-/// Waits until a dialog with fields shows the plan of their input, with these texts.
+/// Waits until a dialog with input fields shows the plan for the current input, and that plan contains all `parts`.
 pub(crate) async fn wait_for_input_plan(browser: &Browser, parts: &[&str]) -> String {
     browser
         .wait_for_texts("[data-testid=input-plan][aria-busy=false]", parts)
@@ -83,7 +83,7 @@ pub(crate) async fn confirm_plan(browser: &Browser, reason: &str, confirmation: 
 pub(crate) async fn submit_plan(browser: &Browser, reason: &str, confirmation: &str) {
     browser.fill("plan-reason", reason).await;
 
-    // A second click would clear the box.
+    // Click the checkbox only if it is not checked yet, because a second click would clear it.
     if browser.count(&format!("{FORCE}:not(:checked)")).await > 0 {
         browser.click_selector(FORCE).await;
     }
@@ -98,7 +98,7 @@ async fn needs_confirmation(browser: &Browser) -> bool {
     browser.count("[data-testid=plan-confirm]").await > 0
 }
 
-/// Waits until the dialog has given way to the toast of a success, and returns its audit id.
+/// Waits until the dialog has closed and a success toast has appeared. Returns the audit id in the toast.
 pub(crate) async fn wait_until_done(browser: &Browser) -> String {
     browser.wait_until_gone(PLAN_DIALOG).await;
 
@@ -131,7 +131,7 @@ pub(crate) async fn run_job(browser: &Browser) {
     wait_until_job_done(browser).await;
 }
 
-/// Waits until the dialog has given way to the toast of a job that has succeeded.
+/// Waits until the dialog has closed and the toast of a successful job has appeared.
 pub(crate) async fn wait_until_job_done(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
     browser
@@ -150,12 +150,12 @@ pub(crate) fn session_suffix(session: &str) -> &str {
     &session[session.len() - 8..]
 }
 
-/// Long enough to show that something does not happen.
+/// Sleeps long enough for a test to conclude that something does not happen.
 pub(crate) async fn short_pause() {
     tokio::time::sleep(Duration::from_millis(500)).await;
 }
 
-/// Fails with the element that has the focus instead.
+/// Checks that the focus is inside an element that matches `selector`. The error is the HTML of the element that has the focus instead.
 pub(crate) async fn has_focus(browser: &Browser, selector: &str) -> Result<(), String> {
     let script = format!(
         "const here = document.activeElement; \
@@ -179,7 +179,7 @@ pub(crate) async fn tab_to(browser: &Browser, selector: &str) {
     press_until_focused(browser, Key::Tab.into(), selector).await;
 }
 
-/// The limit is a number of keys, because a busy machine needs longer for each.
+/// Presses a key until the focus is in `selector`. It gives up after a number of presses, not after a time, because a busy machine needs longer for each press.
 pub(crate) async fn press_until_focused(browser: &Browser, key: char, selector: &str) {
     const MAX_KEYS: usize = 400;
 
@@ -235,7 +235,7 @@ pub(crate) async fn close_plan_by_keyboard(browser: &Browser) {
     browser.wait_until_gone(PLAN_DIALOG).await;
 }
 
-/// The form appears after the 401 response that the sign-in page causes and the browser logs.
+/// Selects the sign-in form. When the form appears, the sign-in page has already received its 401 response, which the browser logs as an error.
 pub(crate) const SIGN_IN_FORM: &str = "[data-testid=sign-in] form";
 
 /// Like [`Fixture::start_with_users`], for a production cluster.

@@ -19,7 +19,7 @@ use crate::helpers::{
 
 const LOCK: &str = "/app/billing";
 
-/// ann holds the lock, and bob waits for it.
+/// Starts a fixture and a browser with one lock, which ann holds while bob waits for it.
 async fn start() -> (Fixture, Peer, Browser) {
     let thresholds = "[thresholds]\nwaiting_s = [1, 2, 3]\n";
     let fixture = Fixture::start_with(options(), thresholds).await;
@@ -109,7 +109,7 @@ async fn past_is_viewed_by_keyboard() {
         )
         .await;
 
-    // The tree has no past. Links to other pages keep the moment.
+    // The tree page cannot show the past, but its links to other pages keep the chosen moment.
     browser.type_keys("gt").await;
     browser.find_id("live-note").await;
     wait_until_live(&browser).await;
@@ -130,7 +130,7 @@ async fn past_is_viewed_by_keyboard() {
     browser.close().await;
 }
 
-/// Starts on the live list of locks.
+/// Rewinds by typing a time. The browser must be on the live list of locks.
 async fn type_a_time(browser: &Browser, moment: Timestamp) {
     browser.click("rewind-button").await;
     browser.fill("time-field", "soon").await;
@@ -192,7 +192,7 @@ async fn timeline_names_who_released_a_lock() {
     browser.close().await;
 }
 
-/// Marks the recording as thinned out. At `moment`, worker-1 held the lock.
+/// Marks the recording as thinned out, and checks that the pages then do not claim that a lock was free. At `moment`, worker-1 held the lock.
 async fn assert_thinned_time_proves_no_absence(
     browser: &Browser,
     console: &mut Console,
@@ -262,7 +262,7 @@ async fn timeline_and_map_show_who_blocked() {
         .await;
     check_appearance(&browser, "timeline").await;
 
-    // At a past moment the lanes end in the line of that moment.
+    // When the page shows a past moment, the lanes of the timeline end with the holder and the waiters of that moment.
     browser
         .open(
             &fixture

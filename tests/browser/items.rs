@@ -16,7 +16,7 @@ const PLACES: &str = "[data-testid=plan-places] [type=radio]";
 const QUEUE: &str = "/items/mail";
 const ITEMS: &str = "/items/mail/entries";
 
-/// For the last row.
+/// A script that checks whether the open item menu is next to the menu button of the last row.
 const MENU_IS_AT_ITS_BUTTON: &str = "
     const button = [...document.querySelectorAll('[data-testid=item-menu-button]')].at(-1).getBoundingClientRect();
     const menu = document.querySelector('[data-testid=item-menu]').getBoundingClientRect();

@@ -117,7 +117,7 @@ async fn replay_all_letters(browser: &Browser) {
         .wait_for_attribute("[data-testid=job-plan]", "data-count", "3")
         .await;
     browser.fill("plan-reason", "the worker is fixed").await;
-    // Consumers process the items again, which cannot be undone.
+    // The consumers will process the items again, which cannot be undone, so the dialog asks for a typed confirmation.
     browser.fill("plan-confirm", "3").await;
     browser.click("plan-execute").await;
     wait_until_job_done(browser).await;
@@ -147,7 +147,7 @@ async fn assert_items_are_back(observer: &Client) {
 
 #[tokio::test]
 async fn running_job_is_shown_after_page_reload() {
-    // Not shared, because the failpoint and the toast would affect other tests.
+    // This test has its own fixture, because the failpoint and the toast would affect other tests.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let console = &fixture.console;

@@ -101,7 +101,7 @@ async fn main_action_is_that_of_the_open_lock() {
         .find("[data-testid=waiter] .lane-link.watched")
         .await;
 
-    // The search returns the focus to the row that had it.
+    // When the search closes, the focus returns to the row that had it before.
     open_screen(&browser, &fixture.console, "locks?sort=path").await;
     browser.fill("filter", "/dot-key/").await;
     browser.wait_for_count("[data-testid=lock-row]", 2).await;
@@ -170,7 +170,7 @@ async fn open_places_with_finder(browser: &Browser) {
     let sidebar = texts(".rail-item:not(.rail-button) .rail-label");
     browser.wait_for_script(&sidebar, PLACES.into()).await;
     open_finder(browser).await;
-    // The open problems of other tests come first.
+    // Compare only the last ten results, because the open problems of other tests are listed first.
     let places = texts(".found-text").replace(".join", ".slice(-10).join");
     browser.wait_for_script(&places, PLACES.into()).await;
 
@@ -291,7 +291,7 @@ async fn edit_with_conflict(browser: &Browser, client: &Client, path: &str) {
     browser
         .wait_until_enabled("[data-testid=edit-button]", true)
         .await;
-    // In the tree, a letter would find a name.
+    // While the tree has the focus, a letter jumps to a name instead of acting as a shortcut.
     browser.press_key(Key::Escape).await;
     browser.type_keys("e").await;
     wait_for_focus(browser, TEXT).await;

@@ -71,12 +71,12 @@ async fn late_answer_for_an_old_key_is_never_shown() {
         browser.script(&paste).await;
     };
 
-    // The new query does not wait for the answer to the old one.
+    // The page sends the new query without waiting for the response to the old one.
     hold_response(&browser, "q=ant", search("ant")).await;
     search("bee").await;
     wait_for_rows(&browser, "search", &["/bee"]).await;
 
-    // The page has had the late answer by the time that it shows the next one.
+    // Deliver the late response, and search again. Once the page shows the new results, it has also processed the late response.
     browser.script("window.deliver()").await;
     search("cat").await;
     wait_for_rows(&browser, "search", &["/cat"]).await;
@@ -155,7 +155,7 @@ async fn sign_out_finishes_although_the_stream_ends_first() {
 
 #[tokio::test]
 async fn old_data_does_not_replace_new_data() {
-    // The stream has only the beginning of this, so the page shows what it has fetched.
+    // The stream carries only the beginning of data this long, so the page shows the data that it has fetched over HTTP.
     let value = |name: &str| "#\n".repeat(40_000) + name;
 
     let fixture = FIXTURE.get().await;
@@ -232,7 +232,7 @@ async fn start_step_up() -> (Fixture, Peer, Browser) {
 
 #[tokio::test]
 async fn step_up_survives_a_reload_of_the_user() {
-    // The page also reloads the user when the stream ends, which a step-up causes.
+    // A step-up ends the stream, and the page reloads the current user whenever the stream ends.
     const RELOAD_DURING_STEP_UP: &str = "const fetch = window.fetch;
         window.fetch = async request => {
             if (request.url.endsWith('/step-up')) await new Promise(resolve => {
@@ -288,7 +288,7 @@ async fn older_audit_entries_load_after_a_filter_change() {
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
 
-    // A page has 200 entries.
+    // Write more entries than the 200 that fit on one page.
     for _ in 0..210 {
         assert_eq!(
             fixture

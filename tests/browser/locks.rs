@@ -20,7 +20,7 @@ const NEW_WAITERS: usize = 3;
 
 #[tokio::test]
 async fn lock_list_is_live_filtered_and_sorted() {
-    // Its locks must stay healthy, however long the test takes.
+    // The high thresholds keep the locks of this test healthy, however long it takes.
     let thresholds = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [3600, 3600, 3600]\n";
     let fixture = &Fixture::start_with(zookeeper::options(), thresholds).await;
     let kazoo = fixture.kazoo().await;
@@ -222,7 +222,7 @@ async fn reach_last_of_many_waiters(browser: &Browser, console: &Console, client
     // No read can see a znode that one transaction creates and deletes.
     let unseen = format!("{CROWD}/{}", zookeeper::kazoo_contender(2 * WAITERS));
 
-    // A large timeline pauses five times as long as its last load took.
+    // After loading a large timeline, the page waits five times as long as the load took before it loads again.
     eventually("a quick attempt is drawn", 3 * TIMEOUT, async || {
         let mut writer = client.new_multi_writer();
         writer
@@ -288,7 +288,7 @@ async fn sort_and_filter(browser: &Browser) {
     wait_for_rows(browser, "lock", &[CALM, FREE, BUSY]).await;
 }
 
-/// The list counts each new waiter.
+/// Checks that the list of locks counts each new waiter.
 async fn check_new_waiters(browser: &Browser, kazoo: &Peer) {
     let cell = format!("{} [data-testid=waiter-count]", row_selector("lock", BUSY));
     let count = format!("return document.querySelector({cell:?})?.textContent ?? null");
@@ -304,13 +304,13 @@ async fn check_new_waiters(browser: &Browser, kazoo: &Peer) {
     }
 }
 
-/// A family is one row that opens to its contended locks. The filter and its page find the others.
+/// Checks that a family of locks is one row, which expands to its contended locks. Its other locks can be found with the filter and on the family's page.
 async fn check_family(browser: &Browser, fixture: &Fixture, kazoo: &Peer) {
     const PATTERN: &str = "/orders/order-*";
     const CONTENDED: &str = "/orders/order-9";
     const HELD: &str = "/orders/order-3";
 
-    // The console has never seen a contender in this directory, like one that it has forgotten.
+    // The console has never seen a contender in this directory, so it stands for a lock that the console has forgotten.
     let observer = fixture.client().await;
     zookeeper::put(&observer, "/orders/order-77/old", b"").await;
     observer.delete("/orders/order-77/old", None).await.unwrap();

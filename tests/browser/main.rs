@@ -53,6 +53,5 @@ mod urls;
 mod waits;
 mod znodes;
 
-/// Shared by tests that only use a directory of their own.
-/// Not for tests that run a job: each page that loads meanwhile would get its toast.
+/// The fixture for tests that only use a directory of their own. Tests that run a job must not use it, because every page that loads meanwhile would show the job's toast.
 static FIXTURE: SharedFixture = SharedFixture::new();

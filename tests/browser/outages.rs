@@ -1,4 +1,4 @@
-//! Without live data, every page shows a banner and none says that all is well.
+//! Tests that without live data every page shows a banner, and no page claims that all is well.
 
 use harness::browser::Browser;
 use harness::console::{CLUSTER, NO_ZOOKEEPER};
@@ -11,7 +11,7 @@ use crate::helpers::{open_screen, wait_until_live};
 
 const BANNER: &str = "[data-testid=outage]";
 
-/// Pages of an empty cluster, and what each says while it is live.
+/// The pages of an empty cluster, each with the text that it shows only while the data is live.
 const CLAIMS: [(&str, &str); 13] = [
     ("overview", "No problems found"),
     ("locks", "No locks in use"),
@@ -155,7 +155,7 @@ async fn wrong_address_shows_its_cause() {
 
 #[tokio::test]
 async fn read_only_server_is_an_outage() {
-    // One server of three never gets a quorum.
+    // Only one of three configured servers runs, so it never gets a quorum.
     let member = |id| format!("server.{id}=127.0.0.1:{}:{}", unused_port(), unused_port());
     let options = Options {
         extra: (1..=3).map(member).collect(),

@@ -19,15 +19,15 @@ use crate::appearance::check_appearance;
 use crate::helpers::{CONNECTION_STATE, open_screen};
 
 const MIB: u64 = 1024 * 1024;
-/// What a scan may take beyond an idle console.
+/// The memory that a scan may use in addition to that of an idle console.
 const ROOM_MIB: u64 = 40;
-/// Each table takes more than a MiB in the console.
+/// With this many parts, each table takes more than a MiB of the console's memory.
 const PARTS_PER_TABLE: usize = 240;
 const PART_BYTES: usize = 4_096;
 const PATTERN: &str = "/tables/*/parts/**";
 const LOCK: &str = "/tables/0/merge";
 const ACCEPTED: &str = "/cluster-settings/test/accepted-patterns";
-/// Only stops a test that hangs.
+/// This generous timeout only serves to stop a test that hangs.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(120);
 
 struct Scene {
@@ -56,7 +56,7 @@ impl Scene {
         }
     }
 
-    /// Also checks that the console has stayed below its limit, and that the other cluster has not suffered.
+    /// Waits for a status of the cluster. Also checks that the console has stayed below its memory limit, and that the other cluster was not affected.
     async fn wait_for(&self, status: ClusterStatus) {
         wait_for_status(&self.console, status, SCAN_TIMEOUT).await;
 
@@ -94,7 +94,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     let client = top.chroot("/large").unwrap();
     let holder = private::contend(&client, LOCK, &EPHEMERAL_SEQUENTIAL).await;
 
-    // The size of an idle console depends on the build.
+    // The memory of an idle console depends on the build, so the test measures it first.
     let cluster =
         |name, connect| format!("[[cluster]]\nname = '{name}'\nzookeeper = '{connect}'\n");
     let clusters = cluster(CLUSTER, format!("{}/large", proxy.connect()))
@@ -110,7 +110,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     console.write_config(&config);
     console.restart().await;
 
-    // The console has served no browser now, so it needs less than before.
+    // The restarted console has not served a browser yet, so it needs less memory than before.
     console.wait_until_live(SCAN_TIMEOUT).await;
     let used_mib = idle_mib.min(console.resident_kib().unwrap() * 1_024 / MIB);
     let mut scene = Scene {
@@ -150,7 +150,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     scene.empty().await;
     scene.wait_for(ClusterStatus::Live).await;
 
-    // It grows while the console is disconnected.
+    // The tree grows while the console is disconnected.
     proxy.cut();
     scene.wait_for(ClusterStatus::Stale).await;
     scene.fill().await;
@@ -170,7 +170,7 @@ async fn large_tree_stops_until_its_suggestion_is_accepted() {
     scene.console.restart().await;
     scene.wait_for(ClusterStatus::Live).await;
 
-    // The first scan stops as well.
+    // The memory limit also stops the first scan after a start.
     open_screen(&browser, &scene.console, "settings").await;
     browser
         .wait_for_text("[data-testid=accepted-patterns]", PATTERN)

@@ -14,7 +14,7 @@ const BANNER: &str = "[data-testid=problem-banner]";
 
 #[tokio::test]
 async fn overview_shows_problems_first() {
-    // Not shared, because the overview shows the whole cluster.
+    // This test has its own fixture, because the overview shows the whole cluster.
     let fixture = Fixture::start().await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
@@ -111,7 +111,7 @@ async fn overview_shows_problems_first() {
     browser.close().await;
 }
 
-/// Returns to the overview.
+/// Follows the link from the health summary to the servers, and then returns to the overview.
 async fn follow_link_to_servers(browser: &Browser, address: &str) {
     browser.wait_for_text(HEALTH, "Healthy").await;
     browser.click_selector(&format!("{HEALTH} a")).await;

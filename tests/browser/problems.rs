@@ -28,7 +28,7 @@ const BANNER: &str = "[data-testid=problem-banner]";
 const MUTE: &str = "[data-testid=problem-mute]";
 const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\nreturns = 3\n";
 const LINK: &str = "[data-testid=configured-link]";
-/// No client has a pod, so only the first link is shown.
+/// The configuration of the links. No client runs in a pod, so only the first link is shown.
 const LINKS: &str = "
 [[link]]
 name = 'Logs'
@@ -171,13 +171,13 @@ async fn deadlock_is_one_row_until_it_is_resolved() {
         .wait_for_text("[data-testid=moment-problem]", "At this time: 1 deadlock")
         .await;
 
-    // The page of that moment does not know the end.
+    // At that past moment the problem was still open, so its page does not show the resolution.
     browser.click("moment-problem").await;
     browser.wait_for_text(ANSWER, "are deadlocked").await;
     let steps = browser.wait_for_texts(STEPS, &["ann ", "bob "]).await;
     assert!(!steps.contains("Resolved"), "{steps}");
 
-    // History has the state of the shown moment.
+    // The History page shows the incident in the state that it had at the chosen moment.
     let entry = "[data-testid=history-row][data-kind=incident]";
     browser.click_selector(".rail a[title=History]").await;
     browser
@@ -236,7 +236,7 @@ async fn assert_rows_are_one_line(browser: &Browser) {
 
 #[tokio::test]
 async fn hung_holder_is_named_before_and_after_its_release() {
-    /// The default thresholds need up to a minute.
+    /// With the default thresholds, the banner takes up to a minute to appear.
     const BANNER_TIMEOUT: Duration = Duration::from_secs(100);
 
     let fixture = Fixture::start_with(options(), LINKS).await;
@@ -266,7 +266,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
         "{banner}"
     );
 
-    // It may be an election, so the banner proposes no release.
+    // The lock may be an election, so the banner proposes no release.
     assert_eq!(browser.count(&format!("{BANNER} .main-fix")).await, 0);
 
     let stuck_at = Timestamp(browser.script_as("return Date.now()").await);
@@ -312,7 +312,7 @@ async fn hung_holder_is_named_before_and_after_its_release() {
     ];
     assert_is_copied(&browser, "report", &report).await;
 
-    // kazoo does not tell the old holder, so it stays a problem of its own.
+    // kazoo does not notify the released holder, so that holder remains as a separate problem.
     browser.wait_for_text(PAGE, "Stop its process,").await;
     check_appearance(&browser, "post-mortem").await;
 
@@ -366,8 +366,7 @@ async fn assert_links_show_the_hold(
     }
 }
 
-/// At a past moment, the page of `/mylockpath` and the list of locks have the same figures, and no other running duration. The URL of
-/// its problem opens the lock at that moment.
+/// Asserts that at a past moment the page of `/mylockpath` and the list of locks show the same figures, and that no other duration keeps counting. Also asserts that the URL of the lock's problem opens the lock at that moment.
 async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestamp) {
     const FIGURES: [&str; 4] = ["blocker", "waiter-count", "held-for", "longest-wait"];
     const SCREENS: [&str; 3] = [
@@ -375,7 +374,7 @@ async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestam
         "locks?",
         "problem?key=lock:/mylockpath&",
     ];
-    /// The times of day are in `time` elements too.
+    /// A script that collects the durations on the page. It matches them by pattern, because `time` elements also contain times of day.
     const DURATIONS: &str = r"
         const sentences = 'main :is(time, .headline, .headline-detail, .finding, [data-testid=lock-headline])';
         return [...document.querySelectorAll(sentences)].flatMap(element =>
@@ -412,7 +411,7 @@ async fn assert_figures_agree(browser: &Browser, fixture: &Fixture, at: Timestam
     assert_eq!(screens[0], screens[2]);
 }
 
-/// Waits until all elements with this ID have one text, and its value is known.
+/// Waits until all elements with this `data-testid` show the same text, which is neither empty nor a dash. Returns that text.
 async fn only_text(browser: &Browser, id: &str) -> String {
     let script = format!(
         "return [...new Set([...document.querySelectorAll('main [data-testid={id}]')].map(element => element.textContent.trim()))]"
@@ -465,7 +464,7 @@ async fn open_problem_of_one_lock_opens_that_lock() {
     assert_is_copied(&browser, "link", &["/incident?id="]).await;
     let permalink: String = browser.script_as("return window.copied").await;
 
-    // The lock's pill and the permanent link show the incident, although it is open.
+    // The problem badge of the lock and the permanent link both lead to the incident, although it is still open.
     browser.click("lock-problem").await;
     browser.wait_for_text(STEPS, "Detected").await;
     browser.open(&permalink).await;
@@ -509,7 +508,7 @@ async fn election_without_evidence_is_marked_from_the_banner() {
     browser.close().await;
 }
 
-/// `what` is `report` or `link`.
+/// Clicks a copy button, and asserts that the copied text contains all `parts`. `what` is `report` or `link`.
 async fn assert_is_copied(browser: &Browser, what: &str, parts: &[&str]) {
     browser
         .script("navigator.clipboard.writeText = async text => { window.copied = text }")

@@ -1,4 +1,4 @@
-//! The page of a queue: its consumers, the story of an item, and its past.
+//! Tests of the page of a queue: its consumers, the history of an item, and the queue at a past moment.
 
 use harness::browser::Browser;
 use harness::console::CLUSTER;
@@ -15,13 +15,13 @@ const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [1, 2, 3]\ntaken_s = 2\n";
 const HEADLINE: &str = "[data-testid=queue-headline]";
 const STUCK_LANE: &str = "[data-testid=consumer].blocks";
 
-/// The page shows three items, and ann is stuck on the first. Also returns their names.
+/// Opens the page of a queue with three items, where the consumer ann is stuck on the first. Also returns the names of the items.
 async fn start() -> (Fixture, Peer, Browser, Vec<String>) {
     let fixture = Fixture::start_with(options(), THRESHOLDS).await;
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
 
-    // The claims of kazoo have no name. A lock of the same session gives them one.
+    // kazoo's claims carry no client name. Each consumer also holds a lock, from which the console takes its name.
     for name in ["ann", "bob"] {
         kazoo.hold_lock(name, &format!("/workers/{name}")).await;
         kazoo
@@ -107,7 +107,7 @@ async fn item_is_followed_until_it_has_left() {
 async fn rewound_queue_has_the_same_figures_everywhere() {
     let (fixture, kazoo, browser, names) = start().await;
 
-    // An item that the page lists as gone shows that the recording has got that far.
+    // Once the page lists the item as gone, the recording has reached that point.
     browser.click("tab-left").await;
     let finish = async |name: &str| {
         kazoo.take("bob-queue").await;
@@ -156,7 +156,7 @@ async fn rewound_queue_has_the_same_figures_everywhere() {
             .await;
     }
 
-    // The problem was open at that moment, so it leads to the queue.
+    // The problem was open at that moment, so its URL leads to the queue.
     open("problem?key=queue:").await;
     browser.find_id("queue-page").await;
     browser.find_id("problem-copy-report").await;

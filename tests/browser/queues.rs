@@ -80,7 +80,7 @@ async fn open_queue(browser: &Browser, kazoo: &Peer, observer: &Client) {
         .await;
     assert_eq!(browser.count(DOTS).await, 0, "no item has left yet");
 
-    // Escape closes the item before its queue.
+    // The first Escape closes the item, and only the next one closes its queue.
     browser
         .click_selector(&format!("{} .c-name", row_selector("item", &names[0])))
         .await;
@@ -117,7 +117,7 @@ async fn check_groups_and_rates(browser: &Browser) {
         .find(&format!("{row} .c-trend path.line[d^=M]"))
         .await;
 
-    // Per second, these few items would stay below that number.
+    // The rate must be per minute. As a rate per second, these few items would stay below 2.5.
     let is_per_minute = |text: &str| text.parse::<f64>().is_ok_and(|rate| rate >= 2.5);
     browser
         .wait_until_text(&format!("{row} .c-in"), "a rate per minute", is_per_minute)
@@ -130,7 +130,7 @@ async fn check_groups_and_rates(browser: &Browser) {
     browser.set_width(1440).await;
 }
 
-/// The list counts each new item.
+/// Checks that the list of queues counts each new item.
 async fn check_new_items(browser: &Browser, observer: &Client) {
     let cell = format!("{} .c-depth", row_selector("queue", DEEP));
     browser.wait_for_exact_text(&cell, "2").await;

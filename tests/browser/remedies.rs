@@ -17,7 +17,7 @@ const REVOKE: &str = "[data-testid=remedy][data-kind=revoke]";
 const STOP: &str = "[data-testid=remedy][data-kind=stop]";
 const RELEASE: &str = "[data-testid=remedy][data-kind=release]";
 
-/// Options appear only with a problem.
+/// A hold limit of one second. The options appear only when the lock has a problem.
 const LIMIT: &str = "[[recipe]]\npath = \"/remedies/listens\"\nhold_s = 1\n";
 
 /// A server with an AdminServer, which reports watches.
@@ -172,7 +172,7 @@ async fn evict_releases_all_but_excluded_locks() {
     curator.start_acquiring("waiter").await;
     zookeeper::wait_for_children(&observer, paths[0], 2).await;
 
-    // Curator sorts it first, so nobody would acquire the lock after a release.
+    // Curator sorts this foreign child first, so no client would acquire the lock after a release.
     zookeeper::put(&observer, "/remedies/odd/0", b"").await;
 
     open_screen(&browser, &fixture.console, &format!("session?id={session}")).await;

@@ -18,7 +18,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
     let browser = Browser::start().await;
     let client = fixture.client().await;
 
-    // The match comes first. If its highlight is cut off, axe-core can take the hidden part for the background of the age beside it.
+    // The match is at the start of the data. If its highlight were cut off, axe-core could mistake the hidden part for the background of the age beside it.
     zookeeper::put(
         &client,
         "/config/billing",
@@ -67,7 +67,7 @@ pub(crate) async fn znode_is_found_by_keyboard_and_link() {
         "/c/test/tree?path=/config/importer"
     );
 
-    // The link shows the same results.
+    // Opening the URL of the search directly shows the same results.
     open_screen(
         &browser,
         &fixture.console,

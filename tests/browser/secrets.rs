@@ -12,11 +12,10 @@ use crate::helpers::{
     RELEASE_BUTTON, SIGN_IN_FORM, sign_in, start_with_users, wait_until_done, wait_until_live,
 };
 
-/// Name and value.
+/// The name and the value of a secret.
 type Secret = (&'static str, String);
 
-/// Searches everything that the browser stored or sent. Allowed are a password in a sign-in request and the session id
-/// in its cookie.
+/// Searches everything that the browser has stored or sent for the secrets. The only allowed places are a sign-in request for the password, and the session cookie for the session id.
 async fn assert_no_leak(
     browser: &Browser,
     events: &mut Vec<Value>,
@@ -76,7 +75,7 @@ async fn assert_no_leak(
     }
 }
 
-/// The cookie cannot be read by scripts.
+/// Reads the session id from the browser's cookie, which the page's scripts cannot read.
 async fn session_id(browser: &Browser) -> Secret {
     let cookies = browser.client().get_all_cookies().await.unwrap();
     let is_session = |name: &str| name.starts_with("zooscope-") && !name.ends_with("-oidc");
@@ -175,8 +174,7 @@ async fn browser_keeps_no_secrets() {
         "no cookies are left"
     );
 
-    // The back button shows nothing either. The old form is removed, so that only the next page can match.
-    // Signing out reloads the page, so the form may be missing for a moment.
+    // Going back in the browser's history reveals nothing either. The script removes the current form, so that only a form on the next page can match. Signing out reloads the page, so the form may be missing for a moment.
     let go_back = "const form = document.querySelector('form'); if (form) { form.remove(); history.back(); } return !!form";
     browser.wait_for_script(go_back, Value::Bool(true)).await;
     browser.find(SIGN_IN_FORM).await;
@@ -222,7 +220,7 @@ async fn oidc_sign_in_leaves_no_code_in_browser() {
     let console = Console::start_with_config(NO_ZOOKEEPER, &toml).await;
     let base = console.url("");
 
-    // A user without a role, a forged token, and an unknown state.
+    // Three sign-ins must fail: a user without a role, a forged token, and an unknown `state` parameter.
     let sign_in_with = async |groups: &[&str], signature: TokenSignature| {
         browser
             .open(&format!("{base}/login?back=/c/test/locks"))
@@ -346,7 +344,7 @@ async fn open_forged_sign_in_urls(browser: &Browser, base: &str) {
     );
 }
 
-/// The browser reports redirects with a delay.
+/// Waits for the redirect to the identity provider, which the browser reports with a delay, and returns its URL.
 async fn provider_redirect(browser: &Browser) -> String {
     let last_location = async || {
         let events = browser.network_events().await;

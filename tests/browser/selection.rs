@@ -39,7 +39,7 @@ async fn selection_is_exported_deleted_and_restored() {
     fixture.console.wait_for_znode("/chosen/d").await;
     let before = read_tree(&client, "/chosen").await;
 
-    // In the search, with the mouse.
+    // First select znodes on the search page, with the mouse.
     open_screen(&browser, &fixture.console, "search?q=chosen-value").await;
     let check_box = |path| format!("{} input", row_selector("search", path));
 
@@ -69,7 +69,7 @@ async fn selection_is_exported_deleted_and_restored() {
         )
         .await;
 
-    // In the tree, with the keyboard.
+    // Then select znodes in the tree, with the keyboard.
     open_screen(&browser, &fixture.console, "tree?path=/chosen/a").await;
     browser
         .find(&format!("{}:focus", row_selector("tree", "/chosen/a")))

@@ -1,4 +1,4 @@
-//! The page Settings, and the dialog with the setting of a path.
+//! Tests of the Settings page, and of the dialog that changes the setting of a path.
 
 use fantoccini::key::Key;
 use harness::alert_receiver::AlertReceiver;
@@ -156,7 +156,7 @@ async fn setting_is_tried_saved_changed_and_removed() {
 }
 
 async fn add_layout(browser: &Browser, console: &Console) {
-    // The form also tries half-typed input.
+    // The form also sends half-typed input to the server, which refuses it.
     browser.ignore_failed_requests(
         "/recipes/try - Failed to load resource: the server responded with a status of 4",
     );

@@ -100,7 +100,7 @@ pub(crate) async fn ended_session_returns_after_sign_in() {
     // Bookmarks belong to their user.
     let logout = fixture.console.url("/api/v1/logout");
     for (user, bookmarks) in [("vic", 0), ("ann", 1)] {
-        // Signed out in another window.
+        // The user signs out in another window.
         browser
             .script(&format!(
                 "fetch('{logout}', {{method: 'POST', headers: {{'x-zooscope': '1'}}}})"
@@ -144,7 +144,7 @@ async fn viewer_buttons_explain_missing_permission() {
         "{reason}"
     );
 
-    // The environment is named, not only coloured.
+    // The label shows the name of the environment, not only its colour.
     let label = "[data-testid=environment]";
     browser
         .wait_until_text(label, "the environment", |text| {
@@ -231,7 +231,7 @@ async fn freeze_disables_actions_for_all_users() {
     bob.close().await;
 }
 
-/// Holds the next read of the timeline back until a step-up has ended its session, and lets it fail before the step-up is answered.
+/// A script that holds back the next request for the timeline until a step-up has ended the old session. That request then fails before the response to the step-up arrives.
 const DELAY_TIMELINE: &str = "
     const send = window.fetch;
     window.fetch = async (target, options) => {

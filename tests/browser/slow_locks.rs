@@ -16,7 +16,7 @@ use zooscope_protocol::history::contention::ContentionProfile;
 use crate::appearance::check_appearance;
 use crate::helpers::{open_screen, row_selector, wait_for_rows};
 
-/// It comes last by path.
+/// The slow lock. It sorts last by path.
 const SLOW: &str = "/locks/zones";
 const CALM: &str = "/locks/calm";
 const IDLE: &str = "/locks/a-idle";
@@ -65,7 +65,7 @@ async fn start_workers(fixture: &Fixture, slow_hold_ms: &Arc<AtomicU64>) -> Join
 
 #[tokio::test]
 async fn slow_holder_is_found_from_the_overview() {
-    /// The explanation needs 45 seconds before a change, and as many after it.
+    /// The length of each phase. To explain a slowdown, the console needs 45 seconds of data before the change, and as many after it.
     const PERIOD: Duration = Duration::from_secs(50);
 
     let fixture = Fixture::start().await;
@@ -107,7 +107,7 @@ async fn slow_holder_is_found_from_the_overview() {
     check_ranking(&browser).await;
     check_selection(&browser).await;
 
-    // The twin has not changed.
+    // The other lock, whose workers have kept their pace, shows no slowdown.
     open_screen(&browser, console, &format!("lock?path={CALM}&last=1h")).await;
     let figures = browser
         .wait_for_text("[data-testid=waiting-figures]", "In the last")
@@ -131,7 +131,7 @@ async fn check_lock_page(browser: &Browser) {
         .await;
     check_appearance(browser, "slow-lock").await;
 
-    // A zoom shows single turns below the same headline.
+    // After zooming in, the timeline shows single turns, and the headline stays the same.
     browser.move_mouse(CHART, [0.7, 0.9], true).await;
     browser.find("[data-testid=timeline] .past-hold").await;
     browser

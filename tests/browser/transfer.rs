@@ -38,7 +38,7 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
     browser.click("znode-compare").await;
     browser.fill("compare-target", "/compare/prod").await;
 
-    // Another parameter of the URL, such as the page, leaves the fields alone.
+    // A change of another URL parameter, such as the page, does not reset the input fields.
     let change_url = "history.replaceState(null, '', location.href + '&after=/');
         dispatchEvent(new PopStateEvent('popstate'))";
     browser.script(change_url).await;
@@ -51,7 +51,7 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
         .wait_for_attributes(DIFFERENCE, "data-path", &paths)
         .await;
 
-    // The URL has the whole comparison.
+    // The URL describes the whole comparison, so a reload shows it again.
     browser.reload().await;
     for path in paths {
         browser
@@ -77,7 +77,7 @@ async fn comparison_shows_diffs_and_leads_to_a_copy() {
         .wait_for_count(&format!("{PLAN_DIALOG} {DIFFERENCE}"), 3)
         .await;
 
-    // The review shows the data of the plan, whatever the source has by now.
+    // The review shows the data that was planned, even if the source has changed since.
     zookeeper::put(&client, "/compare/staging/search", b"shards=9").await;
     let row = format!("{PLAN_DIALOG} {DIFFERENCE}[data-path='/compare/prod/search']");
     browser.click_selector(&format!("{row} summary")).await;
@@ -292,7 +292,7 @@ async fn contents(client: &Client, top: &str) -> BTreeMap<String, Vec<u8>> {
         .collect()
 }
 
-/// The cluster `other` does not have `/moving` yet.
+/// Checks a transfer to the same path in the cluster `other`, where `/moving` must not exist yet.
 async fn check_same_path_in_other_cluster(browser: &Browser, console: &Console, other: &Client) {
     const PATH: &str = "/moving/app/config";
     const DIALOG: &str = "[data-testid=compare-dialog]";

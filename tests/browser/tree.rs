@@ -85,7 +85,7 @@ async fn check_changes(browser: &Browser, client: &Client) {
             .ends_with("/tree?path=/tree/one/two")
     );
 
-    // The light goes out after a few seconds, which a slow machine may miss.
+    // The highlight fades after a few seconds. A slow machine may miss it, so each attempt writes again.
     let lit = format!("{}.fresh {MARK}", row_selector("tree", "/tree/one/two"));
     browser
         .wait_for("the changed row is lit", async || {
@@ -132,7 +132,7 @@ async fn check_decoded_item(browser: &Browser, client: &Client) {
     )
     .await;
 
-    // Until the row has its children, a click on its arrow selects it.
+    // Until the row knows that it has children, a click on its arrow only selects the row.
     browser
         .wait_for_attribute(&row_selector("tree", "/workers"), "aria-expanded", "false")
         .await;
@@ -171,7 +171,7 @@ async fn check_html_is_text(browser: &Browser, client: &Client) {
     toggle(browser, "/html").await;
 }
 
-/// Only visible rows are in the page.
+/// Checks that only the visible rows of a large directory are in the DOM.
 async fn check_large_directory(browser: &Browser) {
     toggle(browser, "/big").await;
     browser.find(&row_selector("tree", "/big/n000000")).await;
@@ -218,7 +218,7 @@ async fn check_large_directory(browser: &Browser) {
     }
 }
 
-/// `/big` is open, and its first children are loaded.
+/// Checks the keyboard in the tree. `/big` must be open, with its first children loaded.
 async fn check_keys(browser: &Browser) {
     let expect_focus = async |path: &str| {
         wait_for_focus(browser, &row_selector("tree", path)).await;
@@ -244,7 +244,7 @@ async fn check_keys(browser: &Browser) {
         expect_focus(path).await;
     }
 
-    // Enter waits for the row.
+    // Enter is pressed before the row has loaded, and takes effect when it arrives.
     browser.type_keys(&format!("N05{}", Key::Enter)).await;
     browser.wait_for_text("h1.path-title", "n050000").await;
 
@@ -282,7 +282,7 @@ async fn check_width(browser: &Browser) {
 
 #[tokio::test]
 async fn rows_do_not_move_under_the_pointer() {
-    // Not the shared fixture, because the test compares all rows.
+    // This test has its own fixture, because it compares all rows of the tree.
     let fixture = Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -291,7 +291,7 @@ async fn rows_do_not_move_under_the_pointer() {
     }
     fixture.console.wait_for_znode("/pointed/b").await;
 
-    // The second click leaves the pointer on its row.
+    // Open two folders. After the second click, the pointer stays on the row of `/pointed`.
     open_screen(&browser, &fixture.console, "tree").await;
     for folder in ["/above", "/pointed"] {
         browser
@@ -333,7 +333,7 @@ async fn rows_do_not_move_under_the_pointer() {
 
 #[tokio::test]
 async fn link_reveals_and_focuses_znode_in_large_directory() {
-    // Not the shared fixture: so many new znodes make every console of that server stale for some seconds.
+    // This test has its own fixture, because so many new znodes make every console of that server stale for some seconds.
     let fixture = &Fixture::start().await;
     let browser = Browser::start().await;
     let client = fixture.client().await;
@@ -364,7 +364,7 @@ async fn link_reveals_and_focuses_znode_in_large_directory() {
         "the row stays focused when it is moved"
     );
 
-    // Tab leads to the tree even if the selected row is not rendered.
+    // The Tab key moves the focus into the tree even if the selected row is not rendered.
     browser
         .script("document.querySelector('.rows.t-tree').scrollTop = 0")
         .await;
@@ -465,7 +465,7 @@ async fn children_are_sorted_filtered_and_shown_with_values() {
         .await;
     browser.wait_for_text("main", "1 match in /values").await;
 
-    // The filter stays while its results are opened, and ends with another directory.
+    // The filter stays while its results are opened, and is cleared when another directory is selected.
     browser.click_selector(&billing).await;
     wait_for_shown(&browser, "changed").await;
     wait_for_focus(&browser, &row_selector("tree", "/values/billing")).await;
@@ -523,7 +523,7 @@ async fn bookmarks_and_recent_paths_lead_back_to_znodes() {
         .wait_for_attributes(BOOKMARKS, "data-path", &["/again/a", "/again"])
         .await;
 
-    // Two keys from any page.
+    // The search of the top bar lists bookmarks and recent znodes, so they are two key presses away on any page.
     open_screen(&browser, &fixture.console, "locks").await;
     open_finder(&browser).await;
     browser
@@ -546,7 +546,7 @@ async fn bookmarks_and_recent_paths_lead_back_to_znodes() {
     browser.close().await;
 }
 
-/// A tap on a folder only opens or closes it, because its details would replace the tree.
+/// Checks the tree on a phone. There a tap on a folder only opens or closes it, because its details would replace the tree.
 async fn check_phone(browser: &Browser) {
     let folder = row_selector("tree", "/again");
     browser.set_width(390).await;
@@ -572,7 +572,7 @@ async fn wait_for_mark(browser: &Browser, path: &str, mark: &str) {
     browser.wait_for_text(&selector, mark).await;
 }
 
-/// The rows down to the pointer neither come nor go.
+/// Moves the pointer off the tree. While it is on a row, no rows above it are added or removed.
 async fn leave_rows(browser: &Browser) {
     browser
         .move_mouse(".explorer-head h1", [0.1, 0.1], false)

@@ -149,7 +149,7 @@ async fn null_data_is_shown_as_null() {
     browser.wait_for_editor_text("editor-text", "").await;
     assert!(!browser.text("main").await.contains("is null"));
 
-    // The other client cannot write null.
+    // Use the console's own ZooKeeper client, because the tests' usual client cannot write null data.
     let options = ConnectOptions {
         connect: ConnectString::parse(&fixture.zookeeper.connect()).unwrap(),
         tls: None,

@@ -297,7 +297,7 @@ async fn check_dialogs(browser: &Browser, fixture: &Fixture, names: &[String]) {
         close_plan(browser).await;
     }
 
-    // The user agent, in the user's list of sessions.
+    // The user agent is untrusted text too. It appears in the user's list of sessions.
     let other = fixture
         .console
         .request("POST", "/login")
@@ -480,7 +480,7 @@ async fn lookalike_name_does_not_confirm_plan() {
     let kazoo = fixture.kazoo().await;
     let browser = Browser::start().await;
 
-    // Without escaping it would look like `payments`.
+    // Without escaping, the direction marks would make this name look like `payments`.
     let queue = "/spoof/pay\u{202e}stnem\u{202c}";
     let name = "pay\\u{202e}stnem\\u{202c}";
     kazoo.create_client("q", "Queue", queue, json!({})).await;

@@ -109,7 +109,7 @@ async fn waits_match_api_and_open_sessions() {
     browser.close().await;
 }
 
-/// A panic fails `Browser::close`.
+/// This test passes if the page does not panic. `Browser::close` would report a panic.
 #[tokio::test]
 async fn graph_can_close_during_a_drag_or_a_frame() {
     let fixture = FIXTURE.get().await;

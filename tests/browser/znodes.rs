@@ -12,7 +12,7 @@ use crate::helpers::{
     row_selector, short_pause, wait_for_focus, wait_for_input_plan, wait_until_done,
 };
 
-/// In the panel of the selected znode.
+/// Selects the menu button in the panel of the selected znode.
 pub(crate) const MENU_BUTTON: &str = "[aria-label=Znode] [data-testid=znode-menu-button]";
 
 #[tokio::test]
