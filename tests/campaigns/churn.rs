@@ -9,7 +9,7 @@ use serde_json::{Value, json};
 use zooscope_protocol::tree::lock::{Lock, LockSort};
 use zooscope_protocol::{Content, View};
 
-/// Name, kind and number of contenders.
+/// The locks of the test, each as its name, its kind and its number of contenders.
 const LOCKS: [(&str, &str, usize); 4] = [
     ("mutex", "", 4),
     ("busy", "", 3),
@@ -17,7 +17,7 @@ const LOCKS: [(&str, &str, usize); 4] = [
     ("semaphore", "semaphore", 4),
 ];
 
-/// Path, holders and waiters.
+/// Returns the path of a lock, and its numbers of holders and waiters.
 fn summary(lock: &Lock) -> (String, u32, u32) {
     (lock.path.to_string(), lock.held_by, lock.waiter_count)
 }

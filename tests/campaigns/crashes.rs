@@ -21,7 +21,7 @@ use zooscope_protocol::action::Restore;
 use zooscope_protocol::action::audit::{AuditEntry, AuditOutcome};
 use zooscope_protocol::action::job::JobAction;
 
-/// In the order of an execution. `in_flight` kills while the transaction is being sent.
+/// The failpoints, in the order in which an execution reaches them. `in_flight` kills the process while the transaction is being sent.
 pub(crate) const FAILPOINTS: [&str; 9] = [
     "reviewed",
     "intent",
@@ -46,7 +46,7 @@ enum Operation {
     Requeue,
     DeadLetter,
     Job,
-    /// Another client writes into the subtree at the same time.
+    /// Deletes a subtree while another client writes into it.
     DeleteTree,
 }
 
@@ -56,9 +56,9 @@ enum Victim {
     ZooKeeper,
 }
 
-/// One of all combinations of operation, failpoint and victim.
+/// Returns the combination of operation, failpoint and victim that a round tests.
 fn crash_case(round: u32) -> (Operation, &'static str, Victim) {
-    // Steps of 23 visit every combination before one repeats.
+    // Advancing by 23 in each round visits every combination before one repeats.
     let all = u32::try_from(OPERATIONS.len() * FAILPOINTS.len() * 2).unwrap();
     let index = usize::try_from(round * 23 % all).unwrap();
     let victim = if index % 2 == 0 {
@@ -89,7 +89,7 @@ fn every_crash_case_occurs() {
     );
 }
 
-/// Returns the digest of a job.
+/// Starts an operation. Returns the digest of its plan if it is a job.
 async fn start_operation(
     console: &Console,
     operation: Operation,
@@ -184,7 +184,7 @@ async fn crash(fixture: &mut Fixture, round: u32) {
     create_items(&fixture.client().await, &queue, &queue, depth).await;
     fixture.console.wait_for_items(&queue, depth).await;
 
-    // Jobs have two batches.
+    // A job has two batches, so the rounds alternate between crashing in the first and in the second.
     arm(
         &fixture.console,
         point,
@@ -333,7 +333,7 @@ async fn write_until(
 
         match result {
             Ok(()) => drop(written.insert(path, data)),
-            // The console has deleted it.
+            // The console has already deleted the znode or its parent.
             Err(Error::NoNode) => {}
             Err(error) => panic!("{path}: {error}"),
         }
@@ -350,7 +350,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     let client = fixture.client().await;
     let console = &mut fixture.console;
 
-    // 1.3 MB need three transactions.
+    // The subtree has 1.3 MB of data, so its deletion needs three transactions.
     for number in 0..40 {
         let path = format!("{root}/{}/{}", number / 8, number % 8);
         zookeeper::put(&client, &path, path.repeat(2_000).as_bytes()).await;
@@ -361,7 +361,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
     assert_matches_tree(console, &client, &root, RECOVERY_TIMEOUT).await;
 
     let plan = console.plan_job(&job_deletion(target)).await.unwrap();
-    // After the first transaction.
+    // Stop the console in the second transaction, so that the first one is complete.
     arm(console, point, 2);
 
     let is_restarted = Cell::new(false);
@@ -390,7 +390,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
         .collect();
     assert!(differences.is_empty(), "{what}: {differences:?}");
 
-    // The server has little memory.
+    // Delete the rest of the tree, because the server has little memory.
     for path in found.keys().rev() {
         client.delete(path, None).await.unwrap();
     }
@@ -400,7 +400,7 @@ async fn interrupt_deletion(fixture: &mut Fixture, round: u32, point: &str) {
 async fn interrupted_deletion_of_subtree_loses_nothing() {
     let mut fixture = Fixture::start().await;
     let points = [&["batch"][..], &FAILPOINTS].concat();
-    // By default one for each failpoint, because a round takes several seconds.
+    // By default there is only one round for each failpoint, because a round takes several seconds.
     let rounds = env_count("ZOOSCOPE_CRASHES", 25) * 2 / 5;
     for (round, point) in (0..rounds).zip(points.iter().cycle()) {
         interrupt_deletion(&mut fixture, round, point).await;

@@ -29,7 +29,7 @@ struct Counts {
 }
 
 impl Damage {
-    /// Each page of the audit log. Of other files the first and the last, or all with `ZOOSCOPE_ALL_PAGES`.
+    /// Lists the kinds of damage for a file. Each page of the audit log is overwritten in turn. In other files only the first and the last page are, unless `ZOOSCOPE_ALL_PAGES` is set.
     fn all(name: &str, length: usize) -> Vec<Self> {
         let pages = length.div_ceil(PAGE_BYTES);
         let takes_all = name == "audit.db" || std::env::var_os("ZOOSCOPE_ALL_PAGES").is_some();

@@ -1,4 +1,4 @@
-//! A copy of the data directory of the running demo, against the log of its clients.
+//! Copies the data directory of the running demo, and compares its replay with the log of the demo's clients.
 
 use std::path::{Path, PathBuf};
 
@@ -48,7 +48,7 @@ async fn copied_files_match_demo_log_at_random_moments() {
     let info = &clusters[0].info;
     let files = info.files.unwrap();
 
-    // A change shortly before the end of the clients' log may be missing in it.
+    // The clients' log may lack a change that happened shortly before its end.
     let events = read_client_log(&log);
     let logged_until = events.last().unwrap().at_ms - margin_ms();
     let from = files.from.max(Timestamp(events[0].at_ms));

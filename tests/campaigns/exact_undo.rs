@@ -1,5 +1,4 @@
-//! Every promised undo gives back the identical tree: random trees, rights of the console, and sequences of actions and undos.
-//! `ZOOSCOPE_UNDO_ROUNDS` sets the number of trees.
+//! Tests that every promised undo restores the identical tree. The trees, the console's permissions, and the sequences of actions and undos are random. `ZOOSCOPE_UNDO_ROUNDS` sets the number of trees.
 
 use std::collections::BTreeMap;
 use std::path::Path;
@@ -24,9 +23,9 @@ const READ: u32 = 1;
 const CREATE_AND_DELETE: u32 = 4 | 8;
 const ADMIN: u32 = 16;
 const STEPS_PER_ROUND: usize = 8;
-/// The console raises counters up to this number.
+/// The highest value to which the console raises the sequence counter of a restored znode.
 const MAX_COUNTER: u32 = 100_000;
-/// With its path, this nearly fills a request to ZooKeeper.
+/// The largest data of a znode. Together with its path, it nearly fills a request to ZooKeeper.
 const MAX_DATA_BYTES: usize = 1_048_500;
 /// Data up to this size always leaves room for the rest of a transaction.
 const RESTORABLE_BYTES: usize = 1_046_000;
@@ -35,7 +34,7 @@ const RESTORABLE_BYTES: usize = 1_046_000;
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Rights {
     Full,
-    /// Any set of permissions on a third of the znodes.
+    /// A third of the znodes grant the console a random set of permissions.
     Random,
 }
 
@@ -70,7 +69,7 @@ impl Campaign {
         let size = match self.random.pick(0..30) {
             0 => max_bytes - self.random.pick(0..4_000),
             1 | 2 => self.random.pick(100_000..700_000),
-            // The mirror has the first 4,096 bytes.
+            // These sizes are close to the 4,096 bytes that the mirror keeps of each znode's data.
             3..6 => self.random.pick(4_094..4_100),
             6..11 => 0,
             _ => self.random.pick(1..200),
@@ -82,7 +81,7 @@ impl Campaign {
         data
     }
 
-    /// The test's own client keeps all permissions, and the mirror can always read.
+    /// Returns a random ACL in which the test's own client keeps all permissions, and the mirror can always read.
     fn random_acl(&mut self) -> Vec<AclEntry> {
         if self.random.one_in(4) {
             return vec![anyone(ALL)];
@@ -138,7 +137,7 @@ impl Campaign {
         znodes.collect()
     }
 
-    /// `None` if only the root is left.
+    /// Returns a random action on the tree, or `None` if only the root is left.
     async fn random_action(&mut self) -> Option<Action> {
         let names: Vec<&String> = self.current.keys().skip(1).collect();
         if names.is_empty() {
@@ -170,7 +169,7 @@ impl Campaign {
         })
     }
 
-    /// Whether nothing in the tree can excuse a missing promise.
+    /// Returns whether every plan must promise an undo: the console has all permissions, and no data is too large to restore.
     fn must_promise(&self) -> bool {
         let fits = |znode: &ExactZnode| {
             let data = znode.data.as_ref();
@@ -203,7 +202,7 @@ impl Campaign {
         self.execute(kind, what, &review).await;
     }
 
-    /// The promise also holds for the finished part of a job that fails.
+    /// Executes a plan, and remembers its promised undo. If a job fails, the promise still holds for the part that it has finished.
     async fn execute(&mut self, kind: ActionKind, what: String, review: &Review) {
         let execution = self.console.try_run(review, &review.confirmation()).await;
         println!("{what}: {execution:?}");
@@ -243,7 +242,7 @@ impl Campaign {
         for name in &promise.deleted {
             let expected = &promise.before[name];
             if promise.counters_restart && !may_raise_counter(expected) {
-                // The earlier undos cannot bring it back either.
+                // The undo cannot restore the sequence counter of this znode, and neither can the undos of earlier actions.
                 let earlier = self.promises.iter_mut().map(|earlier| &mut earlier.before);
                 let trees = earlier.chain([&mut promise.before]);
                 let znodes = trees.filter_map(|tree| tree.get_mut(name));
@@ -282,7 +281,7 @@ impl Campaign {
             self.undo_last().await;
         }
 
-        // The server has little memory.
+        // Delete the tree, because the server has little memory.
         for name in self.current.keys().rev() {
             let path = format!("{}{name}", self.root);
             self.trees.client.delete(&path, None).await.unwrap();

@@ -30,7 +30,7 @@ async fn timeline(console: &Console, lock: &str) -> LockTimeline {
         .await
 }
 
-/// Waits briefly and gives up, again and again. Returns the shortest and the longest total that the console may have seen.
+/// Repeatedly waits for the lock for a short time and gives up. Returns the lower and the upper bound of the total waiting time that the console may have seen.
 async fn wait_on_timer(console: &Console, client: &Client, lock: &str) -> (Duration, Duration) {
     let mut shortest = Duration::ZERO;
     let mut longest = Duration::ZERO;

@@ -17,7 +17,7 @@ use zooscope_protocol::{Content, Node, View, ZnodePath};
 const ZNODES_PER_DIRECTORY: usize = 1_000;
 const DATA_BYTES: usize = 200;
 const STATUS: &str = "/status";
-/// The promised times for a million znodes: for a leaf, and for a directory on a quiet and on a busy ensemble.
+/// The promised times to find a hidden change among a million znodes: first for a leaf, then for a directory on a quiet ensemble, and on a busy one.
 const LEAF_LIMIT: Duration = Duration::from_secs(60 * 60);
 const QUIET_LIMIT: Duration = Duration::from_secs(200);
 const BUSY_LIMIT: Duration = Duration::from_secs(15 * 60);
@@ -26,7 +26,7 @@ const BUSY_LIMIT: Duration = Duration::from_secs(15 * 60);
 enum Change {
     /// A private child of a leaf, in one multi with a visible write.
     ChildOfLeaf,
-    /// The same for a directory.
+    /// A private child of a directory, in one multi with a visible write.
     ChildOfDirectory,
     /// A new ACL of a leaf that leaves it readable.
     Acl,
@@ -36,7 +36,7 @@ struct Scenario {
     seeded: SeededZooKeeper,
     console: Console,
     owner: Client,
-    /// Each change is in the directory before that of the last one, which the pass has just left. So it is found last.
+    /// The directory of the next change. It is always the one before the directory of the last change. The console's pass over the tree has just left it, so finding the change takes as long as possible.
     directory: usize,
 }
 
@@ -45,7 +45,7 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     let mut scenario = Scenario::start().await;
     let leaves = scenario.seeded.size.leaf_count() as u64;
 
-    // Longer than the pause between two passes. The cheapest pass has 13 bytes for each leaf.
+    // An idle console must not read the tree. The sleep is longer than the pause between two passes, and even the cheapest pass receives 13 bytes for each leaf.
     let before = reply_bytes(&scenario.seeded.zookeeper).await;
     sleep(Duration::from_secs(6)).await;
     let idle = reply_bytes(&scenario.seeded.zookeeper).await;
@@ -57,7 +57,7 @@ async fn hidden_changes_are_found_in_time_with_few_reads() {
     scenario.find(Change::ChildOfDirectory, QUIET_LIMIT).await;
 
     let writer = tokio::spawn(write_constantly(scenario.owner.clone()));
-    // A new console has no open doubt from the changes above, which would find the next one.
+    // Restart the console. Otherwise a search that the changes above have started could find the next change by chance.
     scenario.restart_console().await;
     scenario.find(Change::Acl, LEAF_LIMIT).await;
     scenario.find(Change::ChildOfDirectory, BUSY_LIMIT).await;
@@ -148,7 +148,7 @@ async fn start_console(seeded: &SeededZooKeeper) -> Console {
     console
 }
 
-/// A thousand visible writes a second.
+/// Makes a thousand writes a second that the console can see.
 async fn write_constantly(client: Client) {
     let mut ticks = interval(Duration::from_millis(50));
     loop {

@@ -27,7 +27,7 @@ pub(crate) fn random_moments(from: Timestamp, to: Timestamp) -> impl Iterator<It
     })
 }
 
-/// Compares a lock with the events of its clients until a time. Clients that queued within `margin_ms` may have any order.
+/// Asserts that a lock matches its clients' log up to the time `at`. Clients that queued within `margin_ms` of each other may be in any order.
 fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margin_ms: i64) {
     let mut last_events: Vec<&ClientEvent> = Vec::new();
     for event in events.iter().filter(|event| event.at_ms <= at.0) {
@@ -64,12 +64,12 @@ fn assert_matches_log(lock: &Lock, events: &[&ClientEvent], at: Timestamp, margi
     }
 }
 
-/// Beside other tests, a client may need seconds to log a change.
+/// Returns how late a client may log a change. Beside other tests, that can take seconds.
 pub(crate) fn margin_ms() -> i64 {
     i64::from(env_count("ZOOSCOPE_MARGIN_MS", 3_000))
 }
 
-/// Skips a line that is cut off.
+/// Reads the clients' log, and skips a line that is cut off.
 pub(crate) fn read_client_log(path: &Path) -> Vec<ClientEvent> {
     let log = std::fs::read_to_string(path).unwrap();
     log.lines()

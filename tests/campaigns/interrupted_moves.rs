@@ -12,7 +12,7 @@ use serde_json::json;
 
 use crate::crashes::{FAILPOINTS, RECOVERY_TIMEOUT, arm, wait_for_failpoint};
 
-/// Its 2 MB need several transactions.
+/// Returns a tree with 2 MB of data, whose move needs several transactions.
 fn large_tree() -> ExactTree {
     let mut tree = ExactTree::from([(String::new(), ExactZnode::null())]);
     for directory in 0..4 {
@@ -30,7 +30,7 @@ fn large_tree() -> ExactTree {
     tree
 }
 
-/// How far a move had come when the console was killed.
+/// Counts in which phase of a move the console was killed.
 #[derive(Debug, Default)]
 struct Interruptions {
     while_creating: u32,
@@ -59,7 +59,7 @@ async fn interrupt_move(
     let batches = review.batches.expect("a move is a job");
     assert!(batches >= 3, "{review:?}");
 
-    // The divisor changes the transaction for each repetition of a failpoint.
+    // The term `round / 20` makes each repetition of a failpoint hit another transaction.
     let nth = 1 + (round / 2 + round / 20) % batches;
     let what = format!("round {round}: {request} is killed at {point} {nth} of {batches}");
     eprintln!("{what}");
@@ -97,7 +97,7 @@ async fn interrupt_move(
     assert_eq!(source.read(&from).await, ExactTree::new(), "{what}");
     assert_continues(&clusters.own.read(&to).await, &expected, &what);
 
-    // The server has little memory.
+    // Delete the tree, because the server has little memory.
     for name in expected.keys().rev() {
         let path = format!("{to}{name}");
         clusters.own.client.delete(&path, None).await.unwrap();
@@ -116,7 +116,7 @@ async fn interrupted_move_loses_nothing_and_is_completed() {
         .iter()
         .flat_map(|point| [(point, false), (point, true)]);
 
-    // By default each failpoint once within a cluster, and once between two.
+    // By default, each failpoint is tested once with a move within a cluster, and once with a move between two clusters.
     let rounds = env_count("ZOOSCOPE_CRASHES", 25) * 4 / 5;
     let mut seen = Interruptions::default();
     for (round, (point, is_between_clusters)) in (0..rounds).zip(cases.cycle()) {

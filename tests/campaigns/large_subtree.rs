@@ -73,7 +73,7 @@ async fn large_subtree_is_deleted_and_restored() {
          processor time: {planned:?} for the plan, and during each other request p50 {median:?}, worst {longest:?}"
     ));
 
-    // A blocked request would wait for all the work of the plan.
+    // If planning blocked other requests, one of them would take about as long as the whole plan.
     assert!(
         longest < planned / 2 + Duration::from_millis(500),
         "{longest:?} of {planned:?}"

@@ -136,7 +136,7 @@ async fn recreate_contender(
             }
         }
 
-        // It may have been released by force.
+        // The deletion fails if the console has already released the lock by force.
         client.delete(&contender, None).await.ok();
         if sequential {
             client.delete(&directory, None).await.ok();

@@ -11,7 +11,7 @@ use harness::zookeeper::long_session_options;
 use harness::{Fixture, TIMEOUT, eventually, print_line};
 use zooscope_protocol::cluster::ensemble::Ensemble;
 
-/// Only stops a test that hangs.
+/// This generous timeout only serves to stop a test that hangs.
 const SCAN_TIMEOUT: Duration = Duration::from_secs(300);
 
 async fn start_seeded_zookeeper(
@@ -56,8 +56,7 @@ async fn rescan_streams_only_differences() {
 
 #[tokio::test]
 async fn memory_is_freed_when_tree_shrinks() {
-    /// After many deletions, a console keeps 25 to 40 MiB, almost whatever the size of the tree. Half of the tree must be well above
-    /// that: with this one, the console takes about 110 MiB.
+    /// After many deletions, a console still uses 25 to 40 MiB, almost regardless of the size of the tree. The tree must be large enough that half of its memory is well above that. With this many directories, the console uses about 110 MiB.
     const DIRECTORIES: u64 = 140;
 
     let seeded = start_seeded_zookeeper(DIRECTORIES as usize, 2_500).await;
@@ -71,7 +70,7 @@ async fn memory_is_freed_when_tree_shrinks() {
     let full = console.heap_kib().unwrap();
     seeded.delete_all_but(10).await;
 
-    // Includes the directories, their parent, the root and ZooKeeper's own znodes.
+    // The count includes the directories, their parent, the root and ZooKeeper's own znodes.
     let remaining = DIRECTORIES * 10 + DIRECTORIES + 1 + 4;
     memory::wait_for_znodes(&console, remaining, SCAN_TIMEOUT).await;
     eventually("half of the memory is freed", SCAN_TIMEOUT, async || {
@@ -117,7 +116,7 @@ async fn library_caches_match_mirror() {
     memory::wait_for_znodes(&scanned.console, 1_006 + 4, SCAN_TIMEOUT).await;
 }
 
-/// It takes the sizes of `make bench` from the same variables, and prints the costs.
+/// This test reads its sizes from the same environment variables as `make bench`, and prints the costs.
 #[tokio::test(flavor = "multi_thread", worker_threads = 2)]
 async fn console_reports_the_traffic_of_its_server() {
     let znodes = env_count("ZOOSCOPE_BENCH_ZNODES", 10_000) as usize;
@@ -130,7 +129,7 @@ async fn console_reports_the_traffic_of_its_server() {
     let scanned = server.sent_bytes().unwrap() - before;
     assert!(scanned > 200 * znodes as u64, "{scanned}");
 
-    // The server also writes to the other clients.
+    // The server also sends bytes to other clients, so the console's count is a little lower than the server's.
     let received = |ensemble: &Ensemble| Some(ensemble.console.traffic?.received_bytes);
     let has_scan = |ensemble: &Ensemble| received(ensemble) > Some(scanned * 9 / 10);
     let ensemble = console
@@ -140,7 +139,7 @@ async fn console_reports_the_traffic_of_its_server() {
     assert!(received(&ensemble) <= Some(sent), "{sent}: {ensemble:?}");
 }
 
-/// Fails if a client's request does not go as planned.
+/// Runs the load of an ordinary day. Fails if a client's request does not go as planned.
 async fn live_through_a_day(server: &fleet::Server, span: Duration) {
     let console = &fleet::start_console(server).await;
     let fleet = Fleet {

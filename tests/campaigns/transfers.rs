@@ -1,5 +1,4 @@
-//! Random copies and moves, several at once, while clients write, consume and delete, and the console is sometimes killed. They run
-//! within a cluster, between two, and between two names of one ensemble. The clients' log is the truth.
+//! Runs random copies and moves, several at once, while clients write, consume and delete, and while the console is sometimes killed. The transfers run within a cluster, between two clusters, and between two names of one ensemble. The results are compared with the clients' own log.
 //!
 //! `ZOOSCOPE_TRANSFER_SECONDS` sets the duration. The test reads the API as plain JSON, so that `ZOOSCOPE_BIN` can be another version.
 
@@ -23,10 +22,10 @@ use crate::crashes::RECOVERY_TIMEOUT;
 const WORKERS: usize = 3;
 const SETTINGS: usize = 24;
 const ITEMS: usize = 12;
-/// The chroot of the second name of the first ensemble.
+/// The console knows the first ensemble under two cluster names. This is the chroot of the second one.
 const JAIL: &str = "/jail";
 
-/// A cluster of the console, with clients of its ensemble. Their paths start at the root of the ensemble.
+/// A cluster of the console, with direct clients of its ensemble. The clients use no chroot.
 struct Place {
     cluster: &'static str,
     chroot: &'static str,
@@ -39,16 +38,16 @@ struct Campaign {
     api: ApiClient,
     places: [Place; 3],
     random: RefCell<Random>,
-    /// The number of rounds with each ending.
+    /// How many rounds have ended in each way.
     endings: RefCell<BTreeMap<String, u32>>,
     /// Examples of each kind of fault.
     faults: RefCell<BTreeMap<&'static str, Vec<String>>>,
 }
 
-/// What ZooKeeper has confirmed to the clients, by the name of a znode below the source.
+/// The writes that ZooKeeper has confirmed to the clients. Znodes are named by their path below the source.
 #[derive(Debug, Clone, Default)]
 struct Log {
-    /// The last value of each znode that no client has deleted or consumed. Values start with a number that grows.
+    /// The last value of each znode that no client has deleted or consumed. Each value starts with a number that increases with every write.
     values: BTreeMap<String, Vec<u8>>,
     /// Deleted settings and consumed items.
     removed: BTreeSet<String>,
@@ -71,7 +70,7 @@ enum Ending {
     Refused,
     /// The console was killed.
     Interrupted,
-    /// The progress, with all results.
+    /// The job has ended. The value is its final progress, with all results.
     Finished(Value),
 }
 
@@ -80,7 +79,7 @@ impl Campaign {
         self.random.borrow_mut().pick(0..count)
     }
 
-    /// `None` if the console is down.
+    /// Sends a request to the console, and returns the status and the body. Returns `None` if the console is down.
     async fn call(&self, path: &str, body: Option<&Value>) -> Option<(u16, Value)> {
         let request = match body {
             Some(body) => self.api.request("POST", path).json(body),
@@ -139,7 +138,7 @@ impl Campaign {
         }
     }
 
-    /// By then ZooKeeper has decided the last transaction of the killed console.
+    /// Waits until the restarted console is live. By then, the last transaction of the killed console has either been committed or failed.
     async fn wait_for_restart(&self) -> Ending {
         eventually("the console is back", RECOVERY_TIMEOUT, async || {
             let (_, clusters) = self.call("/clusters", None).await.ok_or(Value::Null)?;
@@ -157,7 +156,7 @@ impl Campaign {
         self.endings.borrow().contains_key("complete move")
     }
 
-    /// Few moves are complete, so a busy machine may need longer than until `end` for the first.
+    /// Returns whether the campaign should continue. It runs past `end` until one move has completed, because few moves do, and a busy machine may need longer for the first.
     fn is_running(&self, end: Instant) -> bool {
         let now = Instant::now();
         now < end || (!self.has_completed_move() && now < end + RECOVERY_TIMEOUT)
@@ -190,7 +189,7 @@ impl Campaign {
     }
 }
 
-/// The data of each znode by its name below `top`.
+/// Reads the data of each znode, keyed by its path below `top`.
 async fn read((place, top): &(&Place, String)) -> BTreeMap<String, Vec<u8>> {
     let znodes = walk(&place.client, top).await.into_iter();
     znodes
@@ -236,7 +235,7 @@ impl Round<'_> {
         }
     }
 
-    /// Each item has its own name as its data.
+    /// Creates a queue in which the data of each item is its own name.
     async fn create_queue(&self) {
         let (place, top) = &self.source;
         let path = format!("{top}/queue");
@@ -255,7 +254,7 @@ impl Round<'_> {
         }
     }
 
-    /// One request of a client. It fails if its znode was moved away.
+    /// Sends one random request as a client. The request fails if its znode was moved away.
     async fn act(&self) {
         let (place, top) = &self.source;
         let number = self.campaign.pick(SETTINGS);
@@ -361,7 +360,7 @@ impl Round<'_> {
         }
     }
 
-    /// A copy may have what clients removed after it began. A move between clusters may too, if it says so.
+    /// Checks that no znode which a client removed has reappeared in the target. A copy may contain znodes that were removed after it began. So may a move between clusters, if its result or its plan reports that.
     fn check_nothing_came_back(
         &self,
         plan: &Value,
@@ -398,7 +397,7 @@ impl Round<'_> {
         }
     }
 
-    /// Both sides are equal, and each is moved to the other at the same time.
+    /// Moves two equal subtrees onto each other at the same time.
     async fn move_both_ways(&mut self) {
         let campaign = self.campaign;
         self.kind = "move both ways";
@@ -426,7 +425,7 @@ impl Round<'_> {
         self.count(self.kind);
     }
 
-    /// The target is a child of the source, under another name of the same ensemble.
+    /// Moves a subtree into one of its own children, which is addressed through another cluster name of the same ensemble.
     async fn move_into_itself(&mut self) {
         let campaign = self.campaign;
         let mut names = campaign
@@ -447,7 +446,7 @@ impl Round<'_> {
         self.count(self.kind);
     }
 
-    /// The servers have little memory.
+    /// Deletes the znodes of the round, because the servers have little memory.
     async fn delete_all(&self) {
         for place in [self.source.0, self.target.0] {
             let znodes = walk(&place.client, &format!("{JAIL}/{}", self.name)).await;
