@@ -1,4 +1,4 @@
-//! A party of aiozk whose members are called `worker` has the znodes of its double barrier. Only the watches tell them apart.
+//! An aiozk party whose members are called `worker` has the same znodes as aiozk's double barrier. Only the watches tell the two apart.
 
 use harness::lock_fixture::identities;
 use harness::{Fixture, Peer, TIMEOUT, eventually};
@@ -27,7 +27,7 @@ async fn party_has_members_and_barrier_has_waiters() {
     assert_eq!((barrier.kind, barrier.held_by), (LockKind::Barrier, 0));
     assert_eq!(peer.command(json!({"do": "hello"})).await["entered"], 0);
 
-    // The request for a lock waits for its watches.
+    // The console answers a request for a lock only after it has queried the lock's watches.
     let party = console.wait_for_lock("/a", |lock| lock.held_by == 2).await;
     assert_eq!((party.kind, party.waiter_count), (LockKind::Group, 0));
 

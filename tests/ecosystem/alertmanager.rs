@@ -10,7 +10,7 @@ use zooscope_protocol::history::problem::{ProblemDetail, ProblemState};
 
 pub(crate) const ALERT_TIMEOUT: Duration = Duration::from_secs(90);
 
-/// Sends the alerts with one label to a webhook.
+/// A running Alertmanager, which forwards the alerts that have a certain label to a webhook.
 pub(crate) struct Alertmanager {
     pub(crate) port: u16,
     pub(crate) webhook: AlertReceiver,
@@ -43,7 +43,7 @@ impl Alertmanager {
         manager
     }
 
-    /// It forgets all alerts.
+    /// Restarts the Alertmanager, which makes it forget all alerts.
     async fn restart(&mut self) {
         self.process = None;
 
@@ -71,7 +71,7 @@ impl Alertmanager {
         alerts[0].clone()
     }
 
-    /// Sends an alert only once, and waits until it is resolved. Returns the names of the alerts that are still open.
+    /// Waits out the Alertmanager's resolve timeout: sends a dummy alert once, and waits until it has expired. Returns the names of the alerts that are still open.
     async fn outlast_resolve_timeout(&self) -> Vec<Value> {
         let once = json!([{"labels": {"alertname": "SentOnce"}}]);
         let response = HTTP.post(self.alerts_url()).json(&once).send().await;
@@ -92,10 +92,10 @@ impl Alertmanager {
     }
 }
 
-/// The demo's cycle is a deadlock after five seconds.
+/// With these thresholds, the demo's wait cycle counts as a deadlock after five seconds.
 pub(crate) const THRESHOLDS: &str = "[thresholds]\nwaiting_s = [5, 5, 60]\n";
 
-/// Follows the deadlock of the demo. It has its own console, because Prometheus would notice the restart.
+/// A console that sends the demo's deadlock to an Alertmanager. It is a separate console, because Prometheus would notice its restart.
 pub(crate) struct Pager {
     manager: Alertmanager,
     console: Console,
@@ -114,7 +114,7 @@ impl Pager {
         Self { manager, console }
     }
 
-    /// Returns the alert.
+    /// Asserts that the alert of the deadlock stays open, and returns that alert.
     pub(crate) async fn assert_alert_stays_open(&mut self) -> Value {
         let first = self.manager.notified_alert(1).await;
         assert_eq!(first["status"], "firing");
@@ -139,7 +139,7 @@ impl Pager {
         let open = self.manager.outlast_resolve_timeout().await;
         assert_eq!(open, ["ZooKeeperProblem"]);
 
-        // The incident is not announced again, so only a repetition can bring the alert back.
+        // The console does not announce the incident again, so only its periodic repetition can bring the alert back.
         self.manager.restart().await;
         let repeated = self.manager.notified_alert(2).await;
 

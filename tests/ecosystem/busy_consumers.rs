@@ -16,14 +16,14 @@ static KAZOO: OnceCell<Peer> = OnceCell::const_new();
 /// The due time of the first item of a delay queue. It is in the past.
 const FIRST_DUE_MS: i64 = 1_700_000_000_000;
 
-/// A queue whose items are the letters from `a` on. Its path is also the name of the consumer that has taken `a`.
+/// A queue whose items are the letters `a`, `b`, `c` and so on, with a consumer that has taken `a`. The consumer's name is the path of the queue.
 struct BusyQueue {
     console: &'static Console,
     peer: &'static Peer,
     kind: &'static str,
     path: String,
     has_claims: bool,
-    /// As they were before the consumer started.
+    /// The items as they were before the consumer started.
     items: Vec<Item>,
 }
 
@@ -193,7 +193,7 @@ async fn moved_items_arrive_once_and_removed_ones_never() {
 async fn item_moved_to_head_is_taken_next() {
     let queue = BusyQueue::start("head", "LockingQueue", true, 4).await;
 
-    // The first move needs a lower priority, and the second a lower number.
+    // To move an item to the head, the first requeue must give it a lower priority, and the second a lower sequence number.
     for data in ["d", "c"] {
         let requeue = Requeue {
             to: QueueEnd::Head,
@@ -291,7 +291,7 @@ async fn curator_consumer_of_a_restored_queue_needs_a_restart() {
     assert!(warns(&deletion, WarningCode::ConsumersStop));
     assert!(warns(&restore, WarningCode::ConsumersStop));
 
-    // It finishes the list that it has read, and never reads another.
+    // The consumer finishes the items that it has already listed, and never lists the queue again.
     queue.add_last().await;
     queue.finish().await;
     assert_eq!(queue.peer.take(&queue.path).await, "b");

@@ -22,7 +22,7 @@ struct FakeClock {
 }
 
 impl FakeClock {
-    /// Restarts a console with an offset such as `+30d`. Its monotonic clock is not affected.
+    /// Restarts a console with its wall clock shifted by an offset such as `+30d`. Its monotonic clock is not affected.
     async fn restart(console: &mut Console, offset: &str) -> Self {
         let library = format!(
             "/usr/lib/{}-linux-gnu/faketime/libfaketimeMT.so.1",
@@ -81,7 +81,7 @@ async fn clock_jump_leaves_a_gap_and_keeps_the_past() {
 
     let moment = clock::now();
 
-    // More than the 14 days that are kept.
+    // This jump is longer than the 14 days for which the history is kept.
     fake_clock.set("+30d");
     wait_for_gap(console, "its clock jumped").await;
     client.delete(&holder, None).await.unwrap();

@@ -11,7 +11,7 @@ use zooscope_protocol::Action;
 
 use crate::curator_recipes;
 
-/// Reports a wedged semaphore after seconds.
+/// Starts a fixture whose console reports a wedged semaphore after three seconds.
 async fn start_with_short_threshold() -> LockFixture {
     let base = Fixture::start_with(options(), "[thresholds]\nwedged_s = 3\n").await;
     let peer = base.curator().await;

@@ -53,7 +53,7 @@ async fn requeued_curator_item_is_followed_and_dead_lettered() {
         () = fail => panic!("the consumer did not return the item"),
     };
 
-    // Otherwise it would take the item again immediately.
+    // End the consumer's session. Otherwise the consumer would take the item again immediately.
     curator
         .command(json!({"do": "end", "client": "failing"}))
         .await;

@@ -7,7 +7,7 @@ use zooscope_protocol::QueueKind;
 
 use crate::curator_recipes::fixture;
 
-/// The second part of each item has the options of `put`.
+/// Adds items to a queue. Each item is a pair of its data and the options for the command `put`.
 async fn put_items(
     fixture: &LockFixture,
     path: &str,

@@ -337,7 +337,7 @@ pub(crate) async fn wait_for_pending_lease(fixture: &LockFixture, path: &str) ->
     .await
 }
 
-/// The first `leases` contenders hold immediately.
+/// Lets contenders queue for a semaphore. The first `leases` of them get a lease immediately.
 pub(crate) async fn queue_for_leases(
     fixture: &LockFixture,
     path: &str,
@@ -488,7 +488,7 @@ async fn multi_lock_is_shown_at_each_path() {
         fixture.verified_lock(path).await;
     }
 
-    // The library only reports that it waits.
+    // The library reports only that the client is waiting, not for which of its locks.
     peer.start_acquiring("holds c, wants a").await;
     let [first, second] = [
         "holds a and b@/curator/multi-a",

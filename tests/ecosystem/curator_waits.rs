@@ -17,7 +17,7 @@ async fn curator_clients_on_one_host_do_not_deadlock() {
     acquire_in(&fixture, &peer, &waiter, "/host", 2).await;
 
     let lock = matching_lock(&fixture.console, &peer, "/host").await;
-    // Reverse DNS may have named only one of them so far.
+    // Reverse DNS may have resolved only one of the clients so far, so compare their addresses.
     let address = |member: &Member| match &member.location {
         Some(location) => Some(location.address.to_string()),
         None => member.identity.clone(),

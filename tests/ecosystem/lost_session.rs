@@ -10,7 +10,7 @@ use zooscope_protocol::{Action, Finding, FindingCode};
 
 const ELECTION: &str = "/cleaner";
 const LATCH: &str = "_c_00000000-0cf9-4763-bb37-1e94d0ab7deb-latch-";
-/// For a quick start: Java compiles the server first.
+/// JVM flags for a quick start, because Java has to compile the server's source first.
 const JAVA_FLAGS: &str =
     "-Xmx128m -XX:+UseSerialGC -XX:TieredStopAtLevel=1 -Dzookeeper.forceSync=no";
 

@@ -34,7 +34,7 @@ fn metric_names(text: &str) -> BTreeSet<&str> {
     words.filter(|word| word.starts_with("zooscope_")).collect()
 }
 
-/// The metrics while a client waits for a lock and a queue has items.
+/// Returns the metrics of a console while a client waits for a lock and a queue has items.
 async fn busy_metrics() -> String {
     let config = "[thresholds]\nwaiting_s = [1, 3600, 3600]\n[[metric]]\npath = '/busy/lock'\n";
     let fixture = Fixture::start_with(options(), config).await;
@@ -193,7 +193,7 @@ async fn wait_for_all_pages(console: &Console, manager: &Alertmanager) {
     .await;
 }
 
-/// Each of them once, with its path and its permanent link.
+/// Asserts that exactly the critical incidents were paged, each of them once, with its path and its permanent link.
 async fn assert_only_critical_incidents_paged(console: &Console, manager: &Alertmanager) {
     let page = format!("http://{}/c/test/incident?id=", console.address());
     let alerts = notified_alerts(manager);
@@ -277,7 +277,7 @@ async fn demo_deadlock_alerts_once_and_resolves() {
         .collect();
     assert_eq!(queries.len(), DASHBOARD.matches("\"expr\"").count());
 
-    // Each panel must have data also without its placeholder, and the placeholder must work.
+    // A panel's query may end in `or on ()` and a placeholder value. The real query and the placeholder must each return data on their own.
     let parts = queries
         .iter()
         .filter_map(|query| query.split_once(" or on () "));

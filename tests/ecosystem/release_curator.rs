@@ -170,7 +170,7 @@ async fn remedy(fixture: &LockFixture, path: &str, kind: RemedyKind) -> Remedy {
         .clone()
 }
 
-/// `holder` has the options of the first contender.
+/// Creates a holder and a waiter of a lock. `holder` contains the options of the holder's client.
 async fn create_holder_and_waiter(
     fixture: &LockFixture,
     path: &str,
@@ -299,7 +299,7 @@ async fn non_revocable_holder_is_not_asked() {
         "{revoke:?}"
     );
 
-    // Without data it could be asked, but it doesn't watch its znode.
+    // This holder's znode has no data, so it could be asked to release. But the holder does not watch its znode.
     let (lock, names) =
         create_holder_and_waiter(fixture, "/asked/deaf", json!({"default_data": ""})).await;
 

@@ -1,4 +1,4 @@
-//! Producers, consumers and contenders of kazoo and Curator go on in the right order after an undo, and after a copy to another ZooKeeper.
+//! Tests that producers, consumers and contenders of kazoo and Curator continue in the right order after an undo, and after a copy to another ZooKeeper.
 
 use std::collections::BTreeSet;
 use std::ops::Range;
@@ -11,7 +11,7 @@ use harness::{Fixture, ObjectState, Peer};
 use serde_json::json;
 use zookeeper_client::Client;
 
-/// More than the items that are left, so that a counter that starts again would put new items first.
+/// The number of items that are consumed first. It exceeds the number that remain, so a sequence counter that restarted at zero would sort new items before the old ones.
 const CONSUMED: usize = 8;
 const LEFT: usize = 3;
 const ADDED: usize = 3;
@@ -78,7 +78,7 @@ impl<'a> Application<'a> {
         self.end("producer").await;
     }
 
-    /// The queue must have exactly these items, in this order.
+    /// Consumes a queue, and asserts that it has exactly these items, in this order.
     async fn consume(&self, kind: &str, numbers: Range<usize>) {
         let peer = &self.peer;
         let options = json!({"consumes": true});

@@ -1,4 +1,4 @@
-//! Two standalone masters of Spark, in a directory whose name says nothing.
+//! Two standalone masters of Spark hold their election in a directory whose name does not hint at one.
 
 use std::time::Duration;
 
@@ -63,7 +63,7 @@ async fn leading_master_cannot_be_released() {
     assert_eq!(refusal, RefusalCode::NotAllowed);
     assert!(!second.log().contains(ALIVE));
 
-    // The fix that the console names leaves one leader.
+    // Stop the old master, as the console advises. That leaves exactly one leader.
     drop(first);
     wait_until_alive(&second).await;
     let standby = &lock.waiters[0];

@@ -1,4 +1,4 @@
-//! A writer and a reader that hold one lock together, and their healthy twins.
+//! Tests a lock that a writer and a reader hold at the same time, beside similar locks that are healthy.
 
 use harness::waits::{acquire_in, create_object, start_fixture, wait_for_finding};
 use harness::{Peer, TIMEOUT, eventually};

@@ -7,7 +7,7 @@ use harness::{Console, Fixture, Peer, TIMEOUT, eventually};
 use serde_json::{Value, json};
 use zooscope_protocol::{Item, LockKind, RefusalCode};
 
-/// Both applications have fixed paths, so only a chroot moves them.
+/// Zuul and Nodepool have fixed paths, so only a chroot can put their znodes elsewhere.
 const CHROOT: &str = "/ci";
 
 const BUILDS: &str = "/zuul/executor/unzoned/requests";
@@ -26,7 +26,7 @@ fn paths<'a>(items: impl Iterator<Item = &'a Item>) -> Vec<&'a str> {
         .collect()
 }
 
-/// Waits until a queue has the reported items in their order, and the reported ones are taken.
+/// Waits until the console shows the items of a queue in the given `order`, with the items in `taken` marked as taken.
 async fn check_queue(console: &Console, path: &str, order: &Value, taken: &Value) {
     let path = on_server(path);
     let expected = (strings(order), strings(taken));
