@@ -52,7 +52,7 @@ impl Reply {
         }
     }
 
-    /// Checks that the body is a valid problem.
+    /// Parses the body as an error response, and checks that it is a valid problem document.
     pub fn error_response(&self) -> ErrorResponse {
         assert_eq!(
             self.media_type, "application/problem+json",
@@ -101,7 +101,7 @@ impl ApiClient {
         self.with_headers(&[("cookie", cookie)])
     }
 
-    /// `NAME=VALUE`.
+    /// Returns the session cookie as `NAME=VALUE`.
     pub fn cookie(&self) -> &str {
         self.credentials["cookie"].to_str().expect("ASCII")
     }
@@ -143,7 +143,7 @@ impl ApiClient {
         self.send(self.request("GET", path)).await
     }
 
-    /// Expects status 200.
+    /// Sends a GET request, asserts status 200, and parses the body.
     pub async fn get_json<T: DeserializeOwned>(&self, path: &str) -> T {
         let reply = self.get(path).await;
         assert_eq!(reply.status, 200, "GET {path}: {}", reply.text);
@@ -159,7 +159,7 @@ impl ApiClient {
         self.wait_for_json_within(path, TIMEOUT, check).await
     }
 
-    /// For changes that the console delays on purpose, such as a new incident.
+    /// Like [`Self::wait_for_json`], with a custom timeout. Use it for changes that the console delays on purpose, such as a new incident.
     pub async fn wait_for_json_within<T: DeserializeOwned>(
         &self,
         path: &str,
@@ -250,7 +250,7 @@ impl ApiClient {
             .items
     }
 
-    /// `None` if no lock is recognised there.
+    /// Returns the lock at `path`, or `None` if the console recognises no lock there.
     pub async fn lock(&self, path: &str) -> Option<LockBody> {
         self.get_optional(&format!(
             "/clusters/{CLUSTER}/locks/at?path={}",
@@ -273,7 +273,7 @@ impl ApiClient {
             .remove(0)
     }
 
-    /// `None` if no queue is recognised there.
+    /// Returns the queue at `path`, or `None` if the console recognises no queue there.
     pub async fn queue(&self, path: &str) -> Option<QueueBody> {
         self.get_optional(&format!(
             "/clusters/{CLUSTER}/queues/at?path={}",
@@ -319,7 +319,7 @@ impl ApiClient {
     }
 
     pub async fn wait_for_znode(&self, path: &str) -> Node {
-        // `node` reads ZooKeeper itself, `children` the mirror.
+        // Use the route `children`, which reads the mirror. The route `node` would read ZooKeeper directly.
         let url = format!(
             "/clusters/{CLUSTER}/children?limit=1&path={}",
             encode_query(path)
@@ -361,7 +361,7 @@ impl ApiClient {
         .await;
     }
 
-    /// Empty if the console may not read the znode.
+    /// Returns the children of a znode. The list is empty if the console may not read the znode.
     pub async fn children(&self, path: &str) -> Vec<Child> {
         let mut rows = Vec::new();
         let mut after = String::new();
@@ -404,7 +404,7 @@ impl ApiClient {
         .await
     }
 
-    /// For tests that spawn the request, because the console is killed before it responds.
+    /// Builds the request that executes a plan, without sending it. Tests that kill the console before it responds send it in a separate task.
     pub fn execution_request(
         &self,
         digest: &str,
@@ -472,7 +472,7 @@ impl ApiClient {
         reply.json::<ApprovalRequired>().approval
     }
 
-    /// `verb` is `approve` or `reject`.
+    /// Approves or rejects a request for approval. `verb` is `approve` or `reject`.
     pub async fn decide(&self, request: &Operation, verb: &str) -> ApiResult<Operation> {
         let path = format!("/clusters/{CLUSTER}/plans/{}/{verb}", request.id);
         let decision = json!({"digest": request.digest, "reason": "seen"});
@@ -489,7 +489,7 @@ impl ApiClient {
         self.get_json(&format!("/clusters/{CLUSTER}/plans")).await
     }
 
-    /// With up to 10,000 results.
+    /// Returns the progress of a job, with up to 10,000 results.
     pub async fn job(&self, digest: &str) -> JobProgress {
         self.progress(digest, 10_000).await
     }
@@ -532,7 +532,7 @@ impl ApiClient {
     }
 }
 
-/// Confirms a plan. `key` is the idempotency key.
+/// Builds the request body that confirms a plan. `key` is the idempotency key.
 pub fn confirmation(expected: &str, key: &str) -> ExecuteRequest {
     ExecuteRequest {
         reason: "requested by a test".to_owned(),

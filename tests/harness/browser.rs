@@ -23,7 +23,7 @@ use crate::requirements::{is_root, require};
 use driver::Driver;
 pub use performance::Frames;
 
-/// Data and generated names, such as a UUID, may break anywhere.
+/// A script that finds words and durations which are broken across lines. It skips znode data and generated names such as UUIDs, which may break anywhere.
 const FIND_BROKEN_WORDS: &str = r"
     const WORDS = /\d+[dhm]\s\d+[hms]\b|\d[\d.,]*\sm?s\b|[A-Za-z0-9]{2,}/g;
     const isGenerated = word => word.length > 20 || /[0-9a-f]{10}/.test(word);
@@ -48,24 +48,23 @@ const FIND_BROKEN_WORDS: &str = r"
     }
     return broken;";
 
-/// A desktop and a phone.
+/// The screen widths of a desktop and of a phone, in pixels.
 pub const SCREEN_WIDTHS: [u32; 2] = [1440, 390];
 
-/// An open dialog plans again every few seconds. That is refused once its target has changed, also by the action itself. A form also
-/// plans half-typed input.
+/// Failed requests that are normal and do not fail a test. An open dialog requests its plan again every few seconds, which is refused once the target has changed, even if the action itself changed it. A form also requests plans for half-typed input.
 const EXPECTED_REFUSALS: [&str; 4] = [
     "/plans?dry_run=true - Failed to load resource: the server responded with a status of 4",
     "/plans - Failed to load resource: the server responded with a status of 404",
     "/plans - Failed to load resource: the server responded with a status of 409",
-    // The page of a missing lock asks whether it was left out at the shown time.
+    // The page of a missing lock asks whether the lock was in a left-out subtree at the shown time.
     "/locks/at?",
 ];
 
-/// A test's page is short-lived, so it does not pay to validate all of its WebAssembly in advance, or to optimise any.
+/// Browser flags that skip validating all WebAssembly in advance, and optimising it. A test's page is too short-lived for either to pay off.
 const LAZY_WEBASSEMBLY: &str =
     "--js-flags=--wasm-lazy-validation --no-wasm-tier-up --no-wasm-dynamic-tiering";
 
-/// WebDriver's own command for this takes six times as much processor time. Only HTML elements have an `innerText`.
+/// A script that reads the visible text of an element. WebDriver's own command for that takes six times as much processor time. Note that only HTML elements have an `innerText`.
 const READ_TEXT: &str = r"
     const element = document.querySelector(arguments[0]);
     if (!element?.checkVisibility({opacityProperty: true, visibilityProperty: true})) return '';
@@ -88,7 +87,7 @@ pub struct Browser {
 pub struct BrowserOptions<'a> {
     /// Host names, such as `*.example.test`, that resolve to this machine.
     pub local_hostnames: &'a [&'a str],
-    /// Needed for [`Browser::network_events`].
+    /// Whether to record network traffic, which [`Browser::network_events`] needs.
     pub record_network: bool,
     /// Tests run without animations by default, because drawing their frames takes a sixth of the browser's time.
     pub keep_animations: bool,
@@ -96,9 +95,9 @@ pub struct BrowserOptions<'a> {
 
 #[derive(Debug, Clone, Deserialize)]
 pub struct ConsoleLine {
-    /// `SEVERE`, `WARNING`, `INFO` or `DEBUG`.
+    /// The log level: `SEVERE`, `WARNING`, `INFO` or `DEBUG`.
     pub level: String,
-    /// `network` for a failed request or WebSocket.
+    /// The origin of the line. It is `network` for a failed request or WebSocket.
     #[serde(default)]
     source: String,
     pub message: String,
@@ -150,7 +149,7 @@ impl Browser {
             .ends_with("headless-shell")
         {
             capabilities.insert("browserName".to_owned(), json!("chrome-headless-shell"));
-            // Otherwise it rounds the width of each letter to whole pixels, unlike the browser.
+            // Without this flag, the headless shell rounds the width of each letter to whole pixels, unlike the full browser.
             arguments.push("--font-render-hinting=none".to_owned());
         } else {
             arguments.push("--headless=new".to_owned());
@@ -192,7 +191,7 @@ impl Browser {
         browser
     }
 
-    /// The fantoccini client, for everything else.
+    /// Returns the underlying fantoccini client, for anything that this type has no method for.
     pub fn client(&self) -> &Client {
         &self.client
     }
@@ -225,8 +224,7 @@ impl Browser {
             .map_or(0, |found| found.len())
     }
 
-    /// The visible text of the first match, without empty lines, and then that of the code editors in it. Empty if there is no match, or
-    /// while a page loads.
+    /// Returns the visible text of the first match without empty lines, followed by the text of any code editors inside it. The text is empty if nothing matches, or while a page loads.
     pub async fn text(&self, selector: &str) -> String {
         let text = self.client.execute(READ_TEXT, vec![json!(selector)]).await;
         text.ok()
@@ -267,7 +265,7 @@ impl Browser {
             .expect("the browser accepts keys");
     }
 
-    /// Moves the mouse over an element, from one share of its width to another. With `is_drag`, its button is down meanwhile.
+    /// Moves the mouse horizontally across an element. `shares` are the start and the end, as fractions of the element's width. With `is_drag`, the mouse button is held down meanwhile.
     pub async fn move_mouse(&self, selector: &str, shares: [f64; 2], is_drag: bool) {
         use fantoccini::actions::{
             InputSource as _, MOUSE_BUTTON_LEFT, MouseActions, PointerAction,
@@ -290,7 +288,7 @@ impl Browser {
             .expect("the browser accepts the mouse");
     }
 
-    /// Drags a finger over an element, from one share of its width to another.
+    /// Drags a finger horizontally across an element. `shares` are the start and the end, as fractions of the element's width.
     pub async fn swipe(&self, selector: &str, shares: [f64; 2]) {
         use fantoccini::actions::{InputSource as _, PointerAction, TouchActions};
 
@@ -325,7 +323,7 @@ impl Browser {
         })
     }
 
-    /// Comes before each click and key. The page moves the focus and scrolls in the frame after a change, and no user is faster than that.
+    /// Waits for the next animation frame. The harness does this before each click and key press, because the page moves the focus and scrolls one frame after a change, and no real user is faster than that.
     async fn wait_for_frame(&self) {
         let script = "const done = arguments[0]; document.hidden ? done() : requestAnimationFrame(() => done())";
         // The script fails if another page loads meanwhile.
@@ -358,13 +356,13 @@ impl Browser {
             .await;
     }
 
-    /// `scheme` is `light` or `dark`.
+    /// Sets the preferred colour scheme, which is `light` or `dark`.
     pub async fn set_color_scheme(&self, scheme: &str) {
         let media = json!({"features": [{"name": "prefers-color-scheme", "value": scheme}]});
         self.devtools("Emulation.setEmulatedMedia", media).await;
     }
 
-    /// Open connections stay open. Use a [`crate::proxy::Proxy`] to break those.
+    /// Switches the browser's offline mode. Connections that are already open stay open: use a [`crate::proxy::Proxy`] to break them.
     pub async fn set_offline(&self, offline: bool) {
         self.devtools("Network.enable", json!({})).await;
         let network = json!({"offline": offline, "latency": 0, "downloadThroughput": -1, "uploadThroughput": -1});
@@ -420,12 +418,12 @@ impl Browser {
         lines
     }
 
-    /// Ignores failed requests whose message has this text, until the end of the test. For those that the page repeats or sends late.
+    /// Ignores failed requests whose message contains `text`, until the end of the test. Use it for requests that the page repeats or sends late.
     pub fn ignore_failed_requests(&self, text: &str) {
         self.ignored_failures.lock().push(text.to_owned());
     }
 
-    /// Ignores the errors so far, which the test has caused on purpose. No more of them may follow. Panics still count.
+    /// Discards the errors logged so far, which the test has caused on purpose. Later errors still fail the test, and so do panics at any time.
     pub async fn clear_console_errors(&self) {
         self.console_lines().await;
         self.console_errors
@@ -433,7 +431,7 @@ impl Browser {
             .retain(|line| line.message.contains("panicked at"));
     }
 
-    /// Fails if the page logged errors.
+    /// Closes the browser, and fails the test if the page has logged errors.
     pub async fn close(self) {
         self.console_lines().await;
         let ignored = self.ignored_failures.lock().clone();
@@ -453,9 +451,9 @@ impl Browser {
         self.client.close().await.expect("the browser closes");
     }
 
-    /// Fails the test in [`Browser::close`], so that one run reports the defects of all its screens.
+    /// Records a defect, which fails the test only in [`Browser::close`]. That way, one run reports the defects of all its screens.
     pub fn report_defect(&self, defect: String) {
-        // The test may fail for another reason before it closes the browser.
+        // Print the defect now, because the test may fail for another reason before it closes the browser.
         eprintln!("{defect}");
         self.defects.lock().push(defect);
     }

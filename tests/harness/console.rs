@@ -18,12 +18,12 @@ pub use crate::api::CLUSTER;
 pub use crate::requirements::binary;
 pub use process::{cpu_time, run_command, run_command_with_env, run_with_config};
 
-/// The cluster of `zooscope open`.
+/// The name of the cluster that `zooscope open` shows.
 pub const FILES_CLUSTER: &str = "files";
 /// An address without a server, for tests that need no znodes.
 pub const NO_ZOOKEEPER: &str = "127.0.0.1:1";
 
-/// Killed on drop; its data is removed. Dereferences to an [`ApiClient`] without credentials.
+/// A running console. On drop, it is killed and its data is removed. Dereferences to an [`ApiClient`] without credentials.
 #[derive(Debug)]
 pub struct Console {
     child: Child,
@@ -40,7 +40,7 @@ impl Console {
         Self::start_with(&[&format!("{CLUSTER}={connect}")], &[]).await
     }
 
-    /// Waits until the mirror is live, too.
+    /// Like [`Self::start`], and also waits until the mirror is live.
     pub async fn start_live(connect: &str) -> Self {
         let console = Self::start(connect).await;
         console.wait_until_live(TIMEOUT).await;
@@ -51,13 +51,13 @@ impl Console {
         Self::start_with_client(serve_arguments(ensembles, flags), "", HTTP.clone()).await
     }
 
-    /// `config` is added to the configuration.
+    /// Like [`Self::start`], with `config` added to the configuration.
     pub async fn start_with_config(connect: &str, config: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
         Self::start_with_client(arguments, config, HTTP.clone()).await
     }
 
-    /// `config` is the whole configuration, including the clusters.
+    /// Starts a console with `config` as its whole configuration, including the clusters.
     pub async fn start_configured(config: &str) -> Self {
         Self::start_with_client(serve_arguments(&[], &[]), config, HTTP.clone()).await
     }
@@ -67,14 +67,14 @@ impl Console {
         Self::open_files_with_config(folders, "").await
     }
 
-    /// `config` is the whole configuration.
+    /// Like [`Self::open_files`], with `config` as the whole configuration.
     pub async fn open_files_with_config(folders: &[&Path], config: &str) -> Self {
         let console = Self::begin_opening(folders, config, None).await;
         console.wait_until_opened().await;
         console
     }
 
-    /// Returns as soon as it listens, and lets it stop at `failpoint`.
+    /// Starts `zooscope open`, and returns as soon as it listens, without waiting for it to read the files. The console pauses when it reaches `failpoint`.
     pub async fn begin_opening(folders: &[&Path], config: &str, failpoint: Option<&str>) -> Self {
         let mut arguments = vec!["open".to_owned()];
         arguments.extend(folders.iter().map(|folder| folder.display().to_string()));
@@ -122,7 +122,7 @@ impl Console {
         Self::launch(arguments, "", HTTP.clone(), command).await
     }
 
-    /// `http` may, for example, trust the console's certificate.
+    /// Starts a console that the test talks to with the client `http`, such as one that trusts the console's certificate.
     pub async fn start_with_client(
         arguments: Vec<String>,
         config: &str,
@@ -137,7 +137,7 @@ impl Console {
         Self::launch(arguments, "", HTTP.clone(), process::sandbox_command).await
     }
 
-    /// The data folder is a file system of 16 MiB, which ends with the process.
+    /// Starts a console whose data folder is a file system of 16 MiB. That file system disappears with the process.
     pub async fn start_on_small_disk(connect: &str, config: &str) -> Self {
         let arguments = serve_arguments(&[&format!("{CLUSTER}={connect}")], &[]);
         Self::launch(arguments, config, HTTP.clone(), |_| {
@@ -146,12 +146,12 @@ impl Console {
         .await
     }
 
-    /// The data folder after [`Self::start_on_small_disk`]. It is mounted only in the console's namespace.
+    /// Returns the path of the data folder after [`Self::start_on_small_disk`]. The folder is mounted only in the console's namespace.
     pub fn small_disk(&self) -> PathBuf {
         format!("/proc/{}/cwd/data", self.pid()).into()
     }
 
-    /// `command` gets the console's directory.
+    /// Starts a console in a new temporary directory. `command` gets that directory, and builds the command to run.
     async fn launch(
         arguments: Vec<String>,
         config: &str,
@@ -214,7 +214,7 @@ impl Console {
         self.restart().await;
     }
 
-    /// Keeps the arguments, the address and the data.
+    /// Starts the console again, with the same arguments, address and data.
     pub async fn restart(&mut self) {
         self.restart_with_env(&[]).await;
     }
@@ -288,7 +288,7 @@ impl Console {
         let _ = std::fs::remove_file(self.directory.path().join("arm"));
     }
 
-    /// `HOST:PORT`.
+    /// Returns the console's address as `HOST:PORT`.
     pub fn address(&self) -> &str {
         &self.address
     }
@@ -337,7 +337,7 @@ impl Console {
         self.signal("-HUP");
     }
 
-    /// `flag` is that of `kill`, such as `-STOP`.
+    /// Sends a signal to the console. `flag` is the option for `kill`, such as `-STOP`.
     pub fn signal(&self, flag: &str) {
         let status = Command::new("kill")
             .args([flag, &self.pid().to_string()])
@@ -369,7 +369,7 @@ impl Console {
         );
     }
 
-    /// Lets all other processes run first, as if the console had its own machine.
+    /// Lowers the console's scheduling priority, so that it takes no processor time from other processes, as if it ran on its own machine.
     pub fn lower_priority(&self) {
         let threads = std::fs::read_dir(format!("/proc/{}/task", self.pid()))
             .expect("the threads of the console");
@@ -382,7 +382,7 @@ impl Console {
         assert!(status.expect("renice").success());
     }
 
-    /// `None` while it runs.
+    /// Returns the exit code, or `None` while the console is running.
     pub fn exit_code(&mut self) -> Option<i32> {
         self.child.exit_status().ok()??.code()
     }
@@ -391,7 +391,7 @@ impl Console {
         matches!(self.child.exit_status(), Ok(None))
     }
 
-    /// `None` if the operating system does not report it.
+    /// Returns the console's resident memory, or `None` if the operating system does not report it.
     pub fn resident_kib(&self) -> Option<u64> {
         self.status_kib("VmRSS:")
     }
@@ -407,7 +407,7 @@ impl Console {
         line.trim().trim_end_matches(" kB").parse().ok()
     }
 
-    /// User and system time. `None` if the operating system does not report it.
+    /// Returns the console's user and system time, or `None` if the operating system does not report it.
     pub fn cpu_time(&self) -> Option<Duration> {
         cpu_time(self.pid())
     }

@@ -32,8 +32,9 @@ pub fn data_directory(name: &str) -> DataDirectory {
     }
 }
 
-/// A killed server with too many transactions for the console to read at once. The first ones create and delete `/tenants` with
-/// `/tenants/acme/plan`, whose data is `gold`. Another session has deleted one child before. All others set `/counter`.
+/// Returns a killed server whose log has too many transactions for the console to read at once.
+///
+/// The first transactions create and delete `/tenants`, including `/tenants/acme/plan` with the data `gold`. Before that deletion, another session deletes one child. The bulk of the transactions set `/counter`.
 pub async fn long_data_directory() -> PrivateZooKeeper {
     let extra = vec!["snapCount=4000".to_owned(), "preAllocSize=64".to_owned()];
     let mut server = zookeeper::start(Options {
@@ -57,7 +58,7 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
         client.delete(path, None).await.expect("a znode is deleted");
     }
 
-    // The growth of `/deep` is spread over its children. That of `/jobs` is in one.
+    // The growth of `/deep` is spread over all its children, whereas `/jobs` grows in only one child.
     for number in 0..40 {
         zookeeper::put(&client, &format!("/deep/{number}/value"), b"0123456789").await;
         zookeeper::put(&client, &format!("/jobs/mail/{number}"), b"12345").await;
@@ -69,7 +70,7 @@ pub async fn long_data_directory() -> PrivateZooKeeper {
     server
 }
 
-/// Writes `/counter` 30,000 times, which is more than a command about one moment looks back.
+/// Writes `/counter` 30,000 times. That is more transactions than a command reads back when it shows a single moment.
 pub async fn count_up(client: &Client) {
     let write = async |number: u32| {
         let written = client

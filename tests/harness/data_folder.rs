@@ -1,4 +1,4 @@
-//! Data folders of the console: a used one with every store, and starts on a copy.
+//! Provides a data folder in which the console has used every store, and starts consoles on copies of such a folder.
 
 use std::collections::BTreeMap;
 use std::fs::{self, File};
@@ -17,14 +17,14 @@ use crate::user::{USERS, users_config};
 use crate::zookeeper::{self, PrivateZooKeeper, options};
 use crate::{ApiClient, Console, HTTP, TIMEOUT, eventually};
 
-/// It is held, and has a waiter.
+/// The lock in the used folder. It is held, and has a waiter.
 pub const LOCK: &str = "/locks/billing";
 
 /// The folder of a stopped console that has used each of its stores.
 #[derive(Debug)]
 pub struct UsedFolder {
     console: Console,
-    /// Without sign-in.
+    /// The console's configuration, without sign-in.
     pub config: String,
     _clients: [Client; 2],
     _zookeeper: PrivateZooKeeper,
@@ -37,7 +37,7 @@ pub struct Trial {
     child: Option<Child>,
 }
 
-/// How far a start has come.
+/// The state that a starting console has reached.
 #[derive(Debug)]
 pub enum Start {
     Listens(ApiClient),
@@ -46,7 +46,7 @@ pub enum Start {
 }
 
 impl UsedFolder {
-    /// Takes about 15 s, because it waits for an alert.
+    /// Runs a console until it has used each store. This takes about 15 s, because it waits for an alert.
     pub async fn create() -> Self {
         let zookeeper = zookeeper::start(options()).await;
         let connect = zookeeper.connect();
@@ -146,7 +146,7 @@ impl Trial {
         self.directory.path().join("data")
     }
 
-    /// Kills the console of an earlier call. `failpoint` is as for [`Console::arm_failpoint`]. Also returns how long it took.
+    /// Starts a console on the copy, after killing the one from an earlier call. `failpoint` is as for [`Console::arm_failpoint`]. Returns the state that the start has reached, and how long that took.
     pub async fn start(&mut self, failpoint: Option<(&str, u32)>) -> (Start, Duration) {
         self.kill();
         let directory = self.directory.path();

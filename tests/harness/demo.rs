@@ -6,7 +6,7 @@ use zooscope_protocol::history::problem::{ProblemList, ProblemRow, ProblemState}
 
 use crate::{ApiClient, eventually};
 
-/// The cluster of `zooscope demo`.
+/// The name of the cluster that `zooscope demo` shows.
 pub const DEMO: &str = "demo";
 pub const BILLING: &str = "/app/locks/billing";
 pub const THUMBS: &str = "/jobs/thumbs";
@@ -17,7 +17,7 @@ pub const POISON_ITEM: &str = "queue:/jobs/webhooks";
 pub const STUCK_ITEM: &str = "queue:/jobs/thumbs";
 pub const DEADLOCK: &str = "deadlock:/app/locks/account-a,/app/locks/account-b";
 
-/// Longer than the time from one fault of the demo to the next, also on a slow machine.
+/// How long to wait for the demo's next fault. This is longer than the time between two faults, even on a slow machine.
 pub const STORY_TIMEOUT: Duration = Duration::from_secs(180);
 
 pub async fn open_problems(console: &ApiClient, cluster: &str) -> Vec<ProblemRow> {

@@ -15,8 +15,7 @@ use crate::zookeeper::{self, Options, PrivateZooKeeper};
 const SIZE: usize = 3;
 const ELECTION_TIMEOUT: Duration = Duration::from_secs(60);
 
-/// The server with index N has the id N + 1 and the address 127.0.0.(N + 1). As in production, all servers have the
-/// same client port and the same AdminServer port.
+/// An ensemble of three servers. The server with index N has the id N + 1 and the address 127.0.0.(N + 1). As in production, all servers have the same client port and the same AdminServer port.
 #[derive(Debug)]
 pub struct Ensemble {
     pub servers: Vec<PrivateZooKeeper>,
@@ -37,7 +36,7 @@ pub struct Topology {
     pub tls: bool,
 }
 
-/// The way from one server to the quorum port or the election port of another.
+/// The network link from one server to the quorum port or the election port of another.
 #[derive(Debug)]
 struct Link {
     ends: [usize; 2],
@@ -136,7 +135,7 @@ impl Ensemble {
         format!("tcp+tls://{}:{port}", host(index))
     }
 
-    /// `[cluster.NAME]` with certificates that the servers accept. The name is `tls` or `admin_tls`.
+    /// Returns the table `[cluster.NAME]` with certificates that the servers accept. `name` is `tls` or `admin_tls`.
     pub fn tls_table(&self, name: &str) -> String {
         self.authority.console_table(name)
     }
@@ -200,7 +199,7 @@ impl Ensemble {
         }
     }
 
-    /// Ends all cuts.
+    /// Reconnects all servers that were cut off.
     pub fn heal(&self) {
         for link in &self.links {
             link.proxy.heal();

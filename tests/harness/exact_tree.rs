@@ -24,15 +24,15 @@ pub const OWNER: &str = "app:example";
 /// All of ZooKeeper's permissions.
 pub const ALL: u32 = 31;
 
-/// Enough for a million znodes.
+/// How long to wait for the mirror. This is enough for a million znodes.
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The znodes by their path below the top one, such as `/a/b`. The top one is `""`.
+/// The znodes of a tree, keyed by their path below its root, such as `/a/b`. The root has the key `""`.
 pub type ExactTree = BTreeMap<String, ExactZnode>;
 
 #[derive(Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ExactZnode {
-    /// `None` is null data.
+    /// The data of the znode. `None` stands for null data.
     pub data: Option<Bytes>,
     pub acl: Vec<AclEntry>,
     /// The number of the next sequential child.
@@ -41,7 +41,7 @@ pub struct ExactZnode {
 }
 
 impl ExactZnode {
-    /// Persistent, with an open ACL.
+    /// Returns a persistent znode with an open ACL.
     pub fn new(data: impl Into<Vec<u8>>) -> Self {
         Self {
             data: Some(Bytes(data.into())),
@@ -107,7 +107,7 @@ pub fn anyone(permissions: u32) -> AclEntry {
     }
 }
 
-/// `credentials` is `USER:PASSWORD`.
+/// Returns an ACL entry of the scheme `digest`. `credentials` is `USER:PASSWORD`.
 pub fn digest_entry(credentials: &str, permissions: u32) -> AclEntry {
     let (user, _) = credentials.split_once(':').expect("a user and a password");
     let hash = STANDARD.encode(digest(&SHA1_FOR_LEGACY_USE_ONLY, credentials.as_bytes()));
@@ -128,7 +128,7 @@ pub fn assert_identical(actual: &ExactTree, expected: &ExactTree, what: &str) {
     }
 }
 
-/// Like [`assert_identical`], but counters may be higher: each child that is created again raises that of an existing parent.
+/// Like [`assert_identical`], but sequence counters may be higher, because each child that is created again raises the counter of its parent.
 #[track_caller]
 pub fn assert_continues(actual: &ExactTree, expected: &ExactTree, what: &str) {
     let mut expected = expected.clone();
@@ -140,7 +140,7 @@ pub fn assert_continues(actual: &ExactTree, expected: &ExactTree, what: &str) {
     assert_identical(actual, &expected, what);
 }
 
-/// Has the credentials [`OWNER`].
+/// A kazoo client that reads and writes exact trees. It has the credentials [`OWNER`].
 #[derive(Debug)]
 pub struct TreeClient {
     pub kazoo: Peer,
@@ -149,12 +149,12 @@ pub struct TreeClient {
 }
 
 impl TreeClient {
-    /// For the console's cluster [`CLUSTER`].
+    /// Starts a client of the ZooKeeper that the console knows as [`CLUSTER`].
     pub async fn start(connect: &str) -> Self {
         Self::start_for(CLUSTER, connect).await
     }
 
-    /// `cluster` is the console's name for this ZooKeeper.
+    /// Starts a client of the ZooKeeper that the console knows as `cluster`.
     pub async fn start_for(cluster: &'static str, connect: &str) -> Self {
         let kazoo = Peer::kazoo(connect).await;
         let session = json!({"do": "client", "client": "trees", "digest": OWNER, "timeout": 30});
@@ -169,7 +169,7 @@ impl TreeClient {
         }
     }
 
-    /// Empty if `root` does not exist.
+    /// Reads the tree at `root`. The result is empty if `root` does not exist.
     pub async fn read(&self, root: &str) -> ExactTree {
         let command = json!({"do": "read_tree", "client": "trees", "path": root});
         let mut reply = self.kazoo.command(command).await;
@@ -209,8 +209,7 @@ impl TreeClient {
         }
     }
 
-    /// Waits until the mirror has all earlier changes. It reads them in the order of their paths, so a new znode that sorts last
-    /// marks that point.
+    /// Waits until the mirror has all earlier changes. The mirror reads changed znodes in the order of their paths, so this creates a znode that sorts last and waits for it.
     pub async fn wait_for_mirror(&self, console: &ApiClient) {
         let path = create_sequential(&self.client, &PERSISTENT_SEQUENTIAL, "/~barrier/", b"").await;
         let url = format!("/clusters/{}/children?path={path}", self.cluster);

@@ -11,22 +11,22 @@ use crate::{Console, Peer, TIMEOUT};
 
 #[derive(Debug)]
 pub struct Fixture {
-    // Dropped in this order.
+    // The order of the fields matters, because they are dropped in this order.
     pub console: Console,
     pub zookeeper: PrivateZooKeeper,
 }
 
-/// Started when first needed. Statics are never dropped, so the processes end with the test process.
+/// A fixture that several tests share, started when it is first needed. Statics are never dropped, so its processes end only with the test process.
 #[derive(Debug)]
 pub struct SharedFixture(OnceCell<Fixture>);
 
 impl Fixture {
-    /// Waits until the mirror is live.
+    /// Starts a ZooKeeper and a console, and waits until the mirror is live.
     pub async fn start() -> Self {
         Self::start_with(options(), "").await
     }
 
-    /// `config` is added to the console's configuration.
+    /// Like [`Self::start`], with options for the server, and with `config` added to the console's configuration.
     pub async fn start_with(options: Options, config: &str) -> Self {
         let zookeeper = zookeeper::start(options).await;
         let console = Console::start_with_config(&zookeeper.connect(), config).await;
@@ -34,7 +34,7 @@ impl Fixture {
         Self { console, zookeeper }
     }
 
-    /// The console connects through the proxy, other clients don't.
+    /// Starts a fixture whose console connects to ZooKeeper through the returned proxy. Other clients connect directly.
     pub async fn start_behind_proxy(config: &str) -> (Self, Proxy) {
         let zookeeper = zookeeper::start(options()).await;
         let proxy = Proxy::start(&zookeeper.connect()).await;
@@ -43,7 +43,7 @@ impl Fixture {
         (Self { console, zookeeper }, proxy)
     }
 
-    /// The configuration consists of `top`, the [`USERS`], `tables`, and the cluster's table, which ends with `cluster`.
+    /// Starts a fixture with the [`USERS`]. The console's configuration consists of `top`, the users, `tables`, and the cluster's table, which ends with the lines in `cluster`.
     pub async fn start_with_users(top: &str, tables: &str, cluster: &str) -> Self {
         let zookeeper = zookeeper::start(options()).await;
         let users = users_config(&USERS);
@@ -56,12 +56,12 @@ impl Fixture {
         Self { console, zookeeper }
     }
 
-    /// With the [`USERS`], and tables such as `[[policy]]` and `[[mask]]`.
+    /// Starts a fixture with the [`USERS`], and with `rules`: tables such as `[[policy]]` and `[[mask]]`.
     pub async fn start_with_rules(rules: &str) -> Self {
         Self::start_with_users("", rules, "").await
     }
 
-    /// A client that does not use the console.
+    /// Returns a client that connects directly to ZooKeeper.
     pub async fn client(&self) -> Client {
         zookeeper::client(&self.zookeeper.connect()).await
     }

@@ -29,7 +29,7 @@ pub async fn wait_for_recording(console: &Console) -> RecordedPeriod {
 
 pub async fn lock_at(console: &Console, at: Timestamp) -> Lock {
     let url = format!("/clusters/test/locks/at?path={LOCK}&at={at}");
-    // The writer may not have reached the moment yet.
+    // Retry, because the recorder may not have written that moment yet.
     console.wait_for_json::<LockBody>(&url, |_| true).await.lock
 }
 
@@ -60,7 +60,7 @@ pub async fn wait_for_gap(console: &Console, cause: &str) {
     .await;
 }
 
-/// Returns the path of the holder.
+/// Takes [`LOCK`] with this client, and returns the path of the holder's znode.
 pub async fn hold_lock(client: &Client) -> String {
     let holder = format!("{LOCK}/{}", kazoo_contender(0));
     zookeeper::put(client, LOCK, b"").await;
@@ -68,7 +68,7 @@ pub async fn hold_lock(client: &Client) -> String {
     holder
 }
 
-/// The first client holds the lock, and the second one waits.
+/// Lets the first client hold the lock, and the second one wait for it.
 pub async fn block_lock(clients: &[Client; 2], lock: &str) {
     zookeeper::put(&clients[0], lock, b"").await;
     for (number, client) in clients.iter().enumerate() {

@@ -22,7 +22,7 @@ use sha2::{Digest as _, Sha256};
 pub const CLIENT_ID: &str = "zooscope";
 pub const CLIENT_SECRET: &str = "the-console's-own-secret";
 
-/// Ends with the runtime that started it.
+/// A running OpenID provider. It ends with the Tokio runtime that started it.
 #[derive(Debug, Clone)]
 pub struct IdentityProvider {
     pub issuer: String,
@@ -41,7 +41,7 @@ struct Keys {
     wrong_rsa: RsaKeyPair,
 }
 
-/// Shared, because generating RSA keys takes seconds.
+/// The signing keys. All tests share them, because generating RSA keys takes seconds.
 static KEYS: LazyLock<Keys> = LazyLock::new(|| Keys {
     rsa: rsa_key(),
     ed25519: ed25519_key(),
@@ -69,7 +69,7 @@ pub enum TokenSignature {
     UnknownKeyId,
     HmacWithPublicKey,
     HmacWithClientSecret,
-    /// `alg` is `none`.
+    /// The token has no signature, and its `alg` is `none`.
     Unsigned,
     /// Signed correctly, then changed.
     Tampered,
@@ -92,7 +92,7 @@ impl AuthorizationRequest {
 
 impl IdentityProvider {
     pub async fn start() -> Self {
-        // Otherwise the console's first request could time out.
+        // Generate the keys now. Otherwise the console's first request could time out.
         LazyLock::force(&KEYS);
         let listener = tokio::net::TcpListener::bind("127.0.0.1:0")
             .await
@@ -220,7 +220,7 @@ impl IdentityProvider {
     }
 }
 
-/// `ring` cannot generate RSA keys.
+/// Generates an RSA key without `ring`, which cannot generate them.
 fn rsa_key() -> RsaKeyPair {
     let key = RsaPrivateKey::new(&mut rsa::rand_core::OsRng, 2048).expect("an RSA key");
     RsaKeyPair::from_pkcs8(key.to_pkcs8_der().expect("PKCS #8").as_bytes()).expect("an RSA key")
@@ -236,7 +236,7 @@ async fn discovery_document(State(idp): State<IdentityProvider>) -> Json<Value> 
     Json(json!({
         "issuer": idp.issuer, "authorization_endpoint": url("/authorize"), "token_endpoint": url("/token"),
         "jwks_uri": url("/keys"), "response_types_supported": ["code"], "subject_types_supported": ["public"],
-        // The console must not accept the last two.
+        // The console must not accept `HS256` or `none`, although the provider offers them.
         "id_token_signing_alg_values_supported": ["RS256", "EdDSA", "HS256", "none"],
     }))
 }
@@ -254,7 +254,7 @@ async fn signing_keys(State(idp): State<IdentityProvider>) -> Json<Value> {
     ]}))
 }
 
-/// A code works once, with the verifier of its challenge.
+/// Serves the token endpoint. Each code works only once, and only with the PKCE verifier that matches its challenge.
 async fn token(
     State(idp): State<IdentityProvider>,
     Form(form): Form<HashMap<String, String>>,
@@ -267,7 +267,7 @@ async fn token(
     let grant = form.get("code").and_then(|code| {
         let mut grants = idp.inner.grants.lock();
         let grant = grants.get(code).cloned();
-        // Keep the code, so that its name is not used again.
+        // Mark the code as used instead of removing it, so that no new code gets the same name.
         grants
             .entry(code.clone())
             .and_modify(|grant| grant.challenge = "used".to_owned());

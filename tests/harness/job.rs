@@ -9,7 +9,7 @@ use zooscope_protocol::{Target, ZnodePath};
 
 use crate::Console;
 
-/// Enough for the 100,000 znodes of `make soak`.
+/// How long a restore may take. This is enough for the 100,000 znodes of `make soak`.
 const RESTORE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 pub fn job_deletion(tree: Target) -> JobRequest {
@@ -41,7 +41,7 @@ pub async fn restore_job(console: &Console, job: &str) {
     );
 }
 
-/// All items of a queue whose data contains a text.
+/// Returns the request for a job on the items of a queue. With `text`, it selects only the items whose data contains that text.
 pub fn job_request(action: JobAction, queue: &str, text: Option<&str>) -> JobRequest {
     let queue = ZnodePath::parse(queue).unwrap();
     let select = Selection::Queue(QueueFilter {

@@ -6,14 +6,14 @@ use crate::requirements::{installed, require_program};
 use crate::run;
 use crate::service::{Service, unused_port};
 
-/// Gives `sshd` an `/etc/hosts` of its own. As `nobody`, it needs neither the user `sshd` nor `/run/sshd`.
+/// The script that starts `sshd` with its own `/etc/hosts`. `sshd` runs as `nobody`, so it needs neither the user `sshd` nor `/run/sshd`.
 const SSHD_SCRIPT: &str = r#"
 mount --bind hosts /etc/hosts
 export LD_LIBRARY_PATH=$(echo "$1"/*-linux-*)
 exec unshare --map-user=65534 --map-group=65534 "$2" -D -e -f sshd_config
 "#;
 
-/// Stops on drop.
+/// A running jump host with its SOCKS proxy. It stops on drop.
 #[derive(Debug)]
 pub struct JumpHost {
     client: Option<Service>,
@@ -24,7 +24,7 @@ pub struct JumpHost {
 }
 
 impl JumpHost {
-    /// Only the jump host can resolve the names of `hosts`, which has the format of `/etc/hosts`. Waits until the proxy listens.
+    /// Starts the jump host, and waits until the proxy listens. `hosts` has the format of `/etc/hosts`, and only the jump host can resolve its names.
     pub async fn start(hosts: &str) -> Self {
         let keys = tempfile::tempdir().expect("a folder");
         let key = keys.path().join("key");
@@ -61,12 +61,12 @@ impl JumpHost {
         jump_host
     }
 
-    /// The line for `[[cluster]]`.
+    /// Returns the line of a `[[cluster]]` table that makes the console use this proxy.
     pub fn setting(&self) -> String {
         format!("socks_proxy = '127.0.0.1:{}'", self.socks_port)
     }
 
-    /// Always on the same port. Waits until it listens.
+    /// Starts the SOCKS proxy, always on the same port, and waits until it listens.
     pub async fn start_proxy(&mut self) {
         let command_line = format!(
             "ssh -F none -N -D 127.0.0.1:{} -p {} -i {} -o BatchMode=yes -o StrictHostKeyChecking=no \

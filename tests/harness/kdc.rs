@@ -14,7 +14,7 @@ use crate::{TIMEOUT, eventually, run, write_private_file};
 
 pub const REALM: &str = "EXAMPLE.TEST";
 
-/// Killed on drop; its database and keytabs are removed.
+/// A running KDC. On drop, it is killed and its database and keytabs are removed.
 #[derive(Debug)]
 pub struct Kdc {
     child: Option<Child>,
@@ -23,7 +23,7 @@ pub struct Kdc {
 }
 
 impl Kdc {
-    /// Waits until it listens.
+    /// Starts the KDC, and waits until it listens.
     pub async fn start() -> Self {
         let mut kdc = Self {
             child: None,
@@ -54,7 +54,7 @@ impl Kdc {
         kdc
     }
 
-    /// `HOST:PORT`.
+    /// Returns the KDC's address as `HOST:PORT`.
     pub fn address(&self) -> String {
         format!("127.0.0.1:{}", self.port)
     }
@@ -77,7 +77,7 @@ impl Kdc {
         self.export(name, "")
     }
 
-    /// Gives a principal new keys, adds them to its keytab and returns that. `flags` are those of `ktadd`.
+    /// Gives a principal new keys, adds them to its keytab, and returns the path of the keytab. `flags` are passed to `ktadd`.
     pub fn export(&self, name: &str, flags: &str) -> PathBuf {
         let keytab = self
             .folder
@@ -87,7 +87,7 @@ impl Kdc {
         keytab
     }
 
-    /// Options for a server that is `zookeeper/localhost` and requires a login. Clients of tests can use `digest`.
+    /// Returns the options for a server with the principal `zookeeper/localhost` that requires a login. The tests' own clients can use `digest` instead of Kerberos.
     pub fn zookeeper_options(&self) -> Options {
         self.admin("addprinc -randkey zookeeper/localhost");
         let jaas = format!(

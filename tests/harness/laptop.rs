@@ -13,7 +13,7 @@ use zooscope_demo::child::Child;
 use crate::requirements::binary;
 use crate::{TIMEOUT, eventually};
 
-/// Like a real browser, it runs until it is closed.
+/// A script that stands in for a browser. Like a real browser, it runs until it is closed.
 const BROWSER: &str = r#"#!/bin/sh
 echo "${0##*/} $*" >>"$HOME/browser.log"
 while [ -e "$HOME/keep-open" ]; do sleep 0.2; done
@@ -25,7 +25,7 @@ const TERMINAL: &str = "
 import os, pty, sys
 sys.exit(os.waitstatus_to_exitcode(pty.spawn(sys.argv[1:])))";
 
-/// Has a display, and the programs `browser`, `lynx` and `xdg-open`. `$BROWSER` names the first.
+/// A simulated desktop with a display and the programs `browser`, `lynx` and `xdg-open`. `$BROWSER` is set to `browser`.
 #[derive(Debug)]
 pub struct Laptop {
     home: TempDir,
@@ -57,12 +57,12 @@ impl Laptop {
         self.home.path()
     }
 
-    /// The current folder of commands.
+    /// Returns the working directory of the commands.
     pub fn work(&self) -> PathBuf {
         self.home().join("work")
     }
 
-    /// The data folder of a console that is given no other.
+    /// Returns the data folder that a console uses by default.
     pub fn data_dir(&self) -> PathBuf {
         self.home().join(".local/share/zooscope")
     }
@@ -72,7 +72,7 @@ impl Laptop {
         self.start_with(arguments, |command| command)
     }
 
-    /// `adjust` may change the variables or the current folder.
+    /// Like [`Self::start`], but `adjust` may change the environment variables or the working directory.
     pub fn start_with(
         &self,
         arguments: &str,
@@ -84,14 +84,14 @@ impl Laptop {
         self.spawn(command)
     }
 
-    /// Like [`Self::start`], but the output goes to a file, as that of a service.
+    /// Like [`Self::start`], but the output goes to a file, as it does for a service.
     pub fn start_without_terminal(&self, arguments: &str) -> Terminal {
         let mut command = self.command(binary());
         command.args(arguments.split_whitespace());
         self.spawn(command)
     }
 
-    /// A line for each start of a browser, with its name and its arguments, and `closed` for each orderly end.
+    /// Returns the log of the browsers. It has a line with the name and the arguments for each start, and the line `closed` for each orderly exit.
     pub fn browser_log(&self) -> Vec<String> {
         let log = fs::read_to_string(self.home().join("browser.log")).unwrap_or_default();
         log.lines().map(str::to_owned).collect()
@@ -146,7 +146,7 @@ impl Laptop {
 }
 
 impl Terminal {
-    /// On one line, because the console wraps its messages.
+    /// Returns the output so far, joined into one line, because the console wraps its messages.
     pub fn output(&self) -> String {
         let output = fs::read_to_string(self.output.path()).unwrap_or_default();
         output.split_whitespace().collect::<Vec<_>>().join(" ")
@@ -163,7 +163,7 @@ impl Terminal {
         .await
     }
 
-    /// Waits until the console answers, and returns its URL. It has then started the browser, or decided not to.
+    /// Waits until the console answers, and returns its URL. By then the console has either started the browser or decided not to.
     pub async fn wait_until_serving(&self) -> String {
         let url = self.wait_for("listening on").await;
         let reply = crate::HTTP.get(format!("{url}/healthz")).send().await;

@@ -66,7 +66,7 @@ impl LockFixture {
         names
     }
 
-    /// Acquires in this order. The first contender holds.
+    /// Lets the contenders queue for the lock in this order. The first one gets the lock.
     pub async fn queue_contenders(
         &self,
         path: &str,
@@ -81,7 +81,7 @@ impl LockFixture {
         names
     }
 
-    /// The lock, once holders, waiters and watches match what the library and the server report.
+    /// Waits until the holders, waiters and watches of the lock match what the library and the server report, and returns the lock.
     pub async fn verified_lock(&self, path: &str) -> Lock {
         eventually(
             &format!("the watches at {path} match"),
@@ -145,7 +145,7 @@ impl LockFixture {
         .await
     }
 
-    /// In the order that the console shows.
+    /// Returns the data of a queue's items, in the order that the console shows.
     pub async fn item_texts(&self, path: &str) -> Vec<String> {
         let items = self.console().items(path).await;
         items
@@ -312,7 +312,7 @@ impl LockFixture {
         }
     }
 
-    /// `holder` is the position of the holder to release.
+    /// Releases a holder by force, and returns the plan. `holder` is its index among the holders.
     pub async fn force_release(&self, path: &str, holder: usize) -> Plan {
         let lock = matching_lock(self.console(), &self.peer, path).await;
         let member = lock.holders[holder].clone();
@@ -344,7 +344,7 @@ impl LockFixture {
         let before = self.object_states(paths).await;
         let (plan, _) = self.console().execute_action(action).await;
 
-        // The reply waits until the mirror shows the outcome.
+        // No polling is needed here, because the console replies only once its mirror shows the outcome.
         for path in paths {
             for holder in self
                 .console()
@@ -417,7 +417,7 @@ impl LockFixture {
         })
         .await;
 
-        // The old holder is not notified.
+        // The plan must warn that the old holder is not notified.
         assert!(
             clause_codes(&plan).contains(&"old_holder_not_notified"),
             "{:?}",
@@ -484,7 +484,7 @@ impl LockFixture {
         let plan = self.force_release(path, 0).await;
         let expected = "old_holder_not_notified no_undo unknown_application next_holder still_waiting late_release session_stays_open";
         let mut codes = clause_codes(&plan);
-        // A busy server may list its watches too late.
+        // Ignore the warning `holder_unchecked`, which appears if a busy server lists its watches too late.
         codes.retain(|code| *code != "holder_unchecked");
         assert_eq!(codes.join(" "), expected);
 
@@ -547,8 +547,7 @@ impl LockFixture {
     }
 }
 
-/// The session of a waiter and the watch that it should have. Waiters for the directory itself watch its children,
-/// which the server does not report.
+/// Returns the session of a waiter, and the path that it should be watching. The set is empty if it waits for the directory itself, because the server does not report watches on children.
 fn expected_watch(path: &str, waiter: &Member) -> Option<(String, BTreeSet<String>)> {
     let session = waiter.session?.to_string();
     let watched = waiter.waits_for.as_ref().map(|watched| watched.to_string());
@@ -569,12 +568,12 @@ pub fn identities(members: &[Member]) -> Vec<&str> {
         .collect()
 }
 
-/// Holders first.
+/// Returns the names of a lock's contenders, the holders first.
 pub fn contender_names(lock: &Lock) -> Vec<&str> {
     [identities(&lock.holders), identities(&lock.waiters)].concat()
 }
 
-/// Holders first.
+/// Returns the paths of a lock's contenders, the holders first.
 pub fn contender_paths(lock: &Lock) -> Vec<&str> {
     lock.holders
         .iter()
@@ -631,7 +630,7 @@ pub fn release_action(holder: &Member) -> Action {
     Action::Release(holder.into())
 }
 
-/// Warnings first, then effects, without the one that only the first action in a cluster has.
+/// Returns the codes of a plan's warnings, followed by those of its effects. The effect that creates the marker directory is left out, because only the first action in a cluster has it.
 pub fn clause_codes(plan: &Plan) -> Vec<&str> {
     let warnings = plan.warnings.iter().map(|warning| warning.code().into());
     let effects = plan

@@ -7,7 +7,7 @@ use axum::extract::{Request, State};
 use axum::response::Html;
 use parking_lot::Mutex;
 
-/// Ends with the runtime that started it.
+/// A running malicious web server. It ends with the Tokio runtime that started it.
 #[derive(Debug, Clone)]
 pub struct MaliciousSite {
     port: u16,

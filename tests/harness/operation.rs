@@ -23,7 +23,7 @@ use crate::peers::with_options;
 use crate::two_clusters::OTHER_CLUSTER;
 use crate::{ApiClient, confirmation, eventually, zookeeper};
 
-/// Enough for a million znodes.
+/// How long an operation on a large tree may take. This is enough for a million znodes.
 const LARGE_TREE_TIMEOUT: Duration = Duration::from_secs(1_200);
 
 /// The fields of an `OperationPlan` that an operator reviews.
@@ -44,12 +44,12 @@ pub struct Review {
 pub struct Execution {
     /// The request for the plan of its undo.
     pub undo: Value,
-    /// Why it is incomplete.
+    /// The reason why the operation is incomplete. `None` if it has succeeded.
     pub failure: Option<String>,
 }
 
 impl Review {
-    /// Also asserts that the plan has either the promise or the warning `no_undo`.
+    /// Returns whether the plan promises an undo. Also asserts that the plan has either that promise or the warning `no_undo`.
     #[track_caller]
     pub fn promises_undo(&self) -> bool {
         let is_promised = self.has_effect(EffectCode::CanBeRestored);
@@ -69,7 +69,7 @@ impl Review {
         self.warnings.iter().any(|warning| warning.code() == code)
     }
 
-    /// With a new idempotency key, because a plan that is made again may have the same digest.
+    /// Returns the request body that confirms this plan. It has a new idempotency key each time, because a plan that is made again may have the same digest.
     pub fn confirmation(&self) -> ExecuteRequest {
         static LAST_KEY: AtomicU32 = AtomicU32::new(0);
 
@@ -78,7 +78,7 @@ impl Review {
     }
 }
 
-/// `kind` is `copy` or `move`. `options` has more fields of the action.
+/// Returns the request for a transfer. `kind` is `copy` or `move`, and `options` has further fields of the action.
 pub fn transfer(kind: &str, from: &str, to: &str, options: Value) -> Value {
     with_options(
         json!({"type": kind, "from": {"path": from}, "to": to}),
@@ -96,7 +96,7 @@ pub fn import(upload: &Upload, to: &str, options: Value) -> Value {
     with_options(action, options)
 }
 
-/// The lines of an export between the first and the last one.
+/// Returns the znode lines of an export: all lines except the first and the last.
 pub fn znode_lines(file: &[u8]) -> Vec<String> {
     let mut text = String::new();
     GzDecoder::new(file)
@@ -124,7 +124,7 @@ impl ApiClient {
         self.review(&Action::DeleteTree(target)).await
     }
 
-    /// The warning of a lock-out for an ACL of `scheme:id` and permissions. Asserts that the plan for the subtree has the same.
+    /// Plans to set an ACL on `path`, and returns the plan's warning that the console loses access, if it has one. Each entry of `acl` is `scheme:id` with its permissions. Asserts that the plan for the whole subtree has the same warning.
     pub async fn lockout_warning(&self, path: &str, acl: &[(&str, u32)]) -> Option<WarningCode> {
         let entry = |(grantee, permissions): &(&str, u32)| {
             let (scheme, id) = grantee.split_once(':').expect("a scheme and an ID");
@@ -205,7 +205,7 @@ impl ApiClient {
         Execution { undo, failure }
     }
 
-    /// Expects status 200.
+    /// Downloads a file, and asserts status 200.
     pub async fn download(&self, path: &str) -> Vec<u8> {
         let request = self.request("GET", path).timeout(LARGE_TREE_TIMEOUT);
         let response = request.send().await.expect("the console responds");

@@ -45,19 +45,19 @@ use crate::requirements::{
     require,
 };
 
-/// Enough for the start of a Solr node on a busy machine.
+/// How long a peer may take to reply. This is enough for the start of a Solr node on a busy machine.
 const REPLY_TIMEOUT: Duration = Duration::from_secs(90);
 
 type PendingReplies = Arc<Mutex<HashMap<u64, oneshot::Sender<Value>>>>;
 
-/// Killed on drop.
+/// A running peer process. It is killed on drop.
 #[derive(Debug)]
 pub struct Peer {
-    // Dropped first, which ends the reader thread.
+    // The process is dropped first, which ends the reader thread.
     child: Child,
     input: Mutex<Input>,
     pending: PendingReplies,
-    /// `kazoo`, `curator`, `spring`, `solr` or `zuul`.
+    /// The name of the library: `kazoo`, `curator`, `spring`, `solr` or `zuul`.
     pub library: &'static str,
 }
 
@@ -89,7 +89,7 @@ pub fn workload_options(connect: &str, log: ClientLog) -> workload::Options {
 }
 
 impl Peer {
-    /// Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
+    /// Starts the kazoo peer. Uses `ZOOSCOPE_PEERS_PYTHON` and `ZOOSCOPE_PEERS_PYTHONPATH`, if they are set.
     pub async fn kazoo(connect: &str) -> Self {
         const HINT: &str = "`make test` installs it; or `pip install --target DIR kazoo` and ZOOSCOPE_PEERS_PYTHONPATH=DIR";
         let mut command = require(python_command("peers/kazoo_peer.py"));
@@ -97,7 +97,7 @@ impl Peer {
         require(Self::start("kazoo", command, HINT).await)
     }
 
-    /// Uses the Java of `JAVA_HOME` or `PATH`, and the libraries of `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
+    /// Starts the Curator peer, with the Java of `JAVA_HOME` or `PATH`, and the libraries of `jars/curator.xml` or `ZOOSCOPE_PEERS_CLASSPATH`.
     pub async fn curator(connect: &str) -> Self {
         let jars = require(java::curator_class_path());
         let mut command = require(java::peer_command("CuratorPeer", &["curator"], jars));
@@ -125,7 +125,7 @@ impl Peer {
         require(Self::start("solr", command, INSTALL_HINT).await)
     }
 
-    /// `peers/aiozk_peer.py` lists its commands.
+    /// Starts the aiozk peer. `peers/aiozk_peer.py` lists its commands.
     pub async fn aiozk(connect: &str) -> Self {
         const HINT: &str = "`make test-ecosystem` installs it";
         let mut command = require(python_command("peers/aiozk_peer.py"));
@@ -195,7 +195,7 @@ impl Peer {
         Ok(peer)
     }
 
-    /// The error is the library's exception.
+    /// Sends a command to the peer, and returns its response. The error is the exception that the library has thrown.
     pub async fn try_command(&self, mut command: Value) -> Result<Value, String> {
         let (sender, receiver) = oneshot::channel();
         {
@@ -248,7 +248,7 @@ impl Peer {
         session
     }
 
-    /// Does not wait for the lock.
+    /// Starts to acquire the lock, and returns without waiting for it.
     pub async fn start_acquiring(&self, object: &str) {
         self.command(json!({"do": "acquire", "object": object}))
             .await;
@@ -260,7 +260,7 @@ impl Peer {
         self.wait_for_state(object, ObjectState::Holding).await;
     }
 
-    /// Acquires one after the other, so that the order is known. The first object holds.
+    /// Lets the objects queue for the lock one after the other, so that their order is known. The first object gets the lock.
     pub async fn queue_up(&self, observer: &Client, directory: &str, objects: &[&str]) {
         for (index, object) in objects.iter().enumerate() {
             self.start_acquiring(object).await;
@@ -313,7 +313,7 @@ impl Peer {
         self.put_with(queue, data, json!({})).await;
     }
 
-    /// `options` sets, for example, the item's priority.
+    /// Adds an item to a queue. `options` sets, for example, the item's priority.
     pub async fn put_with(&self, queue: &str, data: &str, options: Value) {
         self.command(with_options(
             json!({"do": "put", "object": queue, "data": data}),
@@ -322,7 +322,7 @@ impl Peer {
         .await;
     }
 
-    /// The data of the next item, or `null` after five seconds.
+    /// Takes the next item of a queue, and returns its data. Returns `null` if no item arrives within five seconds.
     pub async fn take(&self, queue: &str) -> Value {
         self.command(json!({"do": "take", "object": queue})).await["data"].clone()
     }
@@ -361,7 +361,7 @@ pub struct Report(pub BTreeMap<String, Object>);
 #[derive(Debug, Clone, Deserialize)]
 pub struct Object {
     pub client: String,
-    /// In the console's format.
+    /// The session id, formatted as the console shows it.
     pub session: String,
     pub kind: String,
     pub path: String,

@@ -9,13 +9,13 @@ use crate::zookeeper::{self, SESSION_TIMEOUT, create_sequential};
 
 static OWNER_ONLY: [Acl; 1] = [Acl::new_const(Permission::ALL, "auth", "")];
 
-/// All such clients have the same credentials.
+/// Connects a client that can create private znodes. All such clients have the same credentials.
 pub async fn client(connect: &str) -> Client {
     client_with_timeout(connect, SESSION_TIMEOUT).await
 }
 
 pub(crate) async fn client_with_timeout(connect: &str, session_timeout: Duration) -> Client {
-    // The version makes it send only requests that every server knows.
+    // Declaring an old server version makes the client send only requests that every server knows.
     let connector = Client::connector()
         .with_session_timeout(session_timeout)
         .with_server_version(3, 4, 0);
@@ -35,7 +35,7 @@ pub fn options(mode: CreateMode) -> CreateOptions<'static> {
     mode.with_acls(Acls::new(&OWNER_ONLY))
 }
 
-/// Takes the permissions of everybody else away. ZooKeeper sends no event about that.
+/// Makes a znode private by removing the permissions of all other users. ZooKeeper sends no event about that.
 pub async fn tighten(client: &Client, path: &str) {
     client
         .set_acl(path, &OWNER_ONLY, None)
@@ -72,8 +72,7 @@ pub async fn wait_for_order(console: &Console, lock: &str, paths: &[String]) -> 
     start.elapsed()
 }
 
-/// Hands a lock with two contenders over seven times, and checks that a watch or the poll of its directory reports that. The scan of
-/// the whole tree would take four seconds each time.
+/// Hands over a lock with two contenders seven times, and asserts that the console follows quickly. That proves that it learns of each handover from a watch or from polling the directory: scanning the whole tree would take four seconds each time.
 pub async fn assert_hand_overs_follow(
     console: &Console,
     client: &Client,

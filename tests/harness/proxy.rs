@@ -15,7 +15,7 @@ use crate::service::unused_port;
 
 const RETRY_INTERVAL: Duration = Duration::from_millis(50);
 
-/// Stops on drop.
+/// A running proxy. It stops on drop.
 #[derive(Debug)]
 pub struct Proxy {
     address: SocketAddr,
@@ -26,17 +26,17 @@ pub struct Proxy {
 #[derive(Debug, Default)]
 struct State {
     target: String,
-    /// How long a refused connection to the target is repeated.
+    /// How long the proxy keeps retrying if the target refuses the connection.
     retry_period: Duration,
-    /// Increased by each cut. Connections of older generations end.
+    /// A counter that each cut increases. Connections that were opened with an older value are closed.
     generation: watch::Sender<u64>,
     refusing: AtomicBool,
     stalled: watch::Sender<bool>,
     latency_ms: AtomicU64,
-    /// The connection of a lost reply is closed.
+    /// Whether to drop the next reply and close its connection.
     lose_next_reply: AtomicBool,
     connections: AtomicUsize,
-    /// Sent once to each open connection, between two replies.
+    /// Bytes that are sent once to each open connection, between two replies.
     injected: watch::Sender<Vec<u8>>,
 }
 
@@ -55,7 +55,7 @@ impl Proxy {
     }
 
     async fn listen(host: IpAddr, target: &str, retry_period: Duration) -> Self {
-        // A console also tries this port on the hosts of an ensemble, so no other test may have it on any address.
+        // A console also tries this port on the other hosts of an ensemble, so no other test may be using it on any address.
         let listener = TcpListener::bind((host, unused_port())).await;
         let listener = listener.expect("a free port");
         let address = listener.local_addr().expect("an address");
@@ -122,13 +122,13 @@ impl Proxy {
         self.state.stalled.send_replace(false);
     }
 
-    /// Applies to both directions.
+    /// Delays all data by `latency`, in both directions.
     pub fn delay(&self, latency: Duration) {
         let millis = u64::try_from(latency.as_millis()).unwrap_or(u64::MAX);
         self.state.latency_ms.store(millis, Ordering::SeqCst);
     }
 
-    /// The request is executed, but its reply is lost with the connection.
+    /// Lets the next request reach the server, but drops its reply and closes the connection.
     pub fn lose_next_reply(&self) {
         self.state.lose_next_reply.store(true, Ordering::SeqCst);
     }

@@ -68,7 +68,7 @@ pub async fn count_items(client: &Client, directories: &[&str]) -> BTreeMap<Stri
     found
 }
 
-/// Empty if the directory does not exist. Retries after connection errors.
+/// Lists the children of a directory, or nothing if it does not exist. Retries after connection errors.
 pub async fn child_names(client: &Client, directory: &str) -> Vec<String> {
     eventually(
         &format!("the children of {directory} can be read"),

@@ -1,4 +1,4 @@
-//! Random choices that `ZOOSCOPE_SEED` repeats.
+//! Random choices that can be repeated by setting `ZOOSCOPE_SEED`.
 
 use std::hash::{BuildHasher as _, DefaultHasher, Hasher as _, RandomState};
 use std::ops::Range;
@@ -6,12 +6,12 @@ use std::ops::Range;
 use crate::print_line;
 use crate::wait::env_count;
 
-/// A seed repeats the choices, but not the timing or the result of an election.
+/// A seeded source of random choices. The same seed repeats the choices, but not the timing of a test or the result of an election.
 #[derive(Debug)]
 pub struct Random(DefaultHasher);
 
 impl Random {
-    /// Prints the seed after the name of the test.
+    /// Creates the source of random choices for the test `name`, and prints its seed.
     pub fn seeded(name: &str) -> Self {
         let seed = env_count("ZOOSCOPE_SEED", RandomState::new().hash_one(0) as u32);
         print_line(&format!("{name}: ZOOSCOPE_SEED={seed}"));

@@ -3,7 +3,7 @@
 use std::fmt::Display;
 use std::path::{Path, PathBuf};
 
-/// One of the versions in `jars/zookeeper.xml`.
+/// The ZooKeeper version of tests that name none. It must be one of the versions in `jars/zookeeper.xml`.
 pub const DEFAULT_VERSION: &str = "3.9.6";
 
 pub(crate) const INSTALL_HINT: &str =
@@ -25,7 +25,7 @@ impl MissingRequirement {
     }
 }
 
-/// The value. Fails the test with the error's sentence otherwise.
+/// Returns the value of `result`, or fails the test with the message of its error.
 #[track_caller]
 pub fn require<T>(result: Result<T, impl Display>) -> T {
     match result {
@@ -34,7 +34,7 @@ pub fn require<T>(result: Result<T, impl Display>) -> T {
     }
 }
 
-/// Fails the test unless a file or folder that `.ci/install` installs exists.
+/// Fails the test if `path` does not exist. Use it for files and folders that `.ci/install` installs.
 #[track_caller]
 pub fn require_file(path: &Path) {
     assert!(

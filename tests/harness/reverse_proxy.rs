@@ -16,12 +16,12 @@ pub fn behind_nginx(test: fn()) {
     BASE_PATH.set("");
 }
 
-/// Empty, except in [`behind_nginx`].
+/// Returns the path prefix of the console's URLs. It is empty, except inside [`behind_nginx`].
 pub fn base_path() -> &'static str {
     BASE_PATH.get()
 }
 
-/// An example with other addresses and file names.
+/// Reads a proxy example, and replaces its addresses and file names.
 pub fn example(name: &str, replacements: &[(&str, String)]) -> String {
     let text = std::fs::read_to_string(package_file("../server/packaging/proxy").join(name))
         .expect("an example");

@@ -1,4 +1,4 @@
-//! Stands in front of a real server, and takes over chosen status queries, so that no test has to overload one.
+//! A proxy in front of a real server that answers chosen status queries itself, so that no test has to overload a real server.
 
 use std::collections::HashMap;
 use std::io;
@@ -13,7 +13,7 @@ use tokio::net::{TcpListener, TcpStream};
 use crate::service::unused_port;
 use crate::{HTTP, TIMEOUT, eventually};
 
-/// One port serves sessions, four-letter words and the commands of the AdminServer. Clones share it.
+/// A running stand-in. One port serves sessions, four-letter words and the commands of the AdminServer. Clones refer to the same stand-in.
 #[derive(Debug, Clone)]
 pub struct StandIn {
     port: u16,
@@ -26,17 +26,17 @@ pub struct StandIn {
 #[derive(Debug, Clone)]
 pub enum Answer {
     Real,
-    /// The real one, after this time.
+    /// The real server's answer, delayed by this time.
     Late(Duration),
     Text(String),
-    /// As for a word that is not in the whitelist.
+    /// The refusal that a server gives for a word that is not in its whitelist.
     Refusal,
-    /// The server does not get the query.
+    /// No answer at all. The real server does not get the query.
     Silence,
 }
 
 impl StandIn {
-    /// `target` is `HOST:PORT`. The AdminServer must listen on 127.0.0.1.
+    /// Starts a stand-in for the server at `target`, which is `HOST:PORT`. The server's AdminServer must listen on 127.0.0.1.
     pub async fn start(target: &str, admin_port: Option<u16>) -> Self {
         let stand_in = Self {
             port: unused_port(),
@@ -60,7 +60,7 @@ impl StandIn {
         format!("127.0.0.1:{}", self.port)
     }
 
-    /// The start of the console's table for the cluster `test`.
+    /// Returns the first lines of the console's `[[cluster]]` table for the cluster `test`.
     pub fn cluster_config(&self) -> String {
         let admin = match self.admin_port {
             Some(_) => format!("http://{{host}}:{}/commands", self.port),
@@ -72,12 +72,12 @@ impl StandIn {
         )
     }
 
-    /// `query` is a word or a command.
+    /// Sets the answer to a query, which is a four-letter word or a command of the AdminServer.
     pub fn answer(&self, query: &str, answer: Answer) {
         self.answers.lock().insert(query.to_owned(), answer);
     }
 
-    /// The lists themselves stay those of the real server.
+    /// Makes the watch summaries report `count` watches. The lists of watches still come from the real server.
     pub fn report_watches(&self, count: u64) {
         let summary = json!({"command": "watch_summary", "num_total_watches": count});
         self.answer("watch_summary", Answer::Text(summary.to_string()));
@@ -88,7 +88,7 @@ impl StandIn {
         self.arrivals.lock().get(query).cloned().unwrap_or_default()
     }
 
-    /// How often it was asked to list its watches, in any way.
+    /// Returns how often the stand-in was asked to list its watches, with any query.
     pub fn listings(&self) -> usize {
         let queries = ["wchp", "wchc", "watches", "watches_by_path"];
         queries.map(|query| self.arrivals(query).len()).iter().sum()
@@ -138,7 +138,7 @@ impl StandIn {
         client.write_all(reply.as_bytes()).await
     }
 
-    /// `None` if the real server answers.
+    /// Returns the stand-in's own answer to a query, or `None` if the real server is to answer it.
     async fn own_answer(&self, query: &str) -> Option<String> {
         self.arrivals
             .lock()

@@ -58,7 +58,7 @@ impl ApiClient {
             request.headers_mut().insert("origin", value(origin));
         }
 
-        // The library clears this buffer before each read. Its default has 128 KiB.
+        // Use a smaller read buffer than the default of 128 KiB, because the library clears it before each read.
         let config = WebSocketConfig::default().read_buffer_size(32 * 1024);
         let (socket, response) = connect_async_with_config(request, Some(config), false).await?;
         assert_eq!(
@@ -76,7 +76,7 @@ impl ApiClient {
 }
 
 impl StreamClient {
-    /// Uses the same codec as the frontend.
+    /// Opens the stream with the same codec as the frontend.
     pub async fn open(client: &ApiClient) -> Self {
         client.stream(Codec::Postcard).await
     }
@@ -125,7 +125,7 @@ impl StreamClient {
         id
     }
 
-    /// Subscribes and unsubscribes at once. The server gets both frames in one write with the next frame that is sent.
+    /// Queues a subscription and its cancellation without sending them. Both go out in one write together with the next frame that is sent.
     pub async fn queue_abandoned_subscription(&mut self, view: View) {
         let (id, subscribe) = self.replica.subscribe(CLUSTER, view, None);
         let unsubscribe = self.replica.unsubscribe(id);
@@ -153,7 +153,7 @@ impl StreamClient {
         self.socket.send(message).await.expect("the stream is open");
     }
 
-    /// Answers heartbeats, and subscribes again if the replica asks for it.
+    /// Reads the next frame, and applies it to the replica. Also answers heartbeats, and subscribes again if the replica asks for it.
     pub async fn next(&mut self) -> FrameOutcome {
         let message = self.next_message().await;
         self.decode(&message).await
@@ -202,7 +202,7 @@ impl StreamClient {
         received
     }
 
-    /// `None` before the first frame.
+    /// Returns the current content of a subscription, or `None` before its first frame.
     pub fn content(&self, id: SubscriptionId) -> Option<&Content> {
         self.replica.content(id)
     }

@@ -25,21 +25,21 @@ pub struct CertificateAuthority {
 
 #[derive(Debug, Clone, Copy)]
 pub struct ServerCertificate<'a> {
-    /// Host name or address.
+    /// The host name or address that the certificate is for.
     pub name: &'a str,
     pub expired: bool,
 }
 
-/// PEM files.
+/// The paths of a certificate's PEM files.
 #[derive(Debug, Clone)]
 pub struct CertificateFiles {
     pub certificate: PathBuf,
     pub key: PathBuf,
-    /// Certificate and key.
+    /// A file with both the certificate and its key.
     pub combined: PathBuf,
 }
 
-/// Stops on drop.
+/// A running TLS proxy. It stops on drop.
 #[derive(Debug)]
 pub struct TlsServer {
     address: SocketAddr,
@@ -63,7 +63,7 @@ impl CertificateAuthority {
         self.folder.path().join("ca.pem")
     }
 
-    /// For a user or a host.
+    /// Issues a certificate for a user or a host.
     pub fn issue_certificate(&self, name: &str) -> CertificateFiles {
         let mut params = CertificateParams::new(vec![name.to_owned()]).expect("a name");
         params.distinguished_name = DistinguishedName::new();
@@ -95,7 +95,7 @@ impl CertificateAuthority {
             "ssl.clientAuth=need".to_owned(),
         ];
 
-        // The AdminServer uses those of the quorum.
+        // The AdminServer uses the quorum's key store and trust store, so set those too.
         for prefix in ["ssl", "ssl.quorum"] {
             lines.push(format!("{prefix}.keyStore.location={}", keys.display()));
             lines.push(format!(
@@ -106,10 +106,10 @@ impl CertificateAuthority {
         lines
     }
 
-    /// `[cluster.NAME]` with this authority and a client certificate.
+    /// Returns the table `[cluster.NAME]` with this authority and a client certificate.
     pub fn console_table(&self, name: &str) -> String {
         static COUNT: AtomicU32 = AtomicU32::new(0);
-        // New files, because a running console reads its own again.
+        // Write new files each time, because a running console reads its own files again.
         let user = format!("console-{}", COUNT.fetch_add(1, Ordering::Relaxed));
         let files = self.issue_certificate(&user);
 

@@ -17,7 +17,7 @@ pub struct ForeignDeletion {
     pub czxid: i64,
 }
 
-/// Sorted by path and creation.
+/// Returns the foreign deletions in a server's log, sorted by path and time of creation.
 pub fn foreign_deletions(server: &Path) -> Vec<ForeignDeletion> {
     let mut deletions = read_transaction_log(server).foreign_deletions;
     deletions.sort();
@@ -68,7 +68,7 @@ fn read_transaction_log(server: &Path) -> LogState {
 
 #[derive(Default)]
 struct LogState {
-    /// By path: czxid, and the owner or 0.
+    /// The existing znodes by path, each with its czxid and its ephemeral owner, or 0 if it has none.
     existing: BTreeMap<String, (i64, i64)>,
     foreign_deletions: Vec<ForeignDeletion>,
     write_counts: BTreeMap<i64, usize>,
@@ -167,7 +167,7 @@ impl LogState {
     }
 }
 
-/// Big-endian numbers, and byte strings with their length.
+/// A reader of big-endian numbers and length-prefixed byte strings.
 struct Reader<'a>(&'a [u8]);
 
 impl<'a> Reader<'a> {

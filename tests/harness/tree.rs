@@ -7,10 +7,10 @@ use zookeeper_client::Client;
 
 use crate::{Console, eventually, zookeeper};
 
-/// czxid, data version, data length and number of children.
+/// Maps each path to the czxid, data version, data length and number of children of its znode.
 type ZnodeSummaries = BTreeMap<String, (i64, i32, i32, i32)>;
 
-/// Compares the mirror with a client that does not use the console.
+/// Compares the mirror with the tree that a client reads directly from ZooKeeper.
 pub async fn assert_matches_tree(
     console: &Console,
     observer: &Client,
@@ -21,7 +21,7 @@ pub async fn assert_matches_tree(
         let walked = zookeeper::walk(observer, root).await;
         let walked: ZnodeSummaries = walked
             .into_iter()
-            // The root is in no listing.
+            // Skip the root, which appears in no list of children.
             .filter(|(path, _)| path != "/")
             .map(|(path, znode)| {
                 let stat = znode.stat;

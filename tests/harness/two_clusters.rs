@@ -14,7 +14,7 @@ pub const OTHER_CLUSTER: &str = "other";
 
 #[derive(Debug)]
 pub struct TwoClusters {
-    // Dropped in this order.
+    // The order of the fields matters, because they are dropped in this order.
     pub console: Console,
     /// A client of [`CLUSTER`], where [`crate::ApiClient`] makes its plans.
     pub own: TreeClient,
@@ -25,7 +25,7 @@ pub struct TwoClusters {
 }
 
 impl TwoClusters {
-    /// Waits until both mirrors are live.
+    /// Starts both ZooKeepers and the console, and waits until both mirrors are live.
     pub async fn start(options: Options) -> Self {
         let (own_server, other_server) =
             tokio::join!(zookeeper::start(options.clone()), zookeeper::start(options));
@@ -55,7 +55,7 @@ impl TwoClusters {
     }
 }
 
-/// Returns before the mirrors are live.
+/// Starts a console for both clusters, without waiting for the mirrors to be live.
 pub async fn start_console(own: &str, other: &str) -> Console {
     let own = format!("{CLUSTER}={own}");
     let other = format!("{OTHER_CLUSTER}={other}");

@@ -6,7 +6,7 @@ use zooscope_protocol::{Role, Timestamp};
 
 use crate::{ApiClient, Reply};
 
-/// Name, role, and whether the user is an approver.
+/// The test users, each with a name, a role, and whether the user is an approver.
 pub const USERS: [(&str, Role, bool); 4] = [
     ("vic", Role::Viewer, false),
     ("ann", Role::Operator, false),
@@ -14,7 +14,7 @@ pub const USERS: [(&str, Role, bool); 4] = [
     ("eve", Role::Operator, true),
 ];
 pub const PASSWORD: &str = "correct horse battery";
-/// Argon2id, with the parameters of `zooscope hash-password`.
+/// The Argon2id hash of [`PASSWORD`], with the parameters of `zooscope hash-password`.
 pub const PASSWORD_HASH: &str = "$argon2id$v=19$m=19456,t=2,p=1$qHTFGNmNPBQcGBfsxKMohw$nowtnESX96FzAOLbPcQC9ZPCchVv+2VRNvkpY0WbMII";
 
 /// The `[auth]` table with these users, all with [`PASSWORD`]. The last field makes a user an approver.
@@ -32,7 +32,7 @@ pub fn users_config(users: &[(&str, Role, bool)]) -> String {
 }
 
 impl ApiClient {
-    /// Returns a client with the session cookie.
+    /// Signs in, and returns a client with the session cookie together with the reply.
     pub async fn try_sign_in(&self, user: &str, password: &str) -> Result<(Self, Reply), Reply> {
         let reply = self
             .post("/login", &json!({"user": user, "password": password}))

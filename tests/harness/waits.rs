@@ -12,14 +12,14 @@ use crate::{Fixture, Peer, TIMEOUT, eventually, zookeeper};
 /// A configuration with which a cycle is a deadlock after two seconds.
 pub const QUICK_DEADLOCKS: &str = "[thresholds]\nwaiting_s = [2, 2, 3600]\n";
 
-/// Not shared, because the wait graph covers the whole cluster.
+/// Starts a fixture and a peer. The fixture is not shared, because the wait graph covers the whole cluster.
 pub async fn start_fixture(peer: impl AsyncFnOnce(&str) -> Peer) -> (Fixture, Peer) {
     let fixture = Fixture::start_with(zookeeper::options(), QUICK_DEADLOCKS).await;
     let peer = peer(&fixture.zookeeper.connect()).await;
     (fixture, peer)
 }
 
-/// Objects are named `CLIENT@PATH`.
+/// Creates a client's recipe object for a path, and names it `CLIENT@PATH`.
 pub async fn create_object(
     peer: &Peer,
     client: &str,
@@ -40,7 +40,7 @@ pub async fn get_waits(fixture: &Fixture) -> WaitGraph {
     fixture.console.get_json("/clusters/test/waits").await
 }
 
-/// Waits until the directory has `members` children.
+/// Starts to acquire an object, and waits until the directory has `members` children.
 pub async fn acquire_in(
     fixture: &Fixture,
     peer: &Peer,
@@ -53,7 +53,7 @@ pub async fn acquire_in(
     zookeeper::wait_for_children(&observer, directory, members).await;
 }
 
-/// `waiting` are the expected edges of the wait graph. Checks again after a later change.
+/// Asserts that the wait graph has exactly the edges in `waiting`, and no deadlock. The check is repeated after a later change.
 pub async fn assert_no_deadlock(fixture: &Fixture, waiting: &[(&str, &str)]) {
     let expected: BTreeSet<_> = waiting
         .iter()

@@ -15,8 +15,7 @@ pub use zooscope_demo::zookeeper::{Error, Options, PrivateZooKeeper};
 use crate::TIMEOUT;
 use crate::requirements::{installed, require, require_file, zookeeper_home};
 
-/// The maximum with [`options`]. Clients give up after 2/5 of it without a reply, and a busy machine may take
-/// seconds.
+/// The longest session timeout that a server with [`options`] grants. Clients give up their connection after 2/5 of it without a reply, and a busy machine may take seconds to reply.
 pub const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 pub const LONG_SESSION_TIMEOUT: Duration = Duration::from_secs(60);
 
@@ -28,7 +27,7 @@ pub const EPHEMERAL: CreateOptions<'_> = CreateMode::Ephemeral.with_acls(Acls::a
 pub const EPHEMERAL_SEQUENTIAL: CreateOptions<'_> =
     CreateMode::EphemeralSequential.with_acls(Acls::anyone_all());
 
-/// Uses short ticks, so that sessions expire within seconds.
+/// Returns server options with short ticks, so that sessions expire within seconds.
 pub fn options() -> Options {
     Options {
         home: Some(zookeeper_home()),
@@ -55,12 +54,12 @@ pub fn version(name: &str) -> Options {
     }
 }
 
-/// Waits until the server serves.
+/// Starts a server, and waits until it serves requests.
 pub async fn start(mut options: Options) -> PrivateZooKeeper {
     if let Some(home) = &options.home {
         require_file(home);
 
-        // `.ci/archive-classes` writes it for the default version.
+        // `.ci/archive-classes` writes this class archive for the default version.
         let archive = home.join("classes.jsa");
         if archive.exists() {
             let flag = format!("-XX:SharedArchiveFile={}", archive.display());
@@ -88,7 +87,7 @@ pub async fn client(connect: &str) -> Client {
     open_session(connect, SESSION_TIMEOUT).await
 }
 
-/// For large requests. The server needs [`long_session_options`].
+/// Connects a client with a long session timeout, for large requests. The server must have [`long_session_options`].
 pub async fn long_session_client(connect: &str) -> Client {
     open_session(connect, LONG_SESSION_TIMEOUT).await
 }
@@ -101,13 +100,13 @@ async fn open_session(connect: &str, timeout: Duration) -> Client {
         .expect("a client connects to the test's ZooKeeper")
 }
 
-/// A session from another loopback address, which sends no pings. `None` if the server refuses the connection.
+/// Opens a session from another loopback address, and sends no pings in it. Returns `None` if the server refuses the connection.
 pub async fn silent_session(connect: &str, host: &str, timeout: Duration) -> Option<TcpStream> {
     let socket = TcpSocket::new_v4().unwrap();
     socket.bind(format!("{host}:0").parse().unwrap()).unwrap();
     let mut stream = socket.connect(connect.parse().unwrap()).await.ok()?;
 
-    // The length, the version and the last zxid, the timeout, the session, and its password.
+    // The fields of the connect request are its length, the protocol version, the last zxid, the timeout, the session id, and its password.
     let timeout = u32::try_from(timeout.as_millis()).unwrap().to_be_bytes();
     let request: [&[u8]; 6] = [
         &44_u32.to_be_bytes(),
@@ -121,7 +120,7 @@ pub async fn silent_session(connect: &str, host: &str, timeout: Duration) -> Opt
     stream.read_u32().await.ok().map(|_| stream)
 }
 
-/// In the console's format.
+/// Returns the session id of a client, formatted as the console shows it.
 pub fn session_id(client: &Client) -> String {
     format!("0x{:016x}", client.session_id().0)
 }
@@ -269,7 +268,7 @@ pub async fn walk(client: &Client, root: &str) -> BTreeMap<String, WalkedZnode> 
 #[derive(Debug)]
 pub struct ProtectedZooKeeper {
     pub server: PrivateZooKeeper,
-    /// The resolver reads it as 127.0.0.2, but the console takes it for the name of another machine.
+    /// The server's address. The resolver turns it into 127.0.0.2, but to the console it looks like the name of another machine.
     pub address: String,
 }
 

@@ -10,7 +10,7 @@ use serde_json::json;
 
 use super::Browser;
 
-/// Its argument is the element. A press may remove it, and a label passes its click on, so neither counts as a miss.
+/// A script that discards the next click if it misses the element given as the argument. Two cases don't count as a miss: the press itself removes the element, or a label passes the click on to its input.
 const START_GUARD: &str = "
     const element = arguments[0];
     const guard = (window.clickGuard = {listeners: new AbortController(), missed: false});
@@ -30,7 +30,7 @@ const START_GUARD: &str = "
         addEventListener(type, check, {capture: true, signal: guard.listeners.signal});
     }";
 
-/// Returns whether the click has missed. A page that the click has loaded has no guard.
+/// A script that removes the guard, and returns whether the click has missed. If the click has loaded a new page, that page has no guard, and the click counts as a hit.
 const END_GUARD: &str = "
     window.clickGuard?.listeners.abort();
     return window.clickGuard?.missed === true;";
@@ -50,7 +50,7 @@ impl Browser {
         .await;
     }
 
-    /// Opens a folder of the tree without the mouse, because the rows hold still under the pointer.
+    /// Opens a folder of the tree without the mouse, because the tree stops updating its rows while the pointer is over them.
     pub async fn expand_folder(&self, path: &str) {
         let row = format!("[data-testid=tree-row][data-path={path:?}]");
         let script = format!(
@@ -72,7 +72,7 @@ impl Browser {
             .await?;
         let clicked = element.click().await;
 
-        // The script fails while a page loads, and that needed a hit.
+        // The script fails if a new page is loading. Only a click that hit its element can have caused that.
         let missed = self.client.execute(END_GUARD, Vec::new()).await;
         if missed.is_ok_and(|missed| missed == true) {
             return Err("the element has moved away from the pointer".into());

@@ -51,7 +51,7 @@ const DELAY_PAGE: &str = "max => {
 }";
 
 impl Browser {
-    /// Does nothing unless `ZOOSCOPE_PAGE_DELAY_MS` is set.
+    /// Installs the random delays in the pages. Does nothing unless `ZOOSCOPE_PAGE_DELAY_MS` is set.
     pub(super) async fn delay_pages(&self) {
         let max_ms = env_count("ZOOSCOPE_PAGE_DELAY_MS", 0);
         if max_ms > 0 {

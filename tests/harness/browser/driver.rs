@@ -12,10 +12,10 @@ use crate::wait::wait_for_output;
 
 const START_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// Killed on drop, together with its browsers.
+/// A chromedriver process. It is killed on drop, together with its browsers.
 #[derive(Debug)]
 pub(super) struct Driver {
-    // Dropped before the directory that it uses.
+    // This field comes first, so that the process is dropped before the directory that it uses.
     _child: Child,
     port: u16,
     pub(super) chromium: PathBuf,
@@ -29,7 +29,7 @@ impl Driver {
         let chromium = find_program(
             "ZOOSCOPE_CHROMIUM",
             &[
-                // It starts in a ninth of the time, because it has no user interface of its own.
+                // Prefer the headless shell. It has no user interface, and starts in a ninth of the time.
                 "chromium-headless-shell",
                 "chromium",
                 "chromium-browser",
@@ -58,7 +58,7 @@ impl Driver {
             .env_remove("XDG_DATA_HOME")
             .env("TMPDIR", directory.path());
 
-        // It picks a free IPv6 port, and exits if another test uses the same IPv4 port.
+        // chromedriver picks a port that is free for IPv6, and exits if another test uses the same port for IPv4. So try up to three times.
         for _ in 0..3 {
             let mut child =
                 Child::spawn_in(&mut command, directory.path()).expect("chromedriver starts");

@@ -6,7 +6,7 @@ use serde_json::json;
 
 use super::Browser;
 
-/// A script's expression for the element with this `data-testid`.
+/// Returns a JavaScript expression for the element with this `data-testid`.
 fn host(id: &str) -> String {
     format!("document.querySelector('[data-testid=\"{id}\"]')")
 }
@@ -66,7 +66,7 @@ impl Browser {
         pressed.expect("the browser accepts keys");
     }
 
-    /// Types like an input method: shows each of the `steps` in turn, and then replaces it by `text`.
+    /// Types like an input method editor: shows each of the `steps` in turn as the unfinished text, and then commits `text`.
     pub async fn compose(&self, steps: &[&str], text: &str) {
         for step in steps {
             let end = step.encode_utf16().count();

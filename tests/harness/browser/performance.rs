@@ -13,12 +13,12 @@ pub struct Frames {
     pub median: f64,
     pub longest: f64,
     pub over_50_ms: usize,
-    /// Tasks of the page that took over 50 ms. A late frame without one waited for a processor.
+    /// The number of the page's tasks that took over 50 ms. If a frame is late without such a task, the browser was waiting for a processor.
     pub long_tasks: usize,
 }
 
 impl Browser {
-    /// Runs a JavaScript statement before each frame.
+    /// Measures the times between frames for `span`, and runs a JavaScript statement before each frame.
     pub async fn measure_frames(&self, span: Duration, statement: &str) -> Frames {
         // A script may run for 30 seconds only, so the result is fetched later.
         let script = format!(
@@ -101,7 +101,7 @@ impl Browser {
         self.devtools("HeapProfiler.collectGarbage", json!({}))
             .await;
         let used = self.devtools("Runtime.getHeapUsage", json!({})).await;
-        // WebAssembly memory is backing storage.
+        // DevTools reports WebAssembly memory as backing storage.
         let bytes = |key: &str| used[key].as_f64().unwrap_or_default() as u64;
         bytes("usedSize") + bytes("backingStorageSize")
     }
@@ -120,7 +120,7 @@ impl Browser {
         self.time_from_start("const start = 0", expression).await
     }
 
-    /// `setup` defines the variable `start`.
+    /// Returns the milliseconds from `start` until an expression is true. The script `setup` must define the variable `start`.
     async fn time_from_start(&self, setup: &str, expression: &str) -> f64 {
         let poll = format!(
             "({expression}) ? done(performance.now() - start) : requestAnimationFrame(poll)"

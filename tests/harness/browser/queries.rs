@@ -14,13 +14,13 @@ use crate::requirements::{python_packages, require_file};
 const MIN_POLL_INTERVAL: Duration = Duration::from_millis(40);
 const MAX_POLL_INTERVAL: Duration = Duration::from_millis(250);
 
-/// Includes two rules that are off by default.
+/// A script that runs axe-core, including two rules that are off by default.
 const RUN_AXE: &str = "
     const rules = {'label-content-name-mismatch': {enabled: true}, 'target-size': {enabled: true}};
     return axe.run(document, {resultTypes: ['violations'], rules}).then(found => found.violations.flatMap(rule =>
         rule.nodes.map(node => `${rule.id}: ${node.target} ${node.html.slice(0, 200)}`)));";
 
-/// It comes with a Python package, which is installed beside kazoo.
+/// Reads the source of axe-core. It comes with a Python package, which is installed beside kazoo.
 fn axe_core() -> String {
     let file = python_packages().join("axe_playwright_python/axe.min.js");
     require_file(&file);

@@ -11,8 +11,7 @@ use crate::requirements::{
     INSTALL_HINT, MissingRequirement, find_program, installed, package_file,
 };
 
-/// Beside the compiled classes. Curator writes the address of its host name, and the console would ask the machine's resolver for
-/// its name, unless it is a loopback address.
+/// The name of a hosts file beside the compiled classes. Curator writes the address of its host into its znodes, and the console would look up the name of that address unless it is a loopback address.
 const HOSTS_FILE: &str = "hosts";
 
 /// Runs the class `main`, compiled from these folders of `peers/`.
@@ -107,7 +106,7 @@ fn compile_classes(javac: &Path, folders: &[&str], libraries: &OsString) -> io::
         ));
     }
 
-    // Another test may have been faster.
+    // The rename fails if another test has compiled the same classes in the meantime.
     match fs::rename(temporary.path(), &classes) {
         Err(error) if !classes.is_dir() => Err(error),
         _ => Ok(classes),
@@ -129,7 +128,7 @@ pub(super) fn maven_class_path(pom: &str) -> Result<OsString, MissingRequirement
     let entries = fs::read_dir(&jars)
         .map_err(|_| MissingRequirement::new(jars.display().to_string(), INSTALL_HINT))?;
 
-    // Not a wildcard, so that another version changes the hash of the compiled classes.
+    // List each jar instead of using a wildcard, so that another version changes the hash of the compiled classes.
     let mut jars: Vec<PathBuf> = entries.flatten().map(|entry| entry.path()).collect();
     jars.sort();
     Ok(std::env::join_paths(jars).expect("paths without a colon"))

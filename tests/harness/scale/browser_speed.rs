@@ -9,12 +9,12 @@ use crate::console::CLUSTER;
 use crate::zookeeper::{EPHEMERAL, PERSISTENT, kazoo_contender};
 
 const LOCKS_ROOT: &str = "/many";
-/// Pixels per frame, which is four rows.
+/// How many pixels the page scrolls in each frame. This is the height of four rows.
 const SCROLL_STEP: u32 = 96;
 
 #[derive(Debug, Clone)]
 pub struct DirectoryTiming {
-    /// From the key press until the children are shown, in milliseconds.
+    /// The time from the key press until the children are shown, in milliseconds.
     pub opened: f64,
     pub scrolled: Frames,
 }
@@ -83,9 +83,9 @@ pub async fn create_locks(connect: &str, count: usize) -> zookeeper_client::Clie
     client
 }
 
-/// In milliseconds.
+/// Measures how long a new browser takes to show the list of locks, in milliseconds.
 pub async fn time_cold_load(console: &Console, browser: &Browser, count: usize) -> f64 {
-    // Without a filter, the locks would be one row.
+    // Without a filter, the locks would be grouped into one row.
     browser
         .open(&console.url(&format!("/c/{CLUSTER}/locks?q=lock-")))
         .await;

@@ -1,4 +1,4 @@
-//! Measures pages of the frontend while 200 locks change hands, with 1,000 changes a second, or one lock 100 times a second.
+//! Measures pages of the frontend under two loads: 200 locks that change hands with 1,000 changes a second, and one lock that changes hands 100 times a second.
 
 use std::time::{Duration, Instant};
 
@@ -10,12 +10,12 @@ use crate::zookeeper::kazoo_contender;
 
 const LOCKS: usize = 200;
 const CHANGES_PER_SECOND: usize = 1_000;
-/// The page loads, and the browser compiles its program.
+/// The time before a measurement, in which the page loads and the browser compiles its code.
 pub(super) const WARM_UP: Duration = Duration::from_secs(5);
 const SLOWDOWN: u32 = 6;
 const LOCK_ROW: &str = "[data-testid=lock-row]";
 
-/// Records the oldest holder in the list before each frame, with the time at which the next frame replaced it.
+/// A script that records, for each frame, the oldest holder in the list and the time at which the next frame replaced it.
 const RECORD_HOLDERS: &str = "
     window.holders = [];
     const record = () => {
@@ -34,9 +34,9 @@ pub struct BusyPages {
     pub list: f64,
     pub overview: f64,
     pub lock_page: f64,
-    /// Of the list.
+    /// The frame times of the list of locks.
     pub frames: Frames,
-    /// Bytes of the list's page before and after its frames were measured.
+    /// The memory of the list's page in bytes, before and after its frames were measured.
     pub heap: (u64, u64),
     /// The longest time for which the list showed a former holder, with a processor that is six times slower.
     pub throttled_lag: Duration,
@@ -45,18 +45,18 @@ pub struct BusyPages {
 #[derive(Debug, Clone, Copy)]
 pub struct BusyLockPage {
     pub handovers_per_second: f64,
-    /// Of the main thread, from 0 to 1.
+    /// The share of the main thread that the page takes, from 0 to 1.
     pub share: f64,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub struct BusyTreePage {
     pub changes_per_second: f64,
-    /// Of the main thread, from 0 to 1.
+    /// The share of the main thread that the page takes, from 0 to 1.
     pub share: f64,
 }
 
-/// The tree shows the locks and the members of the first one, beside the events of all locks.
+/// Measures the tree page while it shows the locks, the contenders of the first lock, and the events of all locks.
 pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> BusyTreePage {
     const NEWEST_EVENT: &str = "[data-testid=event-row] .c-when";
 
@@ -73,7 +73,7 @@ pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> B
         tokio::time::sleep(WARM_UP).await;
         let share = browser.main_thread_share(span).await;
 
-        // A list that stands still would cost nothing.
+        // Check that the list of events is moving, because a list that stands still would cost nothing.
         let newest = browser.text(NEWEST_EVENT).await;
         browser
             .wait_until_text(NEWEST_EVENT, "a newer event", |time| time != newest)
@@ -95,8 +95,7 @@ pub async fn measure_tree(connect: &str, console: &Console, span: Duration) -> B
     }
 }
 
-/// The lock is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long,
-/// with its single turns and with its sums. The higher share counts.
+/// Measures the page of one busy lock. The lock is busy for `span` before the page opens, so that the timeline is full. The page is then measured for `span`, both with single turns and with sums, and the higher share of the main thread counts.
 pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> BusyLockPage {
     const CHANGES_PER_SECOND: usize = 200;
 
@@ -130,7 +129,7 @@ pub async fn measure_lock(connect: &str, console: &Console, span: Duration) -> B
     }
 }
 
-/// Frames and memory are measured for `span`, all else for a quarter of it.
+/// Measures the pages that show many busy locks. Frames and memory are measured for `span`, everything else for a quarter of it.
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyPages {
     let mut locks = ContendedLocks::create_named(connect, LOCKS).await;
     let committed = CommitTimes::default();
@@ -162,14 +161,14 @@ async fn visit_pages(
     let overview = main_thread_share("overview", "[data-testid=contention-row]").await;
     let lock_screen = format!("lock?path={}", lock_path(0));
     let lock_page = main_thread_share(&lock_screen, "[data-testid=lock-page]").await;
-    // Without a filter, the locks would be one row.
+    // Without a filter, the locks would be grouped into one row.
     let list = main_thread_share("locks?q=/contended/", LOCK_ROW).await;
 
     let heap_before = browser.heap_bytes().await;
     let frames = browser.measure_frames(span, "").await;
     let heap_after = browser.heap_bytes().await;
 
-    // Throttling keeps a processor busy, so the rate is taken before it. A handover is two changes.
+    // Calculate the rate before throttling starts, because throttling keeps a processor busy. A handover is two changes.
     let changes = 2 * committed.lock().len();
     let changes_per_second = changes as f64 / start.elapsed().as_secs_f64();
 

@@ -20,7 +20,7 @@ use crate::zookeeper::{self, EPHEMERAL, PERSISTENT_SEQUENTIAL};
 const QUEUE: &str = "/busy/jobs";
 const CONSUMERS: u32 = 20;
 const ITEM_INTERVAL: Duration = Duration::from_millis(10);
-/// One request returns at most 10,000 items, and newer ones leave meanwhile.
+/// The most items that are looked up in the recording. One request returns at most 10,000 items, and newer items keep leaving the queue meanwhile.
 const MAX_COMPARED: usize = 8_000;
 
 #[derive(Debug, Clone, Copy)]
@@ -28,9 +28,9 @@ pub struct BusyQueue {
     pub items_per_second: f64,
     /// The number of finished items that were looked up in the recording.
     pub compared: usize,
-    /// How many of them it has with the right consumer.
+    /// How many of the compared items the recording has with the right consumer.
     pub recorded: usize,
-    /// Of the main thread, from 0 to 1.
+    /// The share of the main thread that the queue's page takes, from 0 to 1.
     pub page_share: f64,
     /// The growth of the recording, including the claims.
     pub bytes_per_item: f64,
@@ -45,7 +45,7 @@ struct FinishedItem {
     consumer: String,
 }
 
-/// The queue is busy for `span` before its page opens, so that the lanes are full. The page is then measured for as long.
+/// Measures a busy queue. The queue is busy for `span` before its page opens, so that the timeline is full. The page is then measured for `span`.
 pub async fn measure(connect: &str, console: &Console, span: Duration) -> BusyQueue {
     let producer = seeded_zookeeper::client(connect).await;
     for part in ["entries", "taken"] {
@@ -159,7 +159,7 @@ async fn cores_during(console: &Console, span: Duration) -> f64 {
     (cpu_time() - before).div_duration_f64(span)
 }
 
-/// The load must still run: a later item shows that the recorder has caught up.
+/// Counts how many of the finished items the recording has. The load must still be running, because a later item is what shows that the recorder has caught up.
 async fn count_recorded(console: &Console, finished: &[FinishedItem]) -> usize {
     let url = |limit: u32| format!("/clusters/{CLUSTER}/history/items?path={QUEUE}&limit={limit}");
     let now = crate::clock::now();

@@ -10,13 +10,12 @@ use crate::requirements::{MissingRequirement, package_file};
 
 #[derive(Debug, Clone, Copy)]
 pub struct CacheTiming {
-    /// Without the start of the process.
+    /// The time to fill the cache, without the start of the process.
     pub took: Duration,
     pub znodes: usize,
 }
 
-/// Curator 5.1 to 5.5 never finishes a larger tree, because it counts znodes in a `Phaser`, which is limited to 65,535
-/// (CURATOR-690). `ZOOSCOPE_PEERS_CLASSPATH` may name such a version.
+/// The largest tree for CuratorCache. Curator 5.1 to 5.5 never finishes loading a larger one, because it counts znodes in a `Phaser`, which is limited to 65,535 (CURATOR-690). `ZOOSCOPE_PEERS_CLASSPATH` may name such a version.
 pub const CURATOR_MAX_ZNODES: usize = 60_000;
 
 pub async fn time_curator_cache(
@@ -39,7 +38,7 @@ pub async fn time_kazoo_cache(
     Ok(run_cache(command).await)
 }
 
-/// The program prints milliseconds and the number of znodes.
+/// Runs a program that fills a cache, and parses its output: the milliseconds and the number of znodes.
 async fn run_cache(mut command: Command) -> CacheTiming {
     command
         .stdin(Stdio::null())

@@ -15,7 +15,7 @@ pub const LATENCY: Duration = Duration::from_millis(40);
 
 #[derive(Debug, Clone, Copy)]
 pub struct FirstScreen {
-    /// From the start of the navigation until the overview shows the number of locks, which only the stream has.
+    /// The time from the start of the navigation until the overview shows the number of locks. Only the stream delivers that number.
     pub shown: Duration,
     /// The compressed size of the scripts, styles, fonts and WebAssembly that had arrived by then.
     pub bytes: u64,
@@ -29,12 +29,12 @@ pub struct FirstScreen {
 struct Asset {
     #[serde(rename = "name")]
     url: String,
-    /// Zero if the file came from the cache.
+    /// The number of bytes that were transferred. It is zero if the file came from the cache.
     transfer_size: u64,
     encoded_body_size: u64,
 }
 
-/// Panics if a file came from the cache, or if the files arrived faster than the line allows.
+/// Measures the first screen. Panics if a file came from the cache, or if the files arrived faster than the throttled line allows.
 pub async fn measure(console: &Console, locks: usize) -> FirstScreen {
     let browser = Browser::start().await;
     browser.throttle_network(BITS_PER_SECOND, LATENCY).await;
@@ -61,7 +61,7 @@ pub async fn measure(console: &Console, locks: usize) -> FirstScreen {
     first_screen
 }
 
-/// `end_ms` counts from the start of the navigation.
+/// Returns the files that had arrived `end_ms` after the start of the navigation.
 async fn assets_until(browser: &Browser, end_ms: f64) -> Vec<Asset> {
     let script = format!(
         "return performance.getEntriesByType('resource')
@@ -71,7 +71,7 @@ async fn assets_until(browser: &Browser, end_ms: f64) -> Vec<Asset> {
     browser.script_as(&script).await
 }
 
-/// Requests all files at once, past the cache.
+/// Downloads all files at once, bypassing the cache, and returns how long that took.
 async fn download(browser: &Browser, assets: &[Asset]) -> Duration {
     let urls = json!(Vec::from_iter(assets.iter().map(|asset| &asset.url)));
     let script = format!(
@@ -100,7 +100,7 @@ fn assert_cache_was_cold(assets: &[Asset]) {
     );
 }
 
-/// The plain download is the real test: the first screen could also be late because the processor is slow.
+/// Asserts that the line was really throttled. The time of the plain download is the real evidence, because the first screen could also be late on a slow processor.
 fn assert_line_was_slow(first_screen: FirstScreen) {
     let shortest =
         Duration::from_secs_f64(first_screen.bytes as f64 * 8.0 / BITS_PER_SECOND as f64);

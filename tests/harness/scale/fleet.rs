@@ -1,4 +1,4 @@
-//! Measures what a console costs beside a production ZooKeeper in small.
+//! Measures what a console costs beside a scaled-down production ZooKeeper.
 
 mod load;
 mod server;
@@ -33,22 +33,22 @@ const LIVE_TIMEOUT: Duration = Duration::from_secs(3);
 pub struct Fleet<'a> {
     pub server: &'a Server,
     pub console: &'a Console,
-    /// The pauses before the measurements are fractions of it.
+    /// The base duration of the measurements. The pauses before them are fractions of it.
     pub span: Duration,
 }
 
-/// The means of one period. The traffic includes that of the clients.
+/// The average costs during one period. The traffic includes that of the other clients.
 #[derive(Debug, Clone, Copy)]
 pub struct Costs {
     pub period: Duration,
     pub reply_kib_per_second: f64,
     pub sent_kib_per_second: f64,
-    /// In percent of a core.
+    /// The console's processor use, in percent of a core.
     pub console_cpu: f64,
     pub server_cpu: f64,
     /// The growth of the data folder.
     pub recorded_mib_per_day: f64,
-    /// Since the start of the console.
+    /// The console's peak memory since its start.
     pub peak_bytes: u64,
     /// The part of the planned jobs that the clients have finished, from 0 to about 1.
     pub load_share: f64,
@@ -58,7 +58,7 @@ pub struct Costs {
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct RewindResult {
-    /// Of the requests for the list of locks.
+    /// The response time of the slowest request for the list of locks.
     pub slowest: Duration,
     pub right_holders: usize,
 }
@@ -72,7 +72,7 @@ struct Counters {
     folder_bytes: u64,
 }
 
-/// Waits until the mirror is live.
+/// Starts a console for the server, and waits until its mirror is live.
 pub async fn start_console(server: &Server) -> Console {
     let console = Console::start(&server.connect()).await;
     console.wait_until_live(SCAN_TIMEOUT).await;
@@ -85,7 +85,7 @@ impl Fleet<'_> {
         self.measure(period).await
     }
 
-    /// One short session comes and goes every ten seconds, like that of a health check.
+    /// Measures a quiet period, in which only one short session comes and goes every ten seconds, like that of a health check.
     pub async fn measure_quiet(self) -> Result<Costs, Box<dyn Error>> {
         let visits = async {
             loop {
@@ -129,11 +129,11 @@ impl Fleet<'_> {
         Ok(())
     }
 
-    /// Dropping the returned load stops it.
+    /// Starts the load, and measures a busy period. The load keeps running until the returned value is dropped.
     pub async fn measure_busy(self, period: Duration) -> Result<(Costs, Load), Box<dyn Error>> {
         let load = Load::start(self.server);
 
-        // Meanwhile, SQLite's write-ahead logs reach their size.
+        // Wait until SQLite's write-ahead logs have reached their full size, so that their growth is not measured.
         sleep(self.span / 2).await;
         let costs = self.measure_under_load(&load, period).await?;
         Ok((costs, load))
@@ -145,7 +145,7 @@ impl Fleet<'_> {
         self.measure_under_load(load, self.span).await
     }
 
-    /// Rewinds to the middle of `count` holds from the whole load, the newest first.
+    /// Picks `count` holds from the whole time of the load, and requests the past state in the middle of each, the newest first.
     pub async fn rewind(self, load: &Load, count: usize) -> RewindResult {
         let locks = format!("/clusters/{CLUSTER}/locks");
         let holds = load.holds();

@@ -1,4 +1,4 @@
-//! Measures the time from a change until its frame, and until the event of a plain persistent watch.
+//! Measures how long a change takes to arrive in a frame of the stream, and how long to arrive as the event of a plain persistent watch.
 
 use std::time::{Duration, Instant};
 

@@ -26,7 +26,7 @@ pub(super) const ROOT: &str = "/contended";
 const LOCKS: usize = 100;
 const CONTENDERS_PER_LOCK: usize = 4;
 const SESSIONS: usize = 8;
-/// Browsers that decode each frame immediately, to measure the lag.
+/// The number of browsers that decode each frame immediately, to measure the lag.
 const SAMPLED_BROWSERS: usize = 20;
 /// How long browsers may take after the console has the last change.
 const SETTLE_TIME: Duration = Duration::from_secs(10);
@@ -38,14 +38,14 @@ pub struct BrowserLoad {
     pub cores: f64,
     /// Resident memory of the console for each browser, in bytes.
     pub bytes_per_browser: Option<u64>,
-    /// From the reply to a change until the new holder is shown.
+    /// The time from ZooKeeper's reply to a change until a browser shows the new holder.
     pub lag: Quantiles,
     /// Time after the last change until all browsers were correct. `None` if some were not within [`SETTLE_TIME`].
     pub converged_after: Option<Duration>,
     pub correct_browsers: usize,
 }
 
-/// Lock path to the znode name of the holder.
+/// Maps the path of each lock to the znode name of its holder.
 type Holders = BTreeMap<String, String>;
 
 pub async fn measure(
@@ -72,7 +72,7 @@ pub async fn measure(
         let mut stream = StreamClient::open(console).await;
         let id = stream.subscribe(view()).await;
         if number % (browsers / SAMPLED_BROWSERS).max(1) == 0 {
-            // Spread from the first to the last browser.
+            // The sampled browsers are spread evenly from the first to the last.
             let committed = committed.clone();
             let lags = lags.clone();
             let mut stopped = stopped.clone();
@@ -201,18 +201,18 @@ async fn join_browsers(
     (correct, last)
 }
 
-/// Equal frames of all browsers are stored once.
+/// The frames that all browsers have received. Equal frames are stored only once.
 type SharedFrames = Arc<Mutex<FrameCache>>;
 
 #[derive(Debug, Default)]
 struct FrameCache {
     /// Frames differ in their first bytes, so comparing them is cheaper than hashing them.
     frames: BTreeSet<Arc<[u8]>>,
-    /// The holders after a sequence of frames. The key consists of the frames' pointers.
+    /// The holders that result from a sequence of frames. The key lists the addresses of those frames.
     shown: HashMap<Vec<usize>, Holders>,
 }
 
-/// Stores frames and decodes them at the end. Otherwise the test program itself would be measured.
+/// Stores the frames of a browser, and decodes them only at the end. Decoding them at once would measure the test program instead of the console.
 async fn collect_frames(
     mut stream: StreamClient,
     cache: SharedFrames,
@@ -221,7 +221,7 @@ async fn collect_frames(
     let mut received_frames: Vec<Arc<[u8]>> = Vec::new();
     let mut last = Instant::now();
     loop {
-        // The browsers that have stopped keep all threads busy, so the console may close the others as stalled meanwhile.
+        // Check for the stop first. Browsers that have already stopped keep all threads busy with decoding, so the console may meanwhile close the streams of the others as stalled.
         let message = tokio::select! {
             biased;
             _ = stopped.changed() => break,
@@ -411,7 +411,7 @@ impl ContendedLocks {
         changes
     }
 
-    /// According to ZooKeeper.
+    /// Reads the holders directly from ZooKeeper.
     async fn actual_holders(&self) -> Holders {
         let mut holders = Holders::new();
         for lock in 0..self.queues.len() {

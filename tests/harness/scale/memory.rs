@@ -6,12 +6,11 @@ use zooscope_protocol::ClusterStatus;
 
 use crate::Console;
 
-/// Allocators return memory with a delay.
+/// How long the memory must stay unchanged to count as stable. Allocators return memory with a delay.
 const STABLE_TIME: Duration = Duration::from_secs(3);
 const MIN_CHANGE_KIB: u64 = 1_024;
 
-/// Returns resident bytes when they stop changing or at the limit, and `None` if the operating system does not report
-/// them.
+/// Waits until the console's resident memory stops changing, but at most for `limit`, and returns it in bytes. Returns `None` if the operating system does not report it.
 pub async fn wait_until_stable(console: &Console, limit: Duration) -> Option<u64> {
     let end = Instant::now() + limit;
     let mut level = console.resident_kib()?;

@@ -7,7 +7,7 @@ use futures::StreamExt as _;
 use futures::stream::FuturesUnordered;
 use zookeeper_client::{Client, MultiReadResult};
 
-/// Reads in one request.
+/// The number of reads in one request.
 const BATCH_SIZE: usize = 1_000;
 const IN_FLIGHT: usize = 4;
 

@@ -2,7 +2,7 @@
 
 use std::time::Duration;
 
-/// Sorted.
+/// The measured durations, in ascending order.
 #[derive(Debug, Clone, Default)]
 pub struct Quantiles(Vec<Duration>);
 
@@ -16,7 +16,7 @@ impl Quantiles {
         self.0.len()
     }
 
-    /// Zero if there are no samples.
+    /// Returns a percentile of the durations, or zero if there are none.
     pub fn percentile(&self, percent: f64) -> Duration {
         let rank = (percent / 100.0 * self.0.len() as f64).ceil();
         self.0

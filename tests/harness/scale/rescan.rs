@@ -1,4 +1,4 @@
-//! After a lost session, exactly the differences are published.
+//! Measures the scan after a lost session, which must publish exactly the differences.
 
 use std::time::{Duration, Instant};
 
@@ -17,19 +17,19 @@ use crate::proxy::Proxy;
 use crate::stream::StreamClient;
 use crate::zookeeper::PERSISTENT;
 
-/// Directories with changed data, with a new znode, and with a deleted one.
+/// The numbers of directories in which a znode gets new data, in which one is created, and in which one is deleted.
 const CHANGES: [usize; 3] = [4, 3, 3];
-/// A directory whose children changed differs too.
+/// The number of znodes that must differ. A creation or deletion counts twice, because its directory differs too.
 pub const EXPECTED_DIFFERENCES: usize = CHANGES[0] + 2 * CHANGES[1] + 2 * CHANGES[2];
 
 #[derive(Debug, Clone)]
 pub struct RescanResult {
     pub recovery_time: Duration,
-    /// According to the journal.
+    /// The number of differences that the console's journal reports.
     pub reported_differences: Option<usize>,
-    /// Frames for each view with a change. Should be 1.
+    /// The number of frames for each view that has changed. Each should be 1.
     pub changed_frames: Vec<usize>,
-    /// Frames for each view without a change. Should be 0.
+    /// The number of frames for each view that has not changed. Each should be 0.
     pub unchanged_frames: Vec<usize>,
 }
 

@@ -8,9 +8,9 @@ use crate::Console;
 #[derive(Debug)]
 pub struct ScanResult {
     pub console: Console,
-    /// From the start of the process until the mirror was live.
+    /// The time from the start of the process until the mirror was live.
     pub since_start: Duration,
-    /// According to the console's metrics.
+    /// The duration of the scan, according to the console's metrics.
     pub scan_duration: Duration,
     pub znodes: u64,
 }

@@ -13,7 +13,7 @@ use crate::zookeeper;
 
 const ZNODE: &str = "/impact";
 const REQUEST_INTERVAL: Duration = Duration::from_millis(2);
-/// Alternate often, so that other load on the machine affects both sides.
+/// How often the phases with and without a console alternate. With several rounds, other load on the machine affects both alike.
 const ROUNDS: u32 = 5;
 
 #[derive(Clone, Copy, PartialEq)]
@@ -96,7 +96,7 @@ struct Sample {
     took: Duration,
 }
 
-/// Ignores requests that span two phases.
+/// Measures the latency of requests until `stop`. A request that spans two phases is ignored.
 async fn measure_requests(
     client: &Client,
     stop: &CancellationToken,

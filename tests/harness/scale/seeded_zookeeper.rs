@@ -11,12 +11,12 @@ use crate::zookeeper::{Error, Options, PERSISTENT, PrivateZooKeeper};
 use crate::{Console, Fixture, TIMEOUT};
 
 pub const ROOT: &str = "/tree";
-/// Writes in one transaction.
+/// The number of writes in one transaction.
 const BATCH_SIZE: usize = 1_000;
 const SESSIONS: usize = 2;
 const IN_FLIGHT_PER_SESSION: usize = 3;
 
-/// Directories below [`ROOT`], and the znodes in each.
+/// The size of the tree: the number of directories below [`ROOT`], and of znodes in each.
 #[derive(Debug, Clone, Copy)]
 pub struct TreeSize {
     pub directories: usize,
@@ -38,7 +38,7 @@ pub enum Budget {
 }
 
 impl TreeSize {
-    /// Without the directories.
+    /// Returns the number of znodes, without the directories.
     pub fn leaf_count(&self) -> usize {
         self.directories * self.znodes_per_directory
     }
@@ -52,8 +52,7 @@ impl TreeSize {
     }
 }
 
-/// Uses Java's default garbage collector, like a production server. Only the benchmarks, which are release builds, also get its
-/// optimising compiler: a test ends before that pays.
+/// Returns the options of a server that uses Java's default garbage collector, like one in production. Only the benchmarks, which are release builds, also enable Java's optimising compiler: a test ends before that pays off.
 pub fn server_options(heap_mib: u32) -> Options {
     let mut java = vec!["-XX:-UseSerialGC", "-XX:+UseG1GC"];
     if !cfg!(debug_assertions) {
@@ -62,7 +61,7 @@ pub fn server_options(heap_mib: u32) -> Options {
 
     Options {
         heap_mib,
-        // Sessions of up to one minute, so that they survive on a busy machine.
+        // This tick allows session timeouts of up to one minute, so that sessions survive on a busy machine.
         tick_ms: 3_000,
         java: java.into_iter().map(str::to_owned).collect(),
         // Avoid snapshots during a measurement.
@@ -95,7 +94,7 @@ impl SeededZooKeeper {
         Ok(seeded)
     }
 
-    /// Keeps the first `kept` znodes of each directory.
+    /// Deletes all znodes of each directory except the first `kept`.
     pub async fn delete_all_but(&self, kept: usize) {
         self.in_batches(kept, async |client, paths| {
             let mut writer = client.new_multi_writer();
@@ -111,7 +110,7 @@ impl SeededZooKeeper {
         client(&self.zookeeper.connect()).await
     }
 
-    /// Returns before the mirror is live.
+    /// Starts a console for this server, without waiting for its mirror to be live.
     pub async fn console(&self, budget: Budget) -> Console {
         console(&self.zookeeper.connect(), budget).await
     }
@@ -140,7 +139,7 @@ impl SeededZooKeeper {
     }
 }
 
-/// Uses a long session timeout.
+/// Connects a client with a long session timeout.
 pub async fn client(connect: &str) -> Client {
     let connector = Client::connector().with_session_timeout(Duration::from_secs(60));
     connector
@@ -157,7 +156,7 @@ pub async fn start_empty() -> Result<Fixture, Error> {
     Ok(Fixture { console, zookeeper })
 }
 
-/// Returns before the mirror is live.
+/// Starts a console with this budget, without waiting for its mirror to be live.
 pub async fn console(connect: &str, budget: Budget) -> Console {
     let budget = match budget {
         Budget::Default => String::new(),

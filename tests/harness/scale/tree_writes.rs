@@ -1,4 +1,4 @@
-//! Measures the deletion, undo, import and copy of a large tree, and the same work without the console, which stays attached.
+//! Measures the deletion, undo, import and copy of a large tree. The reference is the same work done by a plain client, while the console keeps mirroring.
 
 use std::process::Stdio;
 use std::time::{Duration, Instant};
@@ -17,26 +17,26 @@ use crate::zookeeper::{PERSISTENT, PERSISTENT_SEQUENTIAL};
 use crate::{Console, eventually};
 
 const COPY: &str = "/copy";
-/// ZooKeeper 3.9.5 needs twice as long with 50 or 100 writes in a transaction, and hardly differs between these sizes.
+/// The numbers of writes per transaction that the reference tries. ZooKeeper 3.9.5 is about equally fast with these, and needs twice as long with 50 or 100.
 const BATCH_SIZES: [usize; 3] = [1_000, 2_500, 5_000];
 const ACL_READS_IN_FLIGHT: usize = 1_000;
 const ROUNDS: usize = 2;
 const MIRROR_TIMEOUT: Duration = Duration::from_secs(300);
 
-/// The fastest time of each kind. Those of the console count from the request for the plan to the end of the job.
+/// The fastest time for each kind of work. The console's times count from the request for the plan to the end of the job.
 #[derive(Debug)]
 pub struct WriteTimes {
     pub delete: Duration,
     pub undo: Duration,
     pub import: Duration,
-    /// With `acls: inherit`.
+    /// The time of a copy with `acls: inherit`.
     pub copy: Duration,
     pub copy_with_acls: Duration,
-    /// `zkCli deleteall`, from the start of its process to its exit.
+    /// The time of `zkCli deleteall`, from the start of its process to its exit.
     pub delete_all: Duration,
-    /// Transactions of the best size, one after the other.
+    /// The time to create the tree with a plain client, in sequential transactions of the best size.
     pub plain_creates: Duration,
-    /// One pipelined `getACL` for each znode.
+    /// The time to send one pipelined `getACL` for each znode.
     pub acl_reads: Duration,
 }
 
@@ -109,7 +109,7 @@ impl Bench<'_> {
         }
     }
 
-    /// Also returns the request for the undo.
+    /// Plans and runs a request. Returns how long that took, and the request for its undo.
     async fn time(&self, request: &Value) -> (Duration, Value) {
         let start = Instant::now();
         let undo = self.console.perform(request).await;
@@ -134,7 +134,7 @@ impl Bench<'_> {
         self.wait_for_trees(1).await;
     }
 
-    /// Parents come first.
+    /// Lists the paths of the tree at `root`, parents before their children.
     fn paths(&self, root: &str) -> Vec<String> {
         let size = self.seeded.size;
         let directories = (0..size.directories).map(TreeSize::directory);

@@ -19,19 +19,19 @@ use crate::zookeeper::{self, PERSISTENT};
 const ROOT: &str = "/rate";
 const SESSIONS: usize = 4;
 const IN_FLIGHT_PER_SESSION: usize = 24;
-/// Its data version shows how far the console lags behind.
+/// A znode that is written regularly. Its data version in the console shows how far the console lags behind.
 const PROBE: &str = "/rate-probe";
 const PROBE_INTERVAL: Duration = Duration::from_millis(20);
 
 #[derive(Debug, Clone)]
 pub struct WriteRate {
     pub per_second: f64,
-    /// From the reply to a write until a browser received it.
+    /// The time from ZooKeeper's reply to a write until a browser received that write.
     pub lag: Quantiles,
     /// Resident bytes after a fifth of the time, and at the end.
     pub memory: Option<(u64, u64)>,
     pub cores: f64,
-    /// From the last write until the mirror was complete.
+    /// The time from the last write until the mirror was complete.
     pub caught_up_after: Duration,
 }
 
@@ -44,7 +44,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
         .expect("the directory is created");
 
     let writers = connect_writers(connect).await;
-    // Read at the end. Large enough for hours.
+    // This channel is read only at the end, so it is large enough for hours of updates.
     let (update_sender, mut updates) = mpsc::channel(1 << 20);
     let mut stream = StreamClient::open(console).await;
     let path = ZnodePath::parse(PROBE).expect("a path");
@@ -127,7 +127,7 @@ pub async fn measure(connect: &str, console: &Console, span: Duration) -> WriteR
     }
 }
 
-/// Returns the version and the time of each write.
+/// Writes the probe znode until `stop`. Returns the version and the time of each write.
 async fn write_probes(probe: &Client, stop: &CancellationToken) -> Vec<(i32, Instant)> {
     let mut writes = Vec::new();
     let mut ticks = interval(PROBE_INTERVAL);
@@ -195,7 +195,7 @@ async fn connect_writers(connect: &str) -> Vec<Client> {
     writers
 }
 
-/// Every created znode is deleted again.
+/// Creates znodes and deletes each of them again, until it is stopped.
 async fn write_until_stopped(
     client: &Client,
     writer: usize,

@@ -24,7 +24,7 @@ const HOLD_TIME: Duration = Duration::from_millis(200);
 const VISIT_TIME: Duration = Duration::from_secs(5);
 const STATUS_BYTES: usize = 300;
 
-/// Runs until it is dropped. The server's sessions are unusable afterwards.
+/// The running load. It stops on drop, which leaves the server's sessions unusable.
 #[derive(Debug)]
 pub struct Load {
     _task: JoinSet<()>,
@@ -83,7 +83,7 @@ impl Load {
         self.clients.has_churn.store(true, Ordering::Relaxed);
     }
 
-    /// The holds and status writes so far. Fails if any job has not gone as planned.
+    /// Returns the number of holds and status writes so far. Fails if any job has not gone as planned.
     pub(super) fn finished_jobs(&self) -> Result<u64, Error> {
         match self.clients.first_error.lock().take() {
             Some(error) => Err(error),
@@ -91,7 +91,7 @@ impl Load {
         }
     }
 
-    /// The oldest first.
+    /// Returns the finished holds, the oldest first.
     pub(super) fn holds(&self) -> Vec<Hold> {
         self.clients.holds.lock().clone()
     }
@@ -166,7 +166,7 @@ impl Clients {
         self.any_session().set_data(&path, &data, version).await
     }
 
-    /// Every second session registers, so that its end has an event.
+    /// Opens a short session and closes it again. Every second such session registers an ephemeral znode, so that its end causes an event.
     async fn visit(&self, number: usize) -> Result<(), Error> {
         let session = Session::open(&self.connect).await?;
         if number.is_multiple_of(2) {

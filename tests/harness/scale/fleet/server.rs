@@ -31,7 +31,7 @@ pub struct Server {
 }
 
 impl Server {
-    /// `home` is an unpacked ZooKeeper. The znodes are rounded down to thousands.
+    /// Starts the server. `home` is the folder of an unpacked ZooKeeper release. The number of znodes is rounded down to thousands.
     pub async fn start(
         home: PathBuf,
         znodes: usize,
@@ -79,7 +79,7 @@ impl Server {
         self.zookeeper.connect()
     }
 
-    /// ZooKeeper's own counter. It has neither events nor the answers to four-letter words.
+    /// Returns the size of all replies, as ZooKeeper itself counts it. That counter omits watch events and the answers to four-letter words.
     pub(super) async fn reply_bytes(&self) -> Result<u64, Box<dyn Error>> {
         number_after(
             &self.zookeeper.four_letter_word("mntr").await?,
@@ -87,7 +87,7 @@ impl Server {
         )
     }
 
-    /// All that the process has written, without its transaction log. Java's wake-ups add about 20 bytes for each request.
+    /// Returns the number of bytes that the server process has written, minus its transaction log. Java's internal wake-ups add about 20 bytes for each request.
     pub fn sent_bytes(&self) -> Result<u64, Box<dyn Error>> {
         let read = |file: &str| fs::read_to_string(format!("/proc/{}/{file}", self.pid));
 
@@ -111,7 +111,7 @@ pub(super) fn service_member(number: usize, random: &mut Random) -> (String, Str
     (path, format!(r#"{{"address": "{address}", "port": 8080}}"#))
 }
 
-/// Of version 4, as Java makes them.
+/// Returns a random version 4 UUID, as Java generates them.
 pub(super) fn uuid(random: &mut Random) -> String {
     let variant = random.pick(8..12);
     let [first, second, third, fourth, fifth] = [8, 4, 3, 3, 12].map(|digits| hex(digits, random));
@@ -152,7 +152,7 @@ async fn fill(connect: &str, znodes: usize, random: &mut Random) -> Result<(), B
     Ok(())
 }
 
-/// A session that fails here also fails its share of the load, which ends the measurement.
+/// Pings the sessions in turn to keep them alive. Errors are ignored: a broken session also fails its share of the load, which ends the measurement.
 async fn ping_in_turn(sessions: Arc<[Session]>) {
     let mut ticks = tokio::time::interval(PING_INTERVAL / sessions.len() as u32);
     for session in sessions.iter().cycle() {

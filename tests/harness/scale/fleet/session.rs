@@ -14,7 +14,7 @@ const PING_XID: i32 = -2;
 const ALL_PERMISSIONS: i32 = 31;
 const READ_BUFFER_BYTES: usize = 256;
 
-/// From `ZooDefs.OpCode`.
+/// The request types, with the numbers of ZooKeeper's `ZooDefs.OpCode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Operation {
     Create = 1,
@@ -25,7 +25,7 @@ enum Operation {
     CloseSession = -11,
 }
 
-/// From `CreateMode`.
+/// The kinds of znodes, with the flags of ZooKeeper's `CreateMode`.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Mode {
     Persistent = 0,
@@ -42,7 +42,7 @@ pub(super) enum Error {
     Connection(#[from] io::Error),
 }
 
-/// Sends one request at a time. It is unusable after a request was cancelled.
+/// A session that sends one request at a time. It is unusable after a request was cancelled.
 #[derive(Debug)]
 pub(super) struct Session(Mutex<BufReader<TcpStream>>);
 
@@ -53,14 +53,14 @@ impl Session {
         let stream = BufReader::with_capacity(READ_BUFFER_BYTES, stream);
         let session = Self(Mutex::new(stream));
 
-        // The version and the last zxid, the timeout, the session, its password, and the flag for read-only mode.
+        // The fields of the connect request are the protocol version, the last zxid, the timeout, the session id, its password, and the flag for read-only mode.
         let timeout = (SESSION_TIMEOUT.as_millis() as i32).to_be_bytes();
         let request: [&[u8]; 5] = [&[0; 12], &timeout, &[0; 8], &sized(&[0; 16]), &[0]];
         session.exchange(&request.concat()).await?;
         Ok(session)
     }
 
-    /// Returns the path, with the sequence number.
+    /// Creates a znode, and returns its path, including any sequence number.
     pub(super) async fn create(&self, path: &str, data: &str, mode: Mode) -> Result<String, Error> {
         let operation = match mode {
             Mode::Container => Operation::CreateContainer,
