@@ -270,7 +270,7 @@ async fn pages_are_stable_while_rows_change() {
     let next = next.unwrap();
     assert_eq!((first.len(), first.last()), (40, Some(&next)));
 
-    // Delete the row of the cursor, and add one before it.
+    // Delete the znode that the cursor points to, and add one before it.
     client
         .delete(&format!("/paged/{next}"), None)
         .await

@@ -151,7 +151,7 @@ async fn failed_sign_ins_are_throttled_alike_for_all_names() {
     // Other users are not affected.
     console.sign_in("ann").await;
 
-    // Neither is the same user at another address.
+    // The same user is not throttled at another address either.
     let elsewhere = harness::http_builder()
         .local_address(Some([127, 0, 0, 2].into()))
         .build()
@@ -288,7 +288,7 @@ async fn user_lists_and_ends_own_sessions() {
         assert_eq!(replay.get("/session").await.status, 401);
     }
 
-    // Nobody can end sessions of others, or learn whether an id exists.
+    // A user can neither end the sessions of others, nor learn whether a session id exists.
     let existing = bob
         .post(&format!("/sign-ins/{}/end", listed[1].id), &json!({}))
         .await;

@@ -80,7 +80,7 @@ fn only_the_host_crate_and_the_demo_differ_by_system() {
 
 #[test]
 fn bare_make_lists_targets_that_exist() {
-    // Without `.ci/install` and the sources, a default that installs or builds would fail.
+    // This folder has neither `.ci/install` nor the sources, so the default target would fail if it installed or built anything.
     let folder = tempfile::tempdir().unwrap();
     std::fs::write(folder.path().join("Makefile"), read_file("Makefile")).unwrap();
     let make = |arguments: &[&str]| {

@@ -24,7 +24,7 @@ use crate::zookeeper_errors::start_other_server;
 
 const ALL: &str = "/cluster-settings";
 const SAVED: &str = "/cluster-settings/test";
-/// Like [`NO_ZOOKEEPER`], which a second cluster may not share.
+/// Another address without a server. A second cluster needs it, because two clusters may not share [`NO_ZOOKEEPER`].
 const OTHER_ADDRESS: &str = "127.0.0.1:2";
 const TESTS: &str = "/connection-tests";
 
@@ -201,7 +201,7 @@ async fn hidden_hash_confirms_password_only_if_it_is_needed() {
 
     let reader = Acl::new(
         Permission::READ,
-        // The SHA-1 of `ann:right`.
+        // The digest is the SHA-1 hash of `ann:right`.
         AuthId::new("digest", "ann:3ZZvdXw+qERIc7y+sk0imbcNJTU="),
     );
     let everybody = Acl::new(Permission::READ, AuthId::anyone());
@@ -317,7 +317,7 @@ async fn connection_test_cannot_explore_the_network() {
         ConnectCause::NotZookeeper
     );
 
-    // Only the resolver knows the address of the last one, as with a name in DNS.
+    // All of these are link-local. The last one turns into such an address only in the resolver, as a name in DNS would.
     for address in [
         "169.254.0.1",
         "[fe80::1]:2181",
@@ -335,7 +335,7 @@ async fn connection_test_cannot_explore_the_network() {
         );
     }
 
-    // These complete the 15 of a minute.
+    // These six attempts use up the limit of 15 a minute.
     for _ in 0..6 {
         assert_eq!(
             failure(&console, &form(NO_ZOOKEEPER)).await,
@@ -377,7 +377,7 @@ async fn invalid_or_configured_cluster_is_refused() {
         );
     }
 
-    // Only the configuration names proxies.
+    // A proxy can be set only in the configuration file, not through the API.
     let proxied = with(valid(), "socks_proxy", "127.0.0.1:1080");
     for url in [TESTS, ALL] {
         let reply = console.post(url, &proxied).await;
@@ -558,7 +558,7 @@ async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
         zookeeper::put(&client, path, b"").await;
     }
 
-    // A copy of the files is another ensemble, although it has the same znodes.
+    // A server that runs on a copy of the files counts as another ensemble, although it has the same znodes.
     let mut copy = zookeeper::start(options()).await;
     copy.kill9();
     fs::remove_dir_all(copy.directory().join("data")).unwrap();
@@ -603,7 +603,7 @@ async fn second_name_or_chroot_of_a_known_cluster_is_refused() {
         "`file`",
     );
 
-    // Without an answer there is no evidence, until the address works.
+    // While the address does not answer, the console cannot tell which ensemble it leads to, and saves the cluster. It notices the duplicate once the address works.
     alias.cut();
     assert_done(&console.put(SAVED, &moved).await);
     alias.heal();

@@ -34,7 +34,7 @@ async fn reload_keeps_the_masks_of_running_clusters() {
         console.log()
     );
 
-    // A new name and its mask apply together.
+    // When one reload renames a cluster and its mask, both changes take effect together.
     console.reload_config(&masked_cluster("renamed", "renamed"));
     console.wait_for_log("configuration reloaded", 1).await;
     assert_eq!(console.get("/clusters/test/locks").await.status, 404);

@@ -65,7 +65,7 @@ async fn excess_connections_are_refused() {
             "{response}"
         );
 
-        // An idle connection would be closed after ten seconds.
+        // Keep using the healthy connection, because an idle one would be closed after ten seconds.
         assert_served(&mut healthy).await;
         if refused >= 20 && start.elapsed() > Duration::from_secs(6) {
             break;
@@ -87,7 +87,7 @@ async fn excess_connections_are_refused() {
     drop(idle);
 }
 
-/// The error contains the response.
+/// Sends one request on a new connection. If it fails, the error contains the response.
 async fn try_request(console: &Console) -> Result<(), String> {
     let mut socket = TcpStream::connect(console.address())
         .await
@@ -105,7 +105,7 @@ async fn try_request(console: &Console) -> Result<(), String> {
     }
 }
 
-/// Each response has almost a megabyte: more than the kernel buffers.
+/// The number of requests whose responses the client never reads. Each response has almost a megabyte, so together they exceed the kernel's buffers.
 const UNREAD_REQUESTS: usize = 12;
 
 async fn send_without_reading(console: &Console) -> TcpStream {

@@ -17,7 +17,7 @@ fn read(file: &Path) -> String {
     fs::read_to_string(file).unwrap_or_else(|error| panic!("{}: {error}", file.display()))
 }
 
-/// Leaves out Git's own files and the output of builds.
+/// Lists all files below a folder, except Git's own files and the output of builds.
 pub(crate) fn files_below(folder: &Path) -> Vec<PathBuf> {
     let mut files = Vec::new();
 

@@ -13,7 +13,7 @@ use zooscope_protocol::Timestamp;
 /// The middle of a hold of `/shop/locks/billing`, from `truth.json` of `incident-3.8`.
 const HELD: Timestamp = Timestamp(1_798_247_067_850);
 
-/// Returns the standard output, followed by the standard error.
+/// Runs a command on a data directory, and checks its exit code. Returns the standard output, followed by the standard error.
 async fn run_on(folder: &Path, command: &str, code: i32) -> String {
     let mut arguments: Vec<&str> = command.split(' ').collect();
     arguments.extend(["--from", folder.to_str().unwrap()]);
@@ -23,7 +23,7 @@ async fn run_on(folder: &Path, command: &str, code: i32) -> String {
     output
 }
 
-/// An indented line continues the one before it, as in a row that is too wide.
+/// Asserts that one line of the output contains all `parts`. An indented line counts as part of the line before it, because rows that are too wide are wrapped that way.
 #[track_caller]
 fn assert_has_line(output: &str, parts: &[&str]) {
     let has_parts = |line: &str| parts.iter().all(|part| line.contains(part));
@@ -119,7 +119,7 @@ fn shell_blocks(page: &str) -> Vec<&str> {
         .collect()
 }
 
-/// Returns the standard output.
+/// Runs a shell script, and returns its standard output.
 async fn run_shell(script: &str, folder: &Path, console_url: &str) -> String {
     let programs = binary().parent().unwrap().to_owned();
     let path = format!("{}:{}", programs.display(), std::env::var("PATH").unwrap());
@@ -199,7 +199,7 @@ async fn documented_recipe_brings_back_deleted_queue() {
     shell(import).await;
     trees.wait_for_mirror(&fixture.console).await;
 
-    // The live subtree equals that moment of the files.
+    // The live subtree now equals the exported moment of the files, so `diff` succeeds.
     let (moment, _) = export.split_once(" --output").unwrap();
     shell(&moment.replacen("export", "diff", 1)).await;
     assert_eq!(client.get_data("/shop/settings").await.unwrap().0, b"open");

@@ -12,7 +12,7 @@ use zooscope_protocol::FindingCode;
 use zooscope_protocol::api::prometheus::Metric;
 use zooscope_protocol::finding::Explanation;
 
-/// The text before it is written by hand.
+/// The line at which the generated part of a page begins. The text before it is written by hand.
 const MARKER: &str = "<!-- Generated from here on: INSTA_UPDATE=always cargo test --test integration generated_pages -->\n";
 
 #[track_caller]

@@ -38,7 +38,7 @@ async fn insecure_config_is_refused_at_start() {
     let proxies = "trusted_proxies = ['10.0.0.1/32']\n";
     let weak_hash = users.replace("$argon2id$v=19$m=19456", "$argon2id$v=19$m=1024");
 
-    // The configuration, and a part of the error message, or nothing if it is valid.
+    // Each case is a configuration and a part of its error message. The message is empty if the configuration is valid.
     let configurations: Vec<(String, &str)> = vec![
         (String::new(), ""),
         ("listen = '[::1]:9180'".into(), ""),
@@ -165,7 +165,7 @@ async fn console_with_certificate_speaks_only_tls() {
             .starts_with("max-age=")
     );
 
-    // An Origin without TLS is foreign.
+    // The same host with `http://` counts as a foreign origin.
     let plain = format!("http://{}", console.address());
     let foreign = bob
         .request("POST", "/logout")
@@ -455,7 +455,7 @@ async fn streams_per_user_are_limited() {
     let mut first = ann.stream(Codec::Json).await;
     let mut second = ann.stream(Codec::Json).await;
 
-    // A stream counts once its first frame has been sent.
+    // A stream counts towards the limit once its first frame has been sent.
     for stream in [&mut first, &mut second] {
         stream.load(View::Overview).await;
     }

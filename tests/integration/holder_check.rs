@@ -36,7 +36,7 @@ async fn plan_release(
         .map_err(|problem| problem.code)
 }
 
-/// The servers get three seconds to list their watches, so a busy machine needs another attempt.
+/// Plans a release whose holder was checked against the watches. The servers get only three seconds to list their watches, so a busy machine may need several attempts.
 async fn plan_checked_release(
     fixture: &LockFixture,
     path: &str,
@@ -140,12 +140,12 @@ async fn persistent_waiters_and_processes_raise_no_alarm() {
     zookeeper::put(&waiter, &first, b"first").await;
     zookeeper::put(&waiter, &last, b"last").await;
 
-    // A watcher is a lost waiter only if a contender has left.
+    // The console takes a stray watcher for a waiter that has lost its znode only if a contender has left the lock.
     let lost = format!("{path}/{:032x}__lock__{:010}", 2, 2);
     zookeeper::put(&stranger, &lost, b"lost").await;
     stranger.delete(&lost, None).await.unwrap();
 
-    // The real phantom comes last, so its finding shows that both watches were reported.
+    // The watch of the real phantom waiter is set last, so its finding shows that the server has reported both watches.
     let _waits = waiter.get_and_watch_data(&first).await.unwrap();
     let _strays = stranger.get_and_watch_data(&last).await.unwrap();
 

@@ -10,7 +10,7 @@ use std::sync::LazyLock;
 use harness::requirements::package_file;
 use regex::Regex;
 
-/// The segments of a path. Those of a module begin below the root of its crate.
+/// The segments of a Rust path. The path of a module starts below the root of its crate.
 type Names = Vec<String>;
 
 /// For each module, the siblings that it imports.
@@ -25,15 +25,15 @@ enum Token {
     Separator,
     Punct(char),
     Literal,
-    /// With its opening bracket.
+    /// A group in brackets, with its opening bracket.
     Group(char, Vec<Self>),
 }
 
 #[derive(Default)]
 struct Module {
-    /// All paths in its code, as they are written.
+    /// All paths in the module's code, as they are written.
     paths: Vec<Names>,
-    /// Its `use` declarations, by the name that they bind.
+    /// The module's `use` declarations, by the name that they bind.
     imports: BTreeMap<String, Names>,
     /// The last segment of each import that ends with `*`.
     globs: Names,
@@ -43,7 +43,7 @@ struct Module {
 #[derive(Default)]
 struct Crate(BTreeMap<Names, Module>);
 
-/// `proc-macro2` could do this. But as a dependency of the tests, it makes Cargo build all macros and their users a second time.
+/// Splits Rust code into tokens. `proc-macro2` could do this, but as a dependency of the tests it makes Cargo build all macros and their users a second time.
 fn tokenize(code: &str) -> Vec<Token> {
     static TOKEN: LazyLock<Regex> = LazyLock::new(|| {
         let tokens = [
@@ -102,7 +102,7 @@ fn is_for_tests(attribute: &[Token]) -> bool {
     }
 }
 
-/// Reads a path or the tree of a `use`, and returns the tokens after it. Each path is found with the name that it would bind.
+/// Reads a path or the tree of a `use`, and returns the tokens after it. Each path is reported together with the name that it would bind.
 fn read_paths<'a>(
     mut tokens: &'a [Token],
     mut path: Names,
@@ -150,7 +150,7 @@ fn child(module: &[String], name: &str) -> Names {
 }
 
 impl Crate {
-    /// `folder` has the files of the module's children. `is_top` is false inside a function, a type or any other brackets.
+    /// Collects the paths and imports of the module `name`. `folder` contains the files of its child modules. `is_top` is false inside a function, a type or any other brackets.
     fn scan(&mut self, mut tokens: &[Token], name: &[String], folder: &Path, is_top: bool) {
         loop {
             let module = self.0.entry(name.to_vec()).or_default();
@@ -206,10 +206,9 @@ impl Crate {
         }
     }
 
-    /// The module to which a path leads from `module`. The re-exports of `user` and its ancestors are followed, because they would
-    /// hide which sibling is meant.
+    /// Returns the module that `path` leads to, starting from `module`. `user` is the module that contains the path. Re-exports in `user` and its ancestors are followed, because they would otherwise hide which sibling is meant.
     fn resolve(&self, user: &[String], mut module: Names, path: &[String], depth: u32) -> Names {
-        // `use name::name` would be followed for ever.
+        // Without a limit, `use name::name` would be followed for ever.
         const MAX_DEPTH: u32 = 8;
 
         for (index, segment) in path.iter().enumerate() {
@@ -287,7 +286,7 @@ fn circle_through(graph: &Graph, start: &Names) -> Option<String> {
     None
 }
 
-/// One circle for each module that is part of any.
+/// Returns one import circle for each module that is part of any.
 fn circles(root: &[Token], folder: &Path) -> Vec<String> {
     let mut modules = Crate::default();
     modules.scan(root, &[], folder, true);

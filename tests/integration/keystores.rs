@@ -47,12 +47,12 @@ impl<'a> Stores<'a> {
         ));
     }
 
-    /// Such as `ca = 'FOLDER/NAME'`.
+    /// Returns a configuration line that names a file in the folder, such as `ca = 'FOLDER/NAME'`.
     fn file(&self, key: &str, name: &str) -> String {
         format!("{key} = '{}'\n", self.folder.path().join(name).display())
     }
 
-    /// The lines for `ca` or `keystore`, and for its password.
+    /// Returns the configuration lines for a store and its password. `key` is `ca` or `keystore`.
     pub(crate) fn keys(&self, key: &str, name: &str) -> String {
         self.file(key, name) + &self.file(&format!("{key}_password_file"), "password")
     }
@@ -87,7 +87,7 @@ async fn assert_accepted(tls: &str) {
     assert_eq!(code, Some(0), "{tls}{output}");
 }
 
-/// Returns the error.
+/// Asserts that the console refuses a store and gives this advice. Returns the error message.
 async fn assert_refused(tls: &str, key: &str, advice: &str) -> String {
     let (code, output) = check_config(tls).await;
     let is_explained = output.contains(&format!("cluster.tls.{key}: ")) && output.contains(advice);
@@ -95,7 +95,7 @@ async fn assert_refused(tls: &str, key: &str, advice: &str) -> String {
     output
 }
 
-/// Runs the command of the error, in another folder than that of the store.
+/// Runs the conversion command that the error message suggests, from another folder than that of the store.
 async fn convert(tls: &str, key: &str, program: &str) {
     let error = assert_refused(tls, key, "convert it").await;
     let command = error.split('`').find(|part| part.starts_with(program));
@@ -120,7 +120,7 @@ async fn stores_of_openssl_and_keytool_are_read() {
     assert_accepted(&stores.keys("ca", "ca.p12")).await;
     assert_accepted(&stores.file("ca", "open.p12")).await;
 
-    // Since Java 9, this is PKCS #12 in spite of its name. Java's EC keys lack their public half.
+    // Since Java 9, this store is PKCS #12 in spite of its file name. Java stores EC keys without their public half.
     for (alias, algorithm) in [
         ("p256", "EC -groupname secp256r1"),
         ("p384", "EC -groupname secp384r1"),

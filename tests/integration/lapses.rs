@@ -1,4 +1,4 @@
-//! Requests that need live data outwait a short lapse of the mirror.
+//! Tests that requests which need live data wait while the mirror is briefly not live, instead of failing.
 
 use std::time::Duration;
 
@@ -17,7 +17,7 @@ use zooscope_protocol::action::job::JobAction;
 use zooscope_protocol::api::ClusterBody;
 use zooscope_protocol::{Action, ClusterStatus};
 
-/// A console that does not wait has refused a request by then.
+/// The time within which a console that did not wait would have refused a request.
 const REFUSAL_TIME: Duration = Duration::from_millis(500);
 
 /// A request that asserts its own success.

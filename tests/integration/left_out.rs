@@ -11,7 +11,7 @@ use zooscope_protocol::history::{LockTimeline, RecordingGap};
 
 const BLOCKS: &str = "/tables/a/blocks";
 const BLOCK_COUNT: usize = 2_000;
-/// Of the name and of the data, so that a listing costs as much as reading the data.
+/// The size of both the name and the data of a block, so that listing the blocks costs as much as reading their data.
 const BLOCK_BYTES: usize = 200;
 
 fn config(connect: &str, patterns: &str) -> String {
@@ -99,7 +99,7 @@ async fn left_out_subtree_is_counted_but_never_read() {
     }
 }
 
-/// Changes at every depth, and a new top.
+/// Checks changes at every depth of a left-out subtree, and the creation of a new left-out subtree.
 async fn check_changes(console: &Console, client: &Client) {
     create_blocks(client, "c").await;
     zookeeper::put(client, &format!("{BLOCKS}/lock"), b"").await;
@@ -114,7 +114,7 @@ async fn check_changes(console: &Console, client: &Client) {
     assert!(console.locks().await.is_empty());
 }
 
-/// An existing znode and a missing one get the same answer, which is never "not found".
+/// Checks reads inside a left-out subtree. An existing znode and a missing one get the same answer, which is never "not found".
 async fn check_reads(console: &Console) {
     for read in [
         format!("children?path={BLOCKS}"),

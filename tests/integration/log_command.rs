@@ -82,7 +82,7 @@ async fn list_has_what_the_clients_did() {
         "{one}"
     );
 
-    // The recording takes less than a minute, and is long past.
+    // The recording spans less than a minute and is long past, so `--since` must count back from its end, not from now.
     assert_eq!(rows(folder, "--since 1h").await, rows(folder, "").await);
     assert!(rows(folder, "--until 1h").await.is_empty());
 }
@@ -208,7 +208,7 @@ async fn second_attempt_to_delete_offers_the_whole_subtree() {
     zookeeper::put(&second, "/app/new", b"").await;
     first.delete("/app", None).await.unwrap_err();
 
-    // The twin has had only a lock's znode more.
+    // The only difference in `/app-twin` is that it briefly had the znode of a lock.
     first
         .create("/app-twin/lock", b"", &zookeeper::EPHEMERAL)
         .await

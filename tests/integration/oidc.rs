@@ -49,7 +49,7 @@ impl OidcFixture {
             .await
     }
 
-    /// Returns the request to the provider, and the cookie.
+    /// Starts a sign-in. Returns the authorization request for the provider, and the cookie.
     async fn start_sign_in(
         &self,
         query: &str,
@@ -98,7 +98,7 @@ impl OidcFixture {
     }
 }
 
-/// `null` removes the claim.
+/// Sets a claim of a token. The value `null` removes the claim.
 fn set_claim(claims: &mut Value, name: &str, value: &Value) {
     if value.is_null() {
         claims.as_object_mut().unwrap().remove(name);
@@ -121,7 +121,7 @@ fn session_cookie(reply: &Reply) -> Option<String> {
         .map(str::to_owned)
 }
 
-/// The user is redirected to the sign-in page with a reason.
+/// Asserts that the reply redirects to the sign-in page with a reason, and returns that reason.
 #[track_caller]
 fn assert_refused(reply: &Reply, what: &str) -> SignInError {
     assert_eq!(session_cookie(reply), None, "{what}");
@@ -517,7 +517,7 @@ async fn post_logout(fixture: &OidcFixture, token: &str) -> Reply {
 }
 
 async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
-    // The limit is per second, so more of a flood gets through if the machine stalls.
+    // The limit is per second, so a larger part of a flood gets through if the machine stalls.
     eventually("half of a flood is refused", TIMEOUT, async || {
         let flood = (0..100).map(|number| {
             let claims = fixture
@@ -534,7 +534,7 @@ async fn assert_logout_flood_is_throttled(fixture: &OidcFixture) {
     .await;
 }
 
-/// The defect, the claims and the signature of each token.
+/// Returns invalid logout tokens, each as the name of its defect, its claims and its signature.
 fn invalid_logout_tokens(valid: impl Fn() -> Value) -> Vec<(&'static str, Value, TokenSignature)> {
     let now = harness::clock::now().0 / 1_000;
 

@@ -15,7 +15,7 @@ use zookeeper_client::Client;
 use zooscope_protocol::api::JournalPage;
 use zooscope_protocol::{ChildRange, ClusterStatus, Content, EventKind, View, ZnodePath};
 
-/// Ignores errors, because the server is killed meanwhile.
+/// Writes until `stop` is set. It ignores errors, because the server is killed meanwhile.
 async fn write_until_stopped(connect: String, stop: Arc<AtomicBool>) {
     let mut client: Option<Client> = None;
     let mut n = 0_u64;
@@ -126,7 +126,7 @@ async fn kill_under_load(fixture: &mut Fixture) {
     }
 
     let observer = fixture.client().await;
-    // `make soak` runs this test alone.
+    // `make soak` runs this test alone on the machine, so the time limit can be stricter there.
     let limit = Duration::from_secs(if wait::env_count("ZOOSCOPE_KILLS", 1) > 1 {
         5
     } else {
@@ -204,7 +204,7 @@ async fn new_session_streams_only_differences() {
     let bytes = stream.counts.bytes - counts.bytes;
     assert!(bytes < 4_000, "{bytes} bytes for three changes");
 
-    // Two were created, one was deleted, and one parent has changed.
+    // Two znodes were created, one was deleted, and one parent has changed.
     wait_for_gap(&console, "4 znodes differ").await;
 }
 

@@ -196,7 +196,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
                 json!({"user": "nobody-at-all", "password": "wrong"}),
             ),
         ),
-        // Skipped, because it ends the session.
+        // The test skips this route, because it would end the session.
         (("POST", "/api/v1/logout"), (Public, json!({}))),
         (("GET", "/oidc/start"), (Public, Value::Null)),
         (("GET", "/oidc/callback"), (Public, Value::Null)),
@@ -242,7 +242,7 @@ fn access_table() -> BTreeMap<(&'static str, &'static str), (RequiredAccess, Val
     table
 }
 
-/// Fills in the placeholders.
+/// Returns a route's path with example values for its placeholders.
 pub(crate) fn example_url(path: &str) -> String {
     let path = path.replace("{cluster}", "test");
     let path = path
@@ -358,7 +358,7 @@ async fn get_requests_change_nothing() {
 
     let all = routes();
 
-    // Exports of znodes are in the audit log.
+    // Skip the export of znodes, because it is the one read that writes to the audit log.
     for (method, path) in routes()
         .into_iter()
         .filter(|(_, path)| !path.ends_with("{cluster}/export"))
@@ -368,7 +368,7 @@ async fn get_requests_change_nothing() {
             let expected = if method == "GET" {
                 status != 405
             } else {
-                // These support GET too.
+                // Some paths have a GET route too, so they need not answer with 405.
                 let supports_get = all.contains(&("GET".to_owned(), path.clone()));
                 status == 405 || supports_get
             };
@@ -445,7 +445,7 @@ async fn assert_changes_are_refused(fixture: &Fixture, digests: &[String], expec
     }
 
     for ((method, path), (_, body)) in access_table() {
-        // These don't change ZooKeeper.
+        // Skip the routes that don't change ZooKeeper.
         if method == "GET"
             || ["freeze", "log", "sign-ins"]
                 .iter()
@@ -514,7 +514,7 @@ async fn frozen_or_read_only_console_writes_nothing() {
     );
     assert_eq!(zookeeper::walk(&client, "/").await, tree);
 
-    // Shows that the transaction log contains the console's writes.
+    // As a control, execute an action in normal mode, to prove that the console's writes do appear in the transaction log.
     fixture.console.restart_with(&[&connect], &[]).await;
     fixture.console.wait_until_live(TIMEOUT).await;
     fixture.console.wait_for_plan(&action).await;

@@ -49,7 +49,7 @@ async fn znodes_are_found_by_name_and_data() {
         assert_eq!(paths(&search(query).await), expected, "{query}");
     }
 
-    // The cursor may be deleted between two pages.
+    // The znode that the cursor points to may be deleted between two pages.
     let first = console
         .get_json::<SearchPage>(&format!("{}&limit=1", search_url("max_batch")))
         .await;

@@ -1,4 +1,4 @@
-//! Data folders of other versions, and the rule that no store changes without a step.
+//! Tests data folders of other versions, and the rule that the format of a store never changes without a migration step.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::fs;
@@ -40,7 +40,7 @@ fn release_folders() -> Vec<PathBuf> {
     folders
 }
 
-/// The audit entries of the old folders must not be archived, however old they get.
+/// Returns a configuration that never archives the audit entries of the old folders, however old they get.
 fn config(connect: &str) -> String {
     format!("[audit]\nkeep_days = 36500\n[[cluster]]\nname = 'test'\nzookeeper = '{connect}'\n")
 }
@@ -116,7 +116,7 @@ async fn contenders_at(console: &ApiClient, at: Timestamp) -> [Vec<String>; 2] {
     })
 }
 
-/// The story is in `data-folders/README.md`.
+/// Asserts that the recorded history has the events that `data-folders/README.md` describes.
 async fn assert_history(console: &ApiClient) {
     let period: RecordedPeriod = console.get_json("/clusters/test/history").await;
     let from = period.since.unwrap();
@@ -183,7 +183,7 @@ async fn upgrade_completes_after_a_kill_in_each_step() {
         for step in 1.. {
             let mut trial = Trial::new(&folder, &config(UNUSED_ADDRESS));
             if let (Start::Listens(_), _) = trial.start(Some(("upgrade", step))).await {
-                // The folder of the newest release may need no step.
+                // The folder of the newest release may need no migration step, so only the oldest folder must have some.
                 assert!(
                     step > 3 || !folder.ends_with(UNRELEASED_FOLDER),
                     "the layout, the audit log and the history have steps"
@@ -313,7 +313,7 @@ fn database_shape(file: &Path) -> (i64, BTreeSet<String>) {
     (version.unwrap(), shape)
 }
 
-/// `None` for a file that holds a single value.
+/// Returns the name of a file's store and the lines that describe its format. Returns `None` for a file that holds a single value.
 fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, BTreeSet<String>)> {
     let file = name.rsplit('/').next()?;
     let (stem, extension) = file.rsplit_once('.')?;
@@ -331,7 +331,7 @@ fn shape(folder: &Path, name: &str, bytes: &[u8]) -> Option<(String, BTreeSet<St
                 _ => toml::from_slice(bytes).unwrap(),
             };
 
-            // Their deeper keys depend on the kind of a finding, and on the changes of a tree.
+            // In these two files, the deeper keys vary with the kind of a finding and with the changes of a tree.
             let is_shallow = matches!(store, "alerts.json" | "label.json");
             let depth = if is_shallow { 3 } else { 4 };
             let mut keys = BTreeSet::new();
@@ -349,7 +349,7 @@ async fn no_store_changes_without_a_step() {
     let used = UsedFolder::create().await;
     let files = read_files(&used.path());
 
-    // A cluster that has never answered fills only a part of its stores.
+    // Merge the shapes of all files of a store, because a cluster that has never answered fills only a part of its stores.
     let mut shapes: BTreeMap<String, BTreeSet<String>> = BTreeMap::new();
     for (name, bytes) in &files {
         if let Some((heading, lines)) = shape(&used.path(), name, bytes) {

@@ -67,7 +67,7 @@ async fn event_identifies_its_change_among_the_values() {
             .set_data("/busy", version.to_string().as_bytes(), None)
             .await
             .unwrap();
-        // The console misses some versions, and sees others.
+        // With these pauses, the console sees some versions and misses others.
         if version % 30 == 0 {
             console.wait_for_version("/busy", version).await;
         }

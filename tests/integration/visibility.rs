@@ -19,7 +19,7 @@ use zooscope_protocol::tree::lock::LockSort;
 use zooscope_protocol::tree::queue::QueueSort;
 use zooscope_protocol::{Action, ChildRange, Content, Plan, RefusalCode, Target, View, ZnodePath};
 
-/// The low threshold creates findings at all locks.
+/// The rules of these tests. The low threshold gives every lock a finding.
 const RULES: &str = "[thresholds]\nheld_s = [1, 2, 3]\n\
                      [[policy]]\npath = '/hidden/**'\ndeny = { viewer = ['view'] }\n\
                      [[mask]]\npath = '/masked/**'\nunless = 'operator'\n";
@@ -515,7 +515,7 @@ async fn plan_hides_masked_data() {
     );
     assert_eq!(find_leak(&operator_plan), None, "{operator_plan}");
 
-    // The plan is the same, and she may execute it.
+    // The operator gets the same plan as the administrator, and may execute it.
     let digest = |text: &str| serde_json::from_str::<Value>(text).unwrap()["digest"].clone();
     assert_eq!(digest(&operator_plan), digest(&admin_plan));
 
@@ -548,7 +548,7 @@ async fn refusals_do_not_name_hidden_znodes() {
     let release = release_action(&holder);
     let plan = ann.plan(&release).await.unwrap();
 
-    // Curator takes this child for the holder, so nothing is released while it exists.
+    // Curator takes this child for the holder, so the console refuses to release anything while it exists.
     for lock in ["/hidden/lock", "/open/lock"] {
         zookeeper::put(&client, &format!("{lock}/-canary"), b"").await;
     }

@@ -22,7 +22,7 @@ use crate::keystores::Stores;
 pub(crate) const MIRROR_PASSWORD: &str = "mirror-canary-7af3";
 const ACTOR_PASSWORD: &str = "actor-canary-91be";
 
-/// The mirror authenticates as `mirror`, and actions as `actor`.
+/// Returns a cluster table in which the mirror authenticates as `mirror`, and actions as `actor`.
 fn cluster_config(connect: &str, scheme: &str, mirror_password: &str, folder: &Path) -> String {
     let identity = |table: &str, user: &str, password: &str| {
         let file = write_private_file(folder, user, password);
@@ -190,7 +190,7 @@ async fn denied_actor_does_not_fall_back_to_mirror() {
     let mirror = auth_id(&connect, "mirror", MIRROR_PASSWORD).await;
     let app = connect_as(&connect, "app", "app").await;
 
-    // The mirror's user may do everything here, and the actor's nothing.
+    // The mirror's user has all permissions here, and the user of actions has none.
     let acl = [
         Acl::new(Permission::ALL, AuthId::authed()),
         Acl::new(Permission::ALL, mirror),
@@ -254,7 +254,7 @@ async fn password_is_sent_only_to_verified_server() {
         "the actor has not connected"
     );
 
-    // Wrong name, expired, and issued by an unknown authority.
+    // The console must refuse a certificate with the wrong name, an expired one, and one from an unknown authority.
     let wrong_name = ServerCertificate {
         name: "127.0.0.1",
         ..valid
@@ -335,7 +335,7 @@ async fn plaintext_password_to_remote_host_is_refused() {
         assert!(!output.contains("canary"), "{output}");
     }
 
-    // Behind a proxy, loopback is another machine.
+    // Behind a proxy, `localhost` is not the console's own machine.
     let local = config.replace("zk.example", "localhost");
     let proxied = local.replace("zookeeper =", "socks_proxy = 'localhost'\nzookeeper =");
     for (config, expected) in [(local, 0), (proxied, 2)] {
@@ -403,7 +403,7 @@ async fn unencrypted_password_works_after_explicit_choice() {
     assert_passwords_are_not_revealed(&console).await;
 }
 
-/// Requires SASL.
+/// Returns the options of a server that requires SASL.
 pub(crate) fn sasl_server(folder: &Path) -> Options {
     let jaas = folder.join("jaas.conf");
     let users = format!(
@@ -429,7 +429,7 @@ pub(crate) fn sasl_server(folder: &Path) -> Options {
     options
 }
 
-/// Requires a client certificate of this authority. Returns the TLS port too.
+/// Returns the options of a server that requires a client certificate from this authority, and its TLS port.
 pub(crate) fn certificate_server(authority: &CertificateAuthority) -> (Options, u16) {
     let mut options = options();
     let port = unused_port();
@@ -458,7 +458,7 @@ async fn create_lock(app: &Client, directory: &[Acl], contender: &[Acl]) {
     .unwrap();
 }
 
-/// The mirror may read the lock, and only the actor may release it.
+/// Creates a lock that the mirror may read, and that only the actor may release.
 async fn create_shared_lock(app: &Client, mirror_id: AuthId, actor_id: AuthId) {
     let all = Acl::new(Permission::ALL, AuthId::authed());
     let reads = Acl::new(Permission::READ, mirror_id);
@@ -483,7 +483,7 @@ async fn release_lock(console: &Console, app: &Client) {
     );
 }
 
-/// `with_both` is the warning for an ACL that names the mirror and the actor.
+/// Checks which ACLs get a warning that they lock the console out. `with_both` is the expected warning for an ACL that names both the mirror and the actor.
 async fn check_lockouts(
     console: &Console,
     app: &Client,
@@ -612,7 +612,7 @@ async fn certificate_authenticates_mirror_and_actor() {
         stores.keys("keystore", "keys.p12")
     );
 
-    // Only now, because `keytool` blocks this thread, and the session would expire.
+    // Connect only now, because `keytool` blocks this thread, and the session would have expired meanwhile.
     let connector = Client::connector().with_session_timeout(SESSION_TIMEOUT);
     let app = connector
         .with_auth("digest", b"app:app")
@@ -629,7 +629,7 @@ async fn certificate_authenticates_mirror_and_actor() {
     let console = Console::start_configured(&config).await;
     release_lock(&console, &app).await;
 
-    // Only the server knows the name in the mirror's own certificate.
+    // The console does not know under which name the server sees the mirror's certificate.
     let grantees = ["x509:CN=mirror", "x509:CN=actor", "x509:CN=app"];
     check_lockouts(
         &console,

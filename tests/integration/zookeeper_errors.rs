@@ -222,7 +222,7 @@ async fn release_needs_no_access_to_markers() {
     assert_releases_without_marker(console, &client, "/open").await;
 }
 
-/// Throttles the sessions of actions on demand. A real server throttles only by chance, depending on its load.
+/// A proxy that throttles the sessions of actions on demand. A real server throttles only by chance, depending on its load.
 #[derive(Default)]
 struct Throttler {
     /// How many requests are dropped before each one that passes.
@@ -253,7 +253,7 @@ impl Throttler {
         let length = client.read(&mut first).await?;
         server.write_all(&first[..length]).await?;
 
-        // The last byte of a `ConnectRequest` says whether a read-only server will do.
+        // The last byte of a `ConnectRequest` says whether the client accepts a read-only server.
         if !first[..length].ends_with(&[0]) {
             return tokio::io::copy_bidirectional(&mut client, &mut server)
                 .await

@@ -41,7 +41,7 @@ pub(super) fn generate() -> String {
 }
 
 struct Value<'a> {
-    /// In Markdown.
+    /// The default value, as Markdown.
     default: String,
     example: Option<&'a str>,
 }
