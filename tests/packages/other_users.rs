@@ -1,4 +1,4 @@
-//! A console without sign-in, as another user of the machine meets it.
+//! Tests what another user of the same machine can do with a console that has no sign-in.
 
 use std::fs::Permissions;
 use std::io::{Read as _, Write as _};
@@ -20,7 +20,7 @@ use zooscope_protocol::{Role, View};
 
 const NOBODY: u32 = 65_534;
 
-/// Linux gives each thread its own user, and a socket belongs to the user of the thread that creates it.
+/// Runs `work` as the user `nobody`, on a thread of its own. Linux gives each thread its own user, and a socket belongs to the user of the thread that creates it.
 fn as_nobody<T: Send>(work: impl AsyncFnOnce() -> T + Send) -> T {
     let run = || {
         rustix::thread::set_thread_uid(Uid::from_raw(NOBODY)).expect("the test runs as root");
@@ -177,7 +177,7 @@ async fn command_does_not_find_another_users_console() {
     let folder = console.data_dir();
     let variables = [("ZOOSCOPE_DATA_DIR", folder.to_str().unwrap())];
 
-    // A console answers an unknown cluster with the names of its own.
+    // When asked for an unknown cluster, a console lists the names of its own clusters.
     let names = format!("choose one of {CLUSTER}");
     let locks = ["locks", "--cluster", "unknown"];
     let url = console.url("");
@@ -247,7 +247,7 @@ async fn key_is_printed_only_to_a_terminal() {
 
 #[test]
 fn terminal_that_closes_at_the_start_ends_the_console() {
-    // On one core, the terminal usually closes before the console's tasks have run.
+    // The script pins the console to one core, so that the terminal usually closes before the console's tasks have run.
     const TERMINAL: &str = "
 import os, pty, signal, sys
 os.sched_setaffinity(0, [min(os.sched_getaffinity(0))])

@@ -10,7 +10,7 @@ async fn console_acts_without_privileges() {
     let zookeeper = zookeeper::start(options()).await;
     let console = Console::start_sandboxed(&zookeeper.connect()).await;
 
-    // Root is another user, too.
+    // The test runs as root, which the console treats like any other foreign user.
     assert_eq!(console.get("/clusters").await.status, 401);
     let key = std::fs::read_to_string(console.data_dir().join("access-key")).unwrap();
     let admin = console.with_headers(&[("authorization", &format!("Bearer {key}"))]);
