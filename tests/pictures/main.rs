@@ -65,7 +65,7 @@ async fn main() {
     browser.close().await;
 }
 
-/// A healthy lock, opened beside its events.
+/// Takes the picture of the tree page, with a healthy lock opened beside its events.
 async fn take_tree(console: &Console, browser: &Browser) {
     const LOCK: &str = "/app/locks/inventory";
 
@@ -80,7 +80,7 @@ async fn take_tree(console: &Console, browser: &Browser) {
     save_picture(browser, "tree").await;
 }
 
-/// Waits until nothing is loading any more.
+/// Opens a screen, and waits until nothing is loading any more.
 async fn open_screen(console: &Console, browser: &Browser, screen: &str, content: &str) {
     browser
         .open(&console.url(&format!("/c/{DEMO}/{screen}")))
