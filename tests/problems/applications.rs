@@ -12,7 +12,7 @@ use zooscope_protocol::stream::view::{ApplicationDetail, ApplicationList};
 const APPLICATIONS: &str = "/clusters/test/applications";
 const CREDENTIAL: &str = "/prod/events/config/users/alice";
 
-/// The znodes of a broker of Kafka that is the controller.
+/// Creates the znodes of a Kafka broker that is the controller.
 async fn register_broker(client: &Client) {
     zookeeper::put(client, "/prod/events/controller_epoch", b"1").await;
     zookeeper::put(client, "/prod/events/brokers/ids", b"").await;
@@ -54,7 +54,7 @@ async fn applications_have_their_own_znodes_and_changes() {
     assert_eq!(kafka.leader.unwrap().label(), "7 (kafka-1:9092)");
     assert_eq!((app.name, app.usage.znodes, app.usage.bytes), (None, 2, 5));
 
-    // A neighbour in Kafka's chroot is another application. Only it keeps changing.
+    // Another application has a znode inside Kafka's chroot. Only that znode keeps changing.
     zookeeper::put(&client, "/prod/events/neighbour", b"").await;
     eventually(
         "only the neighbour has changes",

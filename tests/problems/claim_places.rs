@@ -1,4 +1,4 @@
-//! A queue that is written by hand, with its claims in a directory of an unrelated name.
+//! Tests a hand-written queue whose claims are in a directory with an unrelated name.
 
 use harness::api::confirmation;
 use harness::console::run_command;
@@ -33,7 +33,7 @@ async fn learned_queue_is_requeued_after_a_restart() {
     let requeue = requeue_action(&items[12]);
     assert!(console.plan(&requeue).await.is_err());
 
-    // The consumer keeps the last of these.
+    // The consumer claims 13 items and finishes all but the last.
     for (index, item) in items[..=12].iter().enumerate() {
         let claim = format!("{CLAIMS}/{}", item.name);
         client.create(&claim, b"", &EPHEMERAL).await.unwrap();
@@ -51,7 +51,7 @@ async fn learned_queue_is_requeued_after_a_restart() {
     console.wait_for_plan(&requeue_action(&items[13])).await;
     assert_eq!(refusal_code(console, &requeue).await, RefusalCode::Taken);
 
-    // Like a container, the directory goes with its last claim.
+    // The directory is deleted together with its last claim, as a container would be.
     let claim = format!("{CLAIMS}/{}", items[12].name);
     client.delete(&claim, None).await.unwrap();
     client.delete(CLAIMS, None).await.unwrap();

@@ -20,7 +20,7 @@ const OWN_FAULTS: [&str; 4] = [
     "recording_failed",
 ];
 
-/// Also returns its configuration.
+/// Starts an alert receiver, and returns it with the console's configuration for it.
 async fn start_receiver() -> (AlertReceiver, String) {
     let port = unused_port();
     (
@@ -29,7 +29,7 @@ async fn start_receiver() -> (AlertReceiver, String) {
     )
 }
 
-/// Waits until the alerts with this event are about exactly these types.
+/// Waits until the received alerts with this `event` have exactly these `types`.
 async fn wait_for_alerts(receiver: &AlertReceiver, event: &str, types: &[&str]) {
     eventually(&format!("{types:?} are {event}"), TIMEOUT * 3, async || {
         let messages = receiver.messages();
@@ -38,7 +38,7 @@ async fn wait_for_alerts(receiver: &AlertReceiver, event: &str, types: &[&str]) 
             .filter_map(|message| message["type"].as_str())
             .collect();
 
-        // A busy machine can cause alerts about ZooKeeper.
+        // Ignore alerts about ZooKeeper, which a busy machine can cause.
         let found = found.into_iter().filter(|code| OWN_FAULTS.contains(code));
         found
             .eq(types.iter().copied())

@@ -1,4 +1,4 @@
-//! The sums of a contended lock, from a real server: in the API, on the command line, in the metrics, and from its data directory.
+//! Tests the totals of a contended lock on a real server: in the API, on the command line, in the metrics, and when read from the server's data directory.
 
 use std::time::Duration;
 

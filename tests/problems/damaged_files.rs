@@ -22,7 +22,7 @@ fn damage_table(file: &Path, table: &str) {
         "SELECT (rootpage - 1) * page_size FROM sqlite_schema, pragma_page_size WHERE name = ?";
     let offset: i64 = database.query_row(sql, [table], |row| row.get(0)).unwrap();
 
-    // Closing moves the journal into the file.
+    // Closing the database moves its write-ahead log into the main file.
     database.close().unwrap();
     File::options()
         .write(true)

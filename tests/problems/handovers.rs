@@ -1,4 +1,4 @@
-//! Locks that are written by hand, beside a server that answers only `srvr`.
+//! Tests hand-written locks on a server that answers only `srvr`.
 
 use std::collections::BTreeSet;
 
@@ -35,7 +35,7 @@ async fn handwritten_locks_are_found_and_released() {
     put(ann, NUMBERED, b"").await;
     put(ann, "/billing/gateway", b"").await;
 
-    // The healthy twin has the same znodes, but a new session each time.
+    // For comparison, a healthy service writes the same znodes, but with a new session each time.
     let start_service = async || {
         let service = fixture.client().await;
         service
@@ -81,7 +81,7 @@ async fn handwritten_locks_are_found_and_released() {
     let holder = join(ann, NUMBERED).await;
     join(bob, NUMBERED).await;
 
-    // Neither has the name of a lock, so both are guesses.
+    // Neither path is named like a lock, so the console only guesses that they are locks.
     let expected = [
         (
             "lock:/billing/invoice",
@@ -100,7 +100,7 @@ async fn handwritten_locks_are_found_and_released() {
     fixture.console.restart().await;
     fixture.console.wait_until_live(TIMEOUT).await;
 
-    // Many tutorials wake up only for the deletion, and do not renew their watch.
+    // The lock code of many tutorials reacts only to the deletion, and does not renew its watch after other events.
     for (lock, znode, name) in [
         (NUMBERED, holder.as_str(), "invoice"),
         (SINGLE, SINGLE, "export"),

@@ -21,14 +21,14 @@ use zooscope_protocol::history::{
 };
 use zooscope_protocol::{Content, Lock, RefusalCode, Timestamp, View, ZnodePath};
 
-/// The sessions of the clients in the order in which they hold and wait.
+/// A moment, with the sessions of the lock's clients at that time: first the holder, then the waiters in order.
 #[derive(Debug)]
 struct Moment {
     at: Timestamp,
     sessions: Vec<String>,
 }
 
-/// The first client releases the lock and queues again. Returns a random moment after the console, if any, has seen that.
+/// Lets the first client release the lock and queue again. Returns a random moment after the handover, and after `console` has seen it if one is running.
 async fn hand_over(
     console: Option<&Console>,
     kazoo: &Peer,
@@ -70,7 +70,7 @@ async fn hand_over(
     }
 }
 
-/// An idle recorder saves the end of its period only every five seconds, and the API shows the one in memory.
+/// Waits until the recording on disk reaches `moment`. An idle recorder saves the end of its period only every five seconds, and the API shows the end that is in memory.
 async fn wait_until_saved(console: &Console, moment: Timestamp) {
     let file = console.data_dir().join("history/test/000001.db");
     eventually("the moment is saved", TIMEOUT, async || {
@@ -320,7 +320,7 @@ async fn recording_is_thinned_out_when_it_is_too_large() {
     client.delete(&short, None).await.unwrap();
     console.wait_for_lock("/short", Lock::is_free).await;
 
-    // A read saves the counts. Otherwise the kill below could lose those of the last ten seconds.
+    // Reading the counts makes the console save them. Otherwise the kill below could lose the counts of the last ten seconds.
     let family_url = "/clusters/test/history/family?path=/short";
     let has_hold = |family: &FamilyStatistics| family.acquisitions == 1 && family.held.is_some();
     console.wait_for_json(family_url, has_hold).await;
@@ -451,7 +451,7 @@ async fn full_disk_and_damaged_file_leave_console_live() {
 
 #[tokio::test]
 async fn changes_in_a_short_pause_have_no_exact_time() {
-    /// Long enough for a gap, and shorter than the session timeout.
+    /// The length of the pause. It is long enough to cause a gap, and shorter than the session timeout.
     const PAUSE: Duration = Duration::from_millis(5_500);
 
     let fixture = Fixture::start().await;

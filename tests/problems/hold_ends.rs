@@ -14,7 +14,7 @@ use crate::incidents::INCIDENT_TIMEOUT;
 
 const THRESHOLDS: &str =
     "[thresholds]\nheld_s = [1, 1, 3600]\nwaiting_s = [1, 1, 3600]\noutage_s = [1, 3600]\n";
-/// Covers a session timeout and the next report.
+/// How long to wait for the end of a hold. This covers a session timeout and the next session report.
 const END_TIMEOUT: Duration = Duration::from_secs(60);
 const NOTE: &str = "may still be working";
 
@@ -36,7 +36,7 @@ async fn wait_for_end(console: &Console, lock: &str) -> ContenderEnd {
     .await
 }
 
-/// The client `name` holds the lock `/name` with a session timeout of 20 seconds.
+/// Lets the client `name` hold the lock `/name`, with a session timeout of 20 seconds.
 async fn hold(peer: &Peer, name: &str) {
     peer.command(json!({"do": "client", "client": name, "timeout": 20}))
         .await;

@@ -17,13 +17,13 @@ use zooscope_protocol::history::problem::{ProblemList, ProblemState};
 use zooscope_protocol::history::{ContentionMap, Incident, IncidentPage};
 use zooscope_protocol::{Action, Event, EventKind, FindingCode, Member, RefusalCode, Severity};
 
-/// A wait is a warning after a second.
+/// With these thresholds, a wait becomes a warning after one second.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [3600, 3600, 3600]\nwaiting_s = [1, 1, 3600]\n";
-/// An incident opens and closes ten seconds after its finding. That delay starts again if the mirror falls behind.
+/// How long to wait for an incident. It opens ten seconds after its finding appears, and closes ten seconds after the finding ends. That delay starts again if the mirror falls behind.
 pub(crate) const INCIDENT_TIMEOUT: Duration = Duration::from_secs(40);
 const ALERT_TIMEOUT: Duration = Duration::from_secs(15);
 
-/// Returns the session of the waiter. The clients are named `PATH#holder` and `PATH#waiter`.
+/// Starts a holder and a waiter of a lock, named `PATH#holder` and `PATH#waiter`. Returns the session of the waiter.
 async fn block_lock(kazoo: &Peer, path: &str) -> String {
     let holder = format!("{path}#holder");
     let waiter = format!("{path}#waiter");
@@ -115,7 +115,7 @@ async fn long_wait_is_alerted_once_and_resolved() {
     assert_links_to_session(&opened, &holder);
     console.execute_action(&release_action(&holder)).await;
 
-    // The note about the old holder would be an incident of its own.
+    // The note about the released holder would open a separate incident.
     let note = json!({"path": "/locks/pay"});
     let dismissed = console.post("/clusters/test/problems/dismiss", &note).await;
     assert_eq!(dismissed.status, 204);
@@ -382,7 +382,7 @@ async fn waiting_alerts_follow_new_rules() {
     assert!(sentence.contains("(masked) "), "{opened}");
     assert!(!opened.to_string().contains("#waiter"), "{opened}");
 
-    // The incident that the receiver never saw ends first, so its alert would arrive first.
+    // First end the incident that the receiver was never told about. If an alert were wrongly sent for it, that alert would arrive first.
     console.add_rules(&hide_rule("/masked")).await;
     kazoo.release("/hidden/lock#holder").await.unwrap();
     wait_for_open_incidents(console, 1).await;

@@ -19,7 +19,7 @@ use zooscope_replay::{DataDirectory, DirectoryListing, LoadOptions};
 
 /// In `incident-3.8`, the last transaction before the recursive delete of `/shop/config`.
 const BEFORE_DELETE: Zxid = Zxid(0x15e);
-/// The clients' clock between that transaction and the delete.
+/// A time between [`BEFORE_DELETE`] and the delete, by the clients' clock.
 const BEFORE_DELETE_TIME: Timestamp = Timestamp(1_798_247_069_306);
 const OPERATOR_SESSION: &str = "0x01000033e56a0004";
 const PASSWORD_HASH: &str = "dgfTpDUWx";
@@ -33,7 +33,7 @@ async fn changes(user: &ApiClient, query: &str) -> ChangePage {
     get(user, &format!("files/changes?{query}")).await.json()
 }
 
-/// The uncompressed file.
+/// Downloads an export, and returns its uncompressed text.
 async fn export(user: &ApiClient, query: &str) -> String {
     let url = format!("/clusters/{FILES_CLUSTER}/export?acl=true&{query}");
     let response = user.request("GET", &url).send().await.unwrap();
@@ -190,7 +190,7 @@ async fn files_follow_the_rules_of_the_configuration() {
     let [vic, bob] = console.sign_in_each(["vic", "bob"]).await;
 
     let at = BEFORE_DELETE_TIME;
-    // `{"max":10}` in base64.
+    // This is `{"max":10}` in base64.
     let masked = "eyJtYXgiOjEwfQ";
     for (route, secret) in [
         ("files/changes?limit=1000".to_owned(), masked),
@@ -407,7 +407,7 @@ async fn long_logs_are_read_from_their_end() {
     assert_small_disk_is_announced(&data);
     assert_small_memory_is_announced(&data);
 
-    // A command about the end never sees this.
+    // Damage the oldest log. A command that needs only the latest state never reads it.
     std::fs::write(data.join("version-2/log.1"), "ZK").unwrap();
     for (command, is_read) in [
         (&["get", "/counter"][..], false),

@@ -122,7 +122,7 @@ async fn waiter_behind_a_new_private_holder_never_holds() {
     wait_for_recording(console).await;
     zookeeper::put(&owner, "/lock", b"").await;
 
-    // Only the waiter causes an event.
+    // The holder is private, so only the creation of the waiter causes an event.
     let order = [0, 1].map(|number| format!("/lock/{}", kazoo_contender(number)));
     let mut both = owner.new_multi_writer();
     both.add_create(&order[0], b"", &private::options(CreateMode::Ephemeral))
@@ -158,7 +158,7 @@ async fn private_holder_shows_in_a_recreated_directory() {
             tighten(&owner, lock).await;
         }
 
-        // The new directory counts one change of its children, and the only such event is about the old directory.
+        // The new directory has had one change of its children, and the console gets exactly one such event. But that event is about the old directory.
         let mut all = owner.new_multi_writer();
         all.add_delete(&earlier, None).unwrap();
         all.add_delete(lock, None).unwrap();
@@ -319,14 +319,14 @@ async fn many_locks_get_watches_that_survive_a_new_acl() {
     holders.commit().await.unwrap();
     wait_for_child_watches(&fixture, WATCHED).await;
 
-    // The server uses up the watch, and sends no event.
+    // This makes the server consume the watch without sending an event.
     tighten(&owner, &lock(0)).await;
     owner.create(&member(0, 1), b"", &EPHEMERAL).await.unwrap();
     loosen(&owner, &lock(0)).await;
     wait_for_order(console, &lock(0), &[member(0, 0), member(0, 1)]).await;
     wait_for_child_watches(&fixture, WATCHED).await;
 
-    // An event explains the zxid, and the count of znodes stays the same.
+    // This handover is hard to notice: a visible write accounts for its zxid, and the number of znodes stays the same.
     tighten(&owner, &member(1, 0)).await;
     let secret = private::options(CreateMode::Ephemeral);
     let mut hand_over = owner.new_multi_writer();

@@ -22,7 +22,7 @@ use zooscope_protocol::{Action, Content, FindingCode, Lock, Timestamp, View};
 
 use crate::incidents::INCIDENT_TIMEOUT;
 
-/// A hold is a warning after two seconds, and so is a wait.
+/// With these thresholds, a hold or a wait becomes a warning after two seconds.
 const THRESHOLDS: &str = "[thresholds]\nheld_s = [1, 2, 3600]\nwaiting_s = [1, 2, 3600]\n";
 
 fn open_problems() -> View {
@@ -147,7 +147,7 @@ async fn holder_without_a_name_is_called_by_its_address() {
     wait_for_report(console, "lock:/locks/pay", &format!("- Waiting: {waiter}")).await;
 }
 
-/// Waits until the report has a text.
+/// Waits until the report of a problem contains `part`, and returns the report.
 pub(crate) async fn wait_for_report(user: &ApiClient, key: &str, part: &str) -> String {
     let url = format!("/clusters/test/problems/at?key={key}");
 
@@ -169,7 +169,7 @@ async fn fixed_problem_keeps_its_blocker() {
     const KEY: &str = "lock:/locks/pay";
     const VICTIMS: [&str; 3] = ["ok-1", "ok-2", "ok-3"];
 
-    // The victims of the hold have waited too long, but their own holds are short.
+    // The clients behind the long hold have waited too long, but their own holds are short.
     let thresholds = "[thresholds]\nheld_s = [4, 4, 3600]\nwaiting_s = [1, 4, 3600]\n";
     let mask = "[[mask]]\npath = '/locks/**'\nunless = 'operator'\n";
     let fixture = Fixture::start_with_rules(&format!("{thresholds}{mask}")).await;
@@ -184,7 +184,7 @@ async fn fixed_problem_keeps_its_blocker() {
     let holder = ann.wait_for_holder(LOCK).await;
     ann.execute_action(&release_action(&holder)).await;
 
-    // The last victim is the problem for a moment.
+    // For a moment, the problem is about the last client that had to wait for the long hold.
     kazoo.wait_for_state("ok-1", ObjectState::Holding).await;
     let aftermath = wait_for_problem(&ann, KEY, |row| !row.blockers.is_empty()).await;
     assert!(
@@ -332,7 +332,7 @@ async fn poison_report_has_the_data_unless_it_is_masked() {
     assert_eq!(detail.explanation, by_code.json());
 }
 
-/// Takes the item and gives it back. The console sees both.
+/// Takes the item and gives it back, so slowly that the console sees both steps.
 async fn fail_item(kazoo: &Peer, console: &ApiClient) {
     let wait_until_taken = async |is_taken: bool| {
         eventually("the console shows the claim", TIMEOUT, async || {

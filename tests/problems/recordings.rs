@@ -12,7 +12,7 @@ async fn start_with_lock(options: Options) -> PrivateZooKeeper {
     server
 }
 
-/// One after the other, so that their znodes differ in age.
+/// Starts two servers one after the other, so that their znodes differ in age.
 async fn start_two() -> (PrivateZooKeeper, PrivateZooKeeper) {
     (
         start_with_lock(options()).await,
@@ -25,7 +25,7 @@ fn at_port_of(server: &PrivateZooKeeper) -> Options {
     Options { port, ..options() }
 }
 
-/// The start of the recording identifies it.
+/// Returns the start time of the recording, which identifies it.
 async fn recorded_since(console: &Console) -> Timestamp {
     console.wait_until_live(TIMEOUT * 2).await;
     wait_for_recording(console).await.since.unwrap()
@@ -49,7 +49,7 @@ async fn other_ensemble_gets_its_own_past_at_any_address() {
     assert!(of_second > of_first);
     assert_eq!(restart_at(&mut console, &first).await, of_first);
 
-    // The past is there while ZooKeeper is down, also under a new name.
+    // The recording is available while ZooKeeper is down, even after the cluster is renamed.
     console.stop().await;
     first.kill9();
     console
@@ -58,7 +58,7 @@ async fn other_ensemble_gets_its_own_past_at_any_address() {
     let period: RecordedPeriod = console.get_json("/clusters/new/history").await;
     assert_eq!(period.since, Some(of_first));
 
-    // As with a tunnel that now leads elsewhere.
+    // The same address now leads to another ensemble, as can happen with a tunnel.
     console.stop().await;
     let third = start_with_lock(at_port_of(&first)).await;
     console

@@ -1,4 +1,4 @@
-//! Lock or election, the usual hold, released holders, and a used-up counter, with kazoo.
+//! Tests the verdicts with kazoo: whether a path is a lock or an election, the usual length of a hold, holders that were released by force, and an exhausted sequence counter.
 
 use harness::console::run_command;
 use harness::lock_fixture::release_action;
@@ -12,7 +12,7 @@ use zooscope_protocol::{FindingCode, Severity};
 
 use crate::problems::wait_for_report;
 
-/// Even on a busy machine, the holds of these tests are short.
+/// With these thresholds, the holds of these tests count as short even on a busy machine.
 pub(crate) const THRESHOLDS: &str = "[thresholds]\nheld_s = [60, 60, 60]\nwaiting_s = [1, 1, 2]\n";
 
 /// Waits until the open problems have exactly these keys and verdicts.
@@ -54,7 +54,7 @@ async fn problems_without_console(fixture: &Fixture) -> (Option<i32>, String) {
     (code, unwrapped(&output))
 }
 
-/// Where a sentence wraps depends on its durations and addresses.
+/// Joins the wrapped lines of an output, because the place where a sentence wraps depends on the durations and addresses in it.
 pub(crate) fn unwrapped(output: &str) -> String {
     let lines: Vec<&str> = output.lines().map(str::trim).collect();
     lines.join(" ")
@@ -176,7 +176,7 @@ async fn late_console_tells_a_stuck_lock_from_a_crash_loop() {
     }
     kazoo.queue_for_lock(&observer, LOCK, &["ann", "bob"]).await;
 
-    // The standby crashes as often, and then takes over.
+    // In the election, a standby crashes as often as the lock above was acquired, and then takes over.
     let end = async |client: &str| kazoo.command(json!({"do": "end", "client": client})).await;
     let start = async |client: &str, count| {
         kazoo
@@ -281,12 +281,12 @@ fn snapshot_with_used_up_counter() -> Vec<u8> {
 
     let text = |text: &str| [&(text.len() as u32).to_be_bytes(), text.as_bytes()].concat();
     let znode = |path: &str, counter: i32| {
-        // After the empty data and the ACL: czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeralOwner, pzxid.
+        // The stat follows the empty data and the ACL. Its fields are czxid, mzxid, ctime, mtime, version, cversion, aversion, ephemeralOwner and pzxid.
         let stat = [&[0; 36][..], &counter.to_be_bytes(), &[0; 20]].concat();
         [text(path), text(""), OPEN_ACL.to_be_bytes().to_vec(), stat].concat()
     };
 
-    // The magic, the version, the database id, no sessions and no ACLs.
+    // The header consists of the magic number, the version, the database id, and empty lists of sessions and ACLs.
     let header = [
         &b"ZKSN"[..],
         &2_i32.to_be_bytes(),
