@@ -1,8 +1,6 @@
-//! The console is never live and wrong, however it reaches three servers. Clients of kazoo and Curator take turns at locks
-//! on all three, and their own log is the truth. No statement about the number of servers stays false either.
+//! Tests that the console never shows wrong data as live, whichever way it connects to three servers. Clients of kazoo and Curator take turns at locks on all three, and the console is compared with their own log. The console's statements about the number of servers must not stay false either.
 //!
-//! `ZOOSCOPE_ENSEMBLE_SECONDS` sets the length of both parts, without and with faults. `ZOOSCOPE_SEED` repeats the random
-//! choices of an earlier run.
+//! `ZOOSCOPE_ENSEMBLE_SECONDS` sets the length of each of the two parts, without faults and with them. `ZOOSCOPE_SEED` repeats the random choices of an earlier run.
 
 mod faults;
 mod numbers;
@@ -32,15 +30,15 @@ use crate::addresses::load_balancer;
 use crate::health::REPORT;
 use crate::sickness::NO_ADMIN;
 
-/// A live answer may be this old.
+/// The maximum age of the data in an answer that claims to be live.
 const MAX_AGE_MS: i64 = 3_000;
 const SAMPLE_INTERVAL: Duration = Duration::from_millis(300);
 const CENSUS_INTERVAL: Duration = Duration::from_millis(700);
 const RECOVERY_TIMEOUT: Duration = Duration::from_secs(90);
-/// Shared by all clients, because each must be able to watch the one before it. The console has no login.
+/// The login that all clients share, because each must be able to watch the contender before it. The console has no login.
 const LOGIN: &str = "app:secret";
 
-/// The console's way to the servers.
+/// How a console connects to the servers.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Shape {
     /// The address of one server, which is a follower at first.
@@ -56,7 +54,7 @@ struct ContendedLock {
     path: &'static str,
     /// How many of the three clients create znodes that the console may not read.
     private: usize,
-    /// Some turns must be longer than `MAX_AGE_MS`, or a missing holder would never be a mismatch.
+    /// The range of hold times. Some holds must be longer than `MAX_AGE_MS`, or a missing holder would never count as a mismatch.
     hold_ms: [u32; 2],
 }
 
@@ -97,19 +95,19 @@ const LOCKS: [ContendedLock; 6] = [
 #[derive(Debug)]
 struct Sample {
     lock: &'static str,
-    /// From `MAX_AGE_MS` before the request until the response.
+    /// The period in which the answer must have been true: from `MAX_AGE_MS` before the request until the response.
     period: RangeInclusive<i64>,
     is_live: bool,
-    /// The names of the znodes.
+    /// The znode names of the holders.
     holders: Vec<String>,
     findings: Vec<Finding>,
 }
 
-/// A console, and its way to the servers.
+/// A console, and how it connects to the servers.
 struct Observer {
     shape: Shape,
     console: Console,
-    /// Empty unless it uses TLS.
+    /// The TLS addresses of the servers. The list is empty unless this console uses TLS.
     secure_servers: Vec<String>,
 }
 
@@ -120,11 +118,11 @@ struct Observations {
     censuses: Vec<Census>,
 }
 
-/// The clients, and the consoles that observe them. All shapes share the servers and the faults.
+/// The clients, and the consoles that observe them. The consoles of all [`Shape`]s see the same servers and the same faults.
 struct Campaign {
     observers: Vec<Observer>,
     peers: [Peer; 2],
-    /// Their plain addresses.
+    /// The addresses of the servers, without TLS.
     servers: Vec<String>,
 }
 
@@ -133,7 +131,7 @@ impl Observer {
         let mut settings = String::new();
         let connect = match shape {
             Shape::OneServer => ensemble.servers[ensemble.followers().await[0]].connect(),
-            // At the address of a member, the console would take the load balancer for that member.
+            // The load balancer needs its own IP address. On that of a member, the console would take it for that member.
             Shape::RoundRobin => load_balancer("127.0.0.9", &ensemble.servers).await,
             Shape::TlsOnly => {
                 settings = format!("{NO_ADMIN}\n{}", ensemble.tls_table("tls"));
@@ -236,7 +234,7 @@ impl Observer {
         Some(own.id? as usize - 1)
     }
 
-    /// Call it when all servers serve.
+    /// Waits until the console has recovered from a fault. Call it only when all servers serve again.
     async fn wait_for_recovery(&self, servers: &[String]) {
         let shape = self.shape;
         let serving = Instant::now();
@@ -247,10 +245,10 @@ impl Observer {
             serving.elapsed()
         ));
 
-        // An error that the fault left behind shows once it is older than `MAX_AGE_MS`.
+        // Wrong data that the fault has left behind counts as a mismatch only once it is older than `MAX_AGE_MS`.
         tokio::time::sleep(Duration::from_millis(2 * MAX_AGE_MS as u64)).await;
 
-        // Otherwise the next fault could make an outdated statement true again.
+        // Wait until all statements are true. Otherwise the next fault could make an outdated statement true again.
         let what = format!("all numbers of {shape:?} are true");
         eventually(&what, RECOVERY_TIMEOUT, async || {
             let census = Census::take(&self.console, servers, &self.secure_servers).await;
@@ -333,7 +331,7 @@ impl Campaign {
         tokio::join!(join_all(observing), scenario).0
     }
 
-    /// Fails for any warning or critical finding.
+    /// Observes the consoles while no fault happens. Any warning or critical finding fails the test.
     async fn observe_without_faults(&self, length: Duration) -> Vec<Observations> {
         let mut findings = Vec::new();
         let scenario = async {
@@ -361,7 +359,7 @@ impl Campaign {
         all
     }
 
-    /// Each kind of fault happens at least once, and before any is repeated.
+    /// Causes random faults for `length`. Each kind of fault happens once before any is repeated, and every kind happens.
     async fn cause_faults(&self, ensemble: &mut Ensemble, length: Duration, random: &mut Random) {
         let start = Instant::now();
         let mut count = 0;
@@ -383,7 +381,7 @@ impl Campaign {
         }
     }
 
-    /// The clients' log, once each lock has a turn after this moment, which limits all earlier turns.
+    /// Waits until each lock has changed hands once more, and returns the clients' log. That last turn puts an end time on all earlier turns.
     async fn complete_log(&self) -> Vec<Turn> {
         let now = clock::now().0;
         eventually("each lock changes hands", RECOVERY_TIMEOUT, async || {
@@ -409,7 +407,7 @@ impl Campaign {
 }
 
 impl Observations {
-    /// Prints the result. Returns the first mismatches, and the locks with too few live samples to prove anything.
+    /// Compares the sampled holders with the clients' log, and prints the result. Returns the first mismatches, and the locks with too few live samples to prove anything.
     fn check_holders(&self, log: &[Turn], min_live_percent: usize) -> Vec<String> {
         let Self { shape, samples, .. } = self;
 
@@ -452,7 +450,7 @@ impl Observations {
         mismatches.into_iter().take(40).chain(rarely_live).collect()
     }
 
-    /// Prints the result. Returns the statements that stayed false, and `required` if it was never made: silence is never wrong.
+    /// Checks the console's statements about the number of servers, and prints the result. Returns the statements that stayed false. It also reports `required` if the console never stated it, because a console that states nothing would otherwise pass.
     fn check_numbers(&self, required: Statement) -> Vec<String> {
         let Self {
             shape, censuses, ..

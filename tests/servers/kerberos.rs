@@ -35,7 +35,7 @@ fn identity_table(table: &str, name: &str, keytab: &Path) -> String {
     )
 }
 
-/// Only the mirror may read the lock, and only the actor may release it.
+/// Holds a lock that only the mirror may read, and only the actor may release.
 async fn hold_private_lock(server: &PrivateZooKeeper, path: &str) -> Client {
     let connector = Client::connector()
         .with_session_timeout(SESSION_TIMEOUT)
@@ -83,7 +83,7 @@ async fn assert_releases(console: &Console, server: &PrivateZooKeeper, path: &st
     assert_eq!(app.list_children(path).await.unwrap(), [""; 0]);
 }
 
-/// Opens a session, and returns the sentence of its error.
+/// Tries to open a session, and returns the message of the error if that fails.
 async fn log_in(
     connect: &str,
     name: &str,
@@ -136,7 +136,7 @@ async fn lock_is_released_before_and_after_key_rotation() {
     let console = Console::start_configured(&config.concat()).await;
     assert_releases(&console, &server, "/first").await;
 
-    // The mirror's keytab gets holes, and the actor's keeps its old keys. Tickets from before don't fit the server's new key.
+    // Rotate all keys. Removing the old keys leaves holes in the mirror's keytab, while the actor's keytab keeps them. Tickets from before the rotation don't match the server's new key.
     for (name, _) in &keytabs {
         kdc.export(name, "");
     }

@@ -25,7 +25,7 @@ use zooscope_protocol::{Action, FindingCode, ZnodePath};
 use crate::sickness::{wait_for, wait_for_health};
 
 const LOCK: &str = "/orders";
-/// The servers are asked every five seconds, and a finding needs two reports.
+/// How long to wait for a finding. The servers are queried every five seconds, and a finding needs two reports.
 const REPORTS_TIMEOUT: Duration = Duration::from_secs(60);
 
 async fn start_console(connect: &str, more: &str) -> Console {
@@ -99,7 +99,7 @@ async fn queue_contenders(observer: &Client, connects: &[String]) -> Vec<Peer> {
     peers
 }
 
-/// Adds a waiter that watches nothing. Its finding shows that the reports which could blame the healthy waiters have arrived.
+/// Adds a waiter that watches nothing, and asserts that only this waiter gets a finding. That finding proves that the console has the reports in which it could have blamed the healthy waiters.
 async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) {
     let prefix = format!("{LOCK}/{:032x}__lock__", 1);
     let broken = create_sequential(client, &EPHEMERAL_SEQUENTIAL, &prefix, b"").await;
@@ -133,7 +133,7 @@ async fn assert_only_broken_waiter_is_found(console: &Console, client: &Client) 
     .await;
 }
 
-/// The warning of a release plan if the holder was not compared with the watches.
+/// Returns the warning that a release plan has if its holder could not be checked against the watches.
 async fn holder_warning(console: &Console) -> Option<String> {
     let holder = console.wait_for_holder(LOCK).await;
     let plan = console

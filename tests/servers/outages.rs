@@ -102,7 +102,7 @@ async fn time_without_a_session_is_one_outage_with_one_alert() {
     })
     .await;
 
-    // A console that is killed before it has noted a delivery repeats it.
+    // An alert may arrive twice, because a console that is killed before it has recorded a delivery repeats it.
     let alerts = messages.iter().map(|it| (&it["event"], &it["incident"]));
     let mut alerts: Vec<_> = alerts.collect();
     alerts.dedup();
@@ -121,13 +121,13 @@ async fn time_without_a_session_is_one_outage_with_one_alert() {
         [(FindingCode::EnsembleDown, ProblemState::Resolved, 1)]
     );
 
-    // A server numbers its sessions in sequence. At the pace of other retries, refused logins would leave one every two seconds.
+    // A server numbers its sessions in sequence, so the difference of the ids counts them. If refused logins were retried as fast as other failures, there would be a new session every two seconds.
     let last_session = console.wait_until_live(TIMEOUT).await.info.session;
     let sessions = last_session.unwrap().0.abs_diff(first_session.unwrap().0);
     let allowed = 6 + refused_since.elapsed().as_secs() / 10;
     assert!(sessions <= allowed, "{sessions} sessions were opened");
 
-    // Both have been without a session for longer.
+    // The other two consoles have been without a session for even longer, and must still report no problem.
     for twin in [refused, without_cluster] {
         let problems: ProblemList = twin.get_json(ALL_PROBLEMS).await;
         assert_eq!(problems.total, 0, "{problems:?}");
@@ -136,7 +136,7 @@ async fn time_without_a_session_is_one_outage_with_one_alert() {
 
 #[tokio::test]
 async fn follower_that_is_cut_off_makes_the_mirror_stale() {
-    // The follower itself notices the cut only after a minute.
+    // With these settings, the follower itself notices the cut only after a minute.
     let options = Options {
         extra: vec!["syncLimit=120".to_owned()],
         ..Ensemble::options()
@@ -194,7 +194,7 @@ async fn overload(client: Client) {
 
 #[tokio::test]
 async fn throttled_console_keeps_its_session() {
-    // One write at a time keeps the server busy for half a second, however fast the disk is. All that waits behind it is throttled.
+    // With these flags, the server handles one write at a time, and each takes half a second however fast the disk is. All requests that wait behind it are throttled.
     let flags = [
         "-Dzookeeper.throttled_op_wait_time=1",
         "-Dzookeeper.request_throttle_max_requests=1",
@@ -238,7 +238,7 @@ fn copy_folder(from: &Path, to: &Path) {
     );
 }
 
-/// Those of the holder, of its successor, and of the holder again after the restore.
+/// Asserts that the timeline has three holds: that of the holder, that of its successor, and that of the first holder again after the restore.
 async fn assert_three_successive_holds(console: &Console, start: Timestamp) {
     let holds = eventually("the timeline has three holds", TIMEOUT, async || {
         let url = format!(
@@ -274,7 +274,7 @@ async fn assert_three_successive_holds(console: &Console, start: Timestamp) {
 
 #[tokio::test]
 async fn restored_server_is_reported_and_the_past_stays_right() {
-    // The sessions of the backup outlive the test.
+    // With this session timeout, the sessions in the backup do not expire during the test.
     let options = Options {
         extra: vec![
             "minSessionTimeout=120000".to_owned(),
@@ -385,7 +385,7 @@ async fn restore_of_a_running_server_is_reported() {
 
 #[tokio::test]
 async fn move_from_a_new_leader_to_a_follower_is_no_rollback() {
-    // A local session is no transaction, so only the leader reports the new epoch.
+    // Opening a local session writes no transaction, so only the leader reports the new epoch.
     let options = Options {
         extra: vec!["localSessionsEnabled=true".to_owned()],
         ..Ensemble::options()

@@ -55,7 +55,7 @@ async fn old_tree_is_shown_with_a_warning_and_not_judged() {
     assert_commands_warn(&console, &connect).await;
 }
 
-/// For longer than two reports about the watches take.
+/// Asserts that the lock gets no finding, for longer than two reports about the watches take.
 async fn assert_no_finding_at_lock(console: &Console) {
     let mut at = None;
     for _ in 0..8 {
@@ -86,7 +86,7 @@ async fn assert_commands_warn(console: &Console, connect: &str) {
             "{page}"
         );
 
-        // 3 once the console has noticed the lost quorum, and 1 before.
+        // The exit code is 3 once the console has noticed the lost quorum, and 1 before that.
         let (code, text) = run_command(&["problems", "--fail-on", "critical", flag, address]).await;
         assert!(
             matches!(code, Some(1 | 3)) && !text.contains("No problems found"),

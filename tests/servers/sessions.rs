@@ -17,10 +17,10 @@ use crate::routes::SOURCES_TIMEOUT;
 
 /// The timeout of sessions whose client disconnects.
 const SESSION_LIFETIME: Duration = Duration::from_secs(20);
-/// Differs from the console's own timeout, so that a mix-up shows.
+/// The session timeout of the holder. It differs from the console's own timeout, so that a mix-up would show.
 const HOLDER_TIMEOUT: Duration = Duration::from_secs(9);
 
-/// `admin` is the URL of the AdminServers, or `off`.
+/// Starts a console. `admin` is the URL of the AdminServers, or `off`.
 async fn start_console(connect: &str, admin: &str) -> Console {
     let config =
         format!("[[cluster]]\nname = '{CLUSTER}'\nzookeeper = '{connect}'\nadmin = '{admin}'\n");
@@ -36,8 +36,7 @@ pub(crate) fn admin_url(zookeeper: &PrivateZooKeeper) -> String {
     )
 }
 
-/// The first reply of a new AdminServer may take longer than the console waits, which would then ignore it for a
-/// minute.
+/// Waits until the AdminServer answers. Its first reply may take longer than the console waits, and the console would then ignore it for a minute.
 pub(crate) async fn wait_for_admin_server(zookeeper: &PrivateZooKeeper) {
     let connect = zookeeper.connect();
     let (host, _) = connect.rsplit_once(':').expect("a host and a port");
@@ -80,7 +79,7 @@ async fn get_sources(console: &Console) -> Vec<SessionSource> {
         .await
 }
 
-/// `None` if it has ended.
+/// Returns the details of a session, or `None` if the session has ended.
 async fn get_session(console: &Console, session: &str) -> Option<ClientSessionDetail> {
     let reply = console
         .get(&format!(
@@ -90,7 +89,7 @@ async fn get_session(console: &Console, session: &str) -> Option<ClientSessionDe
     (reply.status == 200).then(|| reply.json())
 }
 
-/// The client's address and the server's.
+/// Returns both ends of a client's connection: the client's address and the server's.
 async fn socket_addresses(peer: &Peer, client: &str) -> (String, String) {
     let sockets = peer
         .command(json!({"do": "socket", "client": client}))
@@ -217,7 +216,7 @@ async fn ipv6_server_reports_client_address() {
     .await;
 }
 
-/// First with the AdminServer, then without.
+/// Asserts that the session details match the client's own socket, first with the AdminServer, then with four-letter words.
 pub(crate) async fn assert_sources_match_socket(options: Options) {
     let zookeeper = zookeeper::start(Options {
         admin_server: true,
@@ -462,12 +461,12 @@ async fn waiter_without_watch_is_reported() {
         let client = zookeeper::client(&zookeeper.connect()).await;
         create_holder(&peer, name, path, HOLDER_TIMEOUT).await;
 
-        // A contender of kazoo that doesn't watch the one before it.
+        // Add a contender with a kazoo name that doesn't watch the one before it.
         let prefix = format!("{path}/{}__lock__", "0123456789abcdef0123456789abcdef");
         let contender =
             create_sequential(&client, &EPHEMERAL_SEQUENTIAL, &prefix, b"sleeper").await;
 
-        // And one that does.
+        // Add a real kazoo waiter, which does watch the contender before it.
         let waiter = format!("{name}-waiter");
         peer.create_client(&waiter, "Lock", path, json!({})).await;
         peer.start_acquiring(&waiter).await;

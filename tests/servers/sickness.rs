@@ -1,4 +1,4 @@
-//! Servers that answer, but are sick. Each test also has the healthy twin.
+//! Tests servers that answer, but are unhealthy. Each test also checks a similar server that is healthy.
 
 use std::process::Command;
 use std::time::Duration;
@@ -30,7 +30,7 @@ pub(crate) const LIMIT: Duration = Duration::from_secs(30);
 pub(crate) const NO_ADMIN: &str = "admin = 'off'";
 pub(crate) const LONG_SESSION: Duration = Duration::from_secs(300);
 
-/// Also allows [`LONG_SESSION`].
+/// Returns server options with these `settings`, and with a maximum session timeout that allows [`LONG_SESSION`].
 pub(crate) fn options(settings: &[&str]) -> Options {
     let lines = settings.iter().chain(&["maxSessionTimeout=300000"]);
     Options {
@@ -55,7 +55,7 @@ pub(crate) async fn wait_for(
     .await
 }
 
-/// Returns its sentence.
+/// Waits for a problem with this code, and returns its sentence.
 pub(crate) async fn wait_for_problem(console: &Console, code: FindingCode) -> String {
     eventually(&format!("{code} is a problem"), LIMIT, async || {
         let report: Report = console.get_json(REPORT).await;
@@ -86,7 +86,7 @@ pub(crate) async fn wait_for_health(console: &Console) -> Report {
     .await
 }
 
-/// For as many rounds as a finding needs.
+/// Asserts that no finding with this code appears, for as many rounds of queries as a finding needs.
 pub(crate) async fn assert_never_found(console: &Console, code: FindingCode) {
     let mut at = None;
     for _ in 0..4 {
@@ -286,7 +286,7 @@ async fn expired_sessions_are_lost_and_closed_ones_are_not() {
 
 #[tokio::test]
 async fn end_of_the_zxid_is_announced_and_explains_the_election() {
-    // Each leader starts with this counter, so the fix needs servers without the flag.
+    // The flag makes every new leader start with this zxid counter. It is in a file, because the fix needs a restart without it.
     let flags = tempfile::NamedTempFile::new().unwrap();
     std::fs::write(
         &flags,
@@ -363,7 +363,7 @@ async fn logs_that_only_grow_are_reported_until_a_purge() {
     wait_for_health(&console).await;
 }
 
-/// They apply after a restart.
+/// Appends lines to a server's `zoo.cfg`. They take effect after a restart.
 pub(crate) fn add_settings(server: &PrivateZooKeeper, lines: &str) {
     let file = server.directory().join("zoo.cfg");
     std::fs::write(&file, std::fs::read_to_string(&file).unwrap() + lines).unwrap();
@@ -398,7 +398,7 @@ async fn member_with_another_tree_is_found_and_repaired() {
     let leader = ensemble.servers[ensemble.leader().await].connect();
     let client = patient_client(&leader).await;
 
-    // Its snapshot claims a write that it has missed.
+    // Make one server miss a write, and rename its snapshot so that it claims to contain that write.
     ensemble.kill(outlier);
     zookeeper::put(&client, "/missed", b"").await;
     let missed = client.check_stat("/missed").await.unwrap().unwrap();

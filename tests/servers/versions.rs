@@ -33,7 +33,7 @@ async fn zookeeper_of_debian_works() {
     assert_main_features_work("debian").await;
 }
 
-/// Before 3.9, only the order of the events ties a marker to a deletion.
+/// Before ZooKeeper 3.9, only the order of the events connects a commit marker with its deletion.
 #[tokio::test]
 async fn zookeeper_3_8_shows_the_release_of_another_console() {
     let fixture = Fixture::start_with(zookeeper::version("3.8.6"), "").await;

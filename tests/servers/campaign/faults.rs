@@ -11,9 +11,9 @@ use zookeeper_client::{Acls, Client, Error};
 
 use super::{LOCKS, LOGIN, RECOVERY_TIMEOUT};
 
-/// The longer faults outlast the clients' sessions of ten seconds.
+/// The range of a fault's duration. The longer faults outlast the clients' session timeout of ten seconds.
 const DURATION_MS: Range<usize> = 5_000..20_000;
-/// Long enough for a statement to stay false for more than ten seconds.
+/// The duration of the first fault of each kind that loses a server. It is long enough for a wrong statement to stay false for more than ten seconds.
 const FIRST_LOSS_MS: Range<usize> = 12_000..14_000;
 const FIRST_OTHER_MS: Range<usize> = 5_000..12_000;
 
@@ -35,7 +35,7 @@ impl Fault {
         Self::AclsTightened,
     ];
 
-    /// `is_first` is true for its first time, which is the only one in a short campaign.
+    /// Picks the duration of a fault. `is_first` says whether this kind of fault happens for the first time, which in a short campaign is the only time.
     pub(super) fn duration(self, is_first: bool, random: &mut Random) -> Duration {
         let range = match self {
             _ if !is_first => DURATION_MS,
@@ -45,7 +45,7 @@ impl Fault {
         Duration::from_millis(random.pick(range) as u64)
     }
 
-    /// Causes the fault, ends it, and waits until all servers serve. `own` has the server of each console, if it is known.
+    /// Causes the fault, ends it after `duration`, and waits until all servers serve. `own` has, for each console, the index of the server that it is connected to, if that is known.
     pub(super) async fn happen(
         self,
         duration: Duration,
@@ -81,7 +81,7 @@ impl Fault {
                 ensemble.resume(server);
             }
             Self::FollowerCutOff => {
-                // A console's own server is the hardest case.
+                // The hardest case is a fault of the server that a console is connected to.
                 let mut targets = followers.to_vec();
                 targets.retain(|follower| own.contains(&Some(*follower)));
                 if targets.is_empty() {

@@ -13,7 +13,7 @@ use zooscope_protocol::{FindingFact, Timestamp};
 use crate::health::REPORT;
 
 pub(super) const MAX_FALSE_MS: u64 = 10_000;
-/// A paused server never answers.
+/// How long to wait for a server's answer. A paused server never answers.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 const MEMBERS: u32 = 3;
 const QUORUM: u32 = 2;
@@ -21,41 +21,41 @@ const QUORUM: u32 = 2;
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Statement {
     Members(u32),
-    /// At least as many. The others may be unknown.
+    /// At least this many servers serve. The state of the others may be unknown.
     Serving(u32),
     Out(u32),
     ToleratedLosses(u32),
-    /// In `quorum_at_risk`.
+    /// The number of available servers that the finding `quorum_at_risk` names.
     Available(u32),
     QuorumAtRisk,
     Healthy,
     Down,
-    /// By its id.
+    /// The server with this id serves.
     Serves(u64),
     IsOut(u64),
 }
 
-/// The statements of the console at one moment, and the truth.
+/// The statements of the console at one moment, and which servers really served at that moment.
 #[derive(Debug)]
 pub(super) struct Census {
     at: Timestamp,
     pub(super) statements: BTreeSet<Statement>,
-    /// The ids of the servers.
+    /// The ids of the servers that really serve.
     serving: BTreeSet<u64>,
 }
 
-/// A statement that was made while it was false, perhaps with pauses, as behind a load balancer.
+/// A period in which the console made a false statement. The statement may come and go during the period, as it does behind a load balancer.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Falsehood {
     statement: Statement,
     since: Timestamp,
     until: Timestamp,
-    /// Without the pauses.
+    /// How long the statement was actually made, without the interruptions.
     pub(super) false_ms: u64,
 }
 
 impl Census {
-    /// `servers` has their addresses, in the order of their ids. `secure` has their TLS addresses, if the console uses those.
+    /// Reads the console's statements, and asks the servers themselves. `servers` has their addresses, in the order of their ids. `secure` has their TLS addresses, if the console uses those.
     pub(super) async fn take(console: &Console, servers: &[String], secure: &[String]) -> Self {
         let probes = join_all(servers.iter().map(|address| serves(address)));
         let (report, answers) = tokio::join!(console.get_json::<Report>(REPORT), probes);
@@ -113,7 +113,7 @@ async fn serves(address: &str) -> bool {
     matches!(answer, Ok(Ok(text)) if text.contains("Mode: "))
 }
 
-/// The request always fails, because the client does not trust the server. But that needs its certificate.
+/// Returns whether a server answers a TLS handshake in time. The request itself always fails, because the client does not trust the server, but it fails only after the server has sent its certificate.
 async fn answers_handshake(address: &str) -> bool {
     let request = HTTP.get(address.replace("tcp+tls://", "https://")).send();
     tokio::time::timeout(PROBE_TIMEOUT, request).await.is_ok()
@@ -134,7 +134,7 @@ fn statements(report: &Report) -> BTreeSet<Statement> {
     }
     statements.extend(match report.health {
         EnsembleHealth::Healthy => Some(Statement::Healthy),
-        // Beside servers that serve, the console says only that it has no session.
+        // If some servers serve, `Down` means only that the console has no session, so it is no statement about the servers.
         EnsembleHealth::Down => (serving == 0).then_some(Statement::Down),
         EnsembleHealth::Unknown | EnsembleHealth::PartlyKnown | EnsembleHealth::Degraded => None,
     });
@@ -157,9 +157,9 @@ fn statements(report: &Report) -> BTreeSet<Statement> {
     statements
 }
 
-/// The longest first. One ends when its statement becomes true, or has not been made for `MAX_FALSE_MS`.
+/// Returns the periods of false statements, the longest first. A period ends when its statement becomes true, or has not been made for `MAX_FALSE_MS`.
 ///
-/// The time between two censuses counts only if both have the statement, so a pause of the test's machine is not blamed on a single one.
+/// The time between two censuses counts only if both have the statement. That way, a stall of the test machine does not turn one false sample into a long period.
 pub(super) fn falsehoods(censuses: &[Census]) -> Vec<Falsehood> {
     let mut open: BTreeMap<Statement, Falsehood> = BTreeMap::new();
     let mut ended = Vec::new();
@@ -208,7 +208,7 @@ impl std::fmt::Display for Falsehood {
 
 #[test]
 fn false_time_adds_up_until_the_statement_is_true() {
-    // One letter for each second: the console says "2 available" rightly, wrongly, or not at all.
+    // Each letter stands for one second, in which the console says "2 available" rightly, wrongly, or not at all.
     let longest = |seconds: &str| {
         let census = |(second, letter): (i64, char)| Census {
             at: Timestamp(second * 1_000),

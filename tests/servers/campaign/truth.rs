@@ -7,16 +7,16 @@ use std::ops::RangeInclusive;
 
 use serde::Deserialize;
 
-/// One acquisition, in Unix milliseconds.
+/// One acquisition of a lock. All times are in Unix milliseconds.
 #[derive(Debug, Clone, Deserialize)]
 pub(super) struct Turn {
     pub(super) lock: String,
     /// The name of the znode.
     pub(super) name: String,
     pub(super) acquired_ms: i64,
-    /// At this time the znode still existed, according to a read after a `sync`.
+    /// A time at which the znode still existed, according to a read after a `sync`.
     confirmed_ms: Option<i64>,
-    /// The library's release had returned.
+    /// The time at which the library's call to release the lock returned.
     released_ms: Option<i64>,
 }
 
@@ -34,7 +34,7 @@ pub(super) fn is_possible(
             .any(|turn| turn.acquired_ms < start && turn.confirmed_ms > Some(end));
     };
 
-    // A client that lost its session while it waited has no turn, but its neighbours limit its period.
+    // A client that lost its session while it waited has no turn in the log. The turns before and after it still limit when it can have been the holder.
     let position = sequence(holder);
     turns
         .iter()
@@ -47,7 +47,7 @@ pub(super) fn is_possible(
         })
 }
 
-/// ZooKeeper appends ten digits.
+/// Returns the sequence number of a znode name: the ten digits that ZooKeeper appends.
 fn sequence(name: &str) -> &str {
     &name[name.len().saturating_sub(10)..]
 }

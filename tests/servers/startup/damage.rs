@@ -14,7 +14,7 @@ const EPOCH_FILES: [&str; 4] = [
     "acceptedEpoch.tmp",
 ];
 
-/// Files are counted from the newest.
+/// One kind of damage to a data directory. The index of a log or snapshot counts from the newest file.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Damage {
     Log(usize, Edit),
@@ -31,7 +31,7 @@ pub(super) enum Damage {
     Znode(&'static str, usize),
 }
 
-/// Offsets wrap around at the end of the contents.
+/// A change to one file. Offsets wrap around at the end of the contents.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Edit {
     Remove,
@@ -42,7 +42,7 @@ pub(super) enum Edit {
     Zero(usize, usize),
 }
 
-/// For the last byte of the database id, which only the checksum covers.
+/// Flips a bit in the last byte of the database id. Only the checksum reveals that change.
 const WRONG_SEAL: Edit = Edit::FlipBit(15, 0);
 
 /// Each kind of damage, and some combinations.
@@ -122,7 +122,7 @@ impl Damage {
         }
     }
 
-    /// `None` if the directory has no such file. `next` is the zxid after its last one.
+    /// Applies the damage. Returns `None` if the directory lacks the file to damage. `next` is the zxid that follows the directory's last one.
     pub(super) fn apply(self, directory: &Directory, next: i64) -> Option<()> {
         let Directory {
             snapshot_folder,

@@ -32,14 +32,14 @@ impl Directory {
         Self::copy_of(self.root.path())
     }
 
-    /// `None` if no snapshot or log is left.
+    /// Runs the start check on the directory. Returns `None` if no snapshot or log is left.
     pub(super) fn check(&self) -> Option<StartCheck> {
         let listing = DirectoryListing::find(&[self.root.path().to_owned()]).ok()?;
         let [check] = check_start(&listing).try_into().unwrap();
         Some(check)
     }
 
-    /// The newest first.
+    /// Lists the files whose name starts with `prefix`, the newest first.
     pub(super) fn files(&self, prefix: &str) -> Vec<PathBuf> {
         let name = |path: &PathBuf| path.file_name().unwrap().to_str().unwrap().to_owned();
         let folders = [&self.snapshot_folder, &self.log_folder];

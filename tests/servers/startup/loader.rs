@@ -1,4 +1,4 @@
-//! Drives `peers/DirectoryLoader.java`. ZooKeeper reads its settings once, so each set of them has its own JVM.
+//! Drives `peers/DirectoryLoader.java`. ZooKeeper reads its settings only once, so each combination of settings gets its own JVM.
 
 use std::collections::HashMap;
 use std::io::{BufRead as _, BufReader, Write as _};
@@ -50,7 +50,7 @@ impl Loader {
         }
     }
 
-    /// Works on a copy, because ZooKeeper changes the files. The error is ZooKeeper's.
+    /// Lets ZooKeeper load a copy of the directory, because loading changes the files. The error is ZooKeeper's own message.
     pub(super) fn start(
         &mut self,
         directory: &Directory,
