@@ -30,7 +30,7 @@ help:
 	@awk -F ': ' '/^## / { printf "  %-25s%s\n", substr($$1, 4), $$2 }' Makefile
 
 ## demo: start a private ensemble, real clients and the console
-# The server is that of the tests if Maven is installed, and Debian's otherwise.
+# The demo uses the tests' ZooKeeper if Maven is installed, and Debian's ZooKeeper otherwise.
 demo:
 	@[ -e $(CARGO_TARGET_DIR)/debug/zooscope ] || echo "The first build takes 10 to 12 minutes on 2 cores. This machine has $(CORES)."
 	.ci/install demo
@@ -39,8 +39,8 @@ demo:
 	[ ! -e $(ZOOKEEPER)/pom.xml ] || export ZOOKEEPER_HOME="$${ZOOKEEPER_HOME:-$(ZOOKEEPER)}"; \
 		PYTHONPATH=$(PEERS) $(CARGO_TARGET_DIR)/debug/zooscope demo
 
-# `cargo bundle` would wait for the server's build, so this runs the bundler directly. As the shorter job, it gets a little less of the processors.
-# With MAKEFLAGS, each Cargo would use only one of them.
+# `cargo bundle` would wait for the server's build, so this runs the bundler directly. It is the shorter job, so it gets a lower priority.
+# MAKEFLAGS is cleared, because each Cargo would otherwise use only one processor.
 demo-frontend:
 	MAKEFLAGS= nice -n 1 $(CARGO_TARGET_DIR)/debug/bundle --quick
 
@@ -54,7 +54,8 @@ CONFIG := --config .cargo/optimised.toml
 TEST = RUST_TEST_THREADS=$(or $(RUST_TEST_THREADS),$(THREADS)) cargo test --locked $(CONFIG) --no-fail-fast --workspace
 
 ## test: run the unit tests, and the integration tests with ZooKeeper
-# Needs no root. These wait for half of their time. With HEAVY=1, as in CI, it includes `test-heavy` and uses its build.
+# `make test` needs no root. With HEAVY=1, as in CI, it includes `test-heavy` and uses that build. The tests of these three tiers wait for
+# half of their time, so each core gets two threads.
 test test-actions test-problems: THREADS := $(shell expr $(CORES) \* 2)
 test snapshots: CONFIG := $(if $(HEAVY),$(CONFIG))
 test:
@@ -68,7 +69,7 @@ test-heavy:
 	$(TEST) --tests heavy::
 
 ## snapshots: renew the snapshots, the results of scenarios and the generated files
-# The server contains the schemas, so they come first.
+# Renew the schema files first, because the server embeds them.
 snapshots: export INSTA_UPDATE := always
 snapshots: export REWRITE := 1
 snapshots:
@@ -118,7 +119,7 @@ test-windows: build-windows
 	.ci/install platform-peers
 	tests/platforms/with-wine tests/platforms/run.py $(CARGO_TARGET_DIR)/x86_64-pc-windows-gnu/debug/zooscope.exe --runner wine
 
-# The same test for a finished binary of this machine's system: BINARY, by default that of `make binary`. Needs no Rust.
+# Runs the platform test on a finished binary for this machine's system: BINARY, by default the result of `make binary`. Needs no Rust.
 test-binary:
 	.ci/install platform-peers
 	tests/platforms/run.py "$(BINARY)"
@@ -157,7 +158,7 @@ check-dependencies:
 	$(TOOLS) cargo-deny --locked check licenses sources bans
 
 ## check-advisories: look for known vulnerabilities
-# The result changes without a commit, and needs access to GitHub.
+# This check needs access to GitHub, and its result can change without any commit.
 check-advisories:
 	.ci/install linters
 	$(TOOLS) cargo-deny --locked check advisories
@@ -198,7 +199,7 @@ endif
 ## dist: build the binary and its packages; .github/RELEASING.md has the steps
 dist: compile binary pack sbom $(if $(findstring linux,$(TARGET)),image) checksums
 
-# Without the package of the tests, the libraries have only the features that the product needs.
+# The package of the tests is left out, so that the libraries get only the features that the product needs.
 RELEASE = $(COMPILE) --locked --release --target $(TARGET) --package zooscope --package zooscope-main
 
 # The frontend and the server each end with one large crate on one core, so they are built at the same time, as for the demo.
@@ -350,7 +351,7 @@ soak-ensemble: debug-for-soak
 	.ci/install servers
 	$(TEST) --test servers -- $(ALONE) campaign::
 
-# The rates, sizes and margins of the remaining parts need an optimised console.
+# The remaining parts of the soak need an optimised console to reach their rates, sizes and time limits.
 $(SOAK_RELEASE): export ZOOSCOPE_BIN := $(abspath $(or $(SOAK_BINARY),$(CARGO_TARGET_DIR)/release/zooscope))
 
 soak-history: export ZOOSCOPE_DEMO_SECONDS ?= 360
