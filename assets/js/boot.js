@@ -1,7 +1,7 @@
-// Loads the program. What goes wrong before it runs can only be said here.
+// Loads the WebAssembly program. Errors that happen before it runs can only be reported here.
 import init from "./{{frontend.js}}";
 
-// For `components/code_editor.rs`. A browser remembers that an import has failed, so the next attempt needs another URL.
+// Loads the editor for `components/code_editor.rs`. A browser remembers that an import has failed, so the next attempt needs another URL.
 let editor;
 let failures = 0;
 window.loadEditor = () =>

@@ -1,4 +1,4 @@
-// What reaches the page passes here, whichever screen draws it: names and data in ZooKeeper were written by strangers.
+// Filters the markup and text that any screen writes into the page, because names and data from ZooKeeper are untrusted.
 (() => {
   // Markup. Leptos creates elements without dynamic parts from markup, so one policy is needed. It allows plain elements with
   // plain attributes: nothing that runs, loads, links or styles.
@@ -13,8 +13,8 @@
   };
   if (window.trustedTypes) window.trustedTypes.createPolicy("default", { createHTML });
 
-  // Text. What cannot be seen, or makes other text look different, is written out. The same characters as `escape.rs` of the
-  // protocol; a browser test holds them against each other.
+  // Text. Characters that are invisible, or that change the look of other text, are shown as escapes. They are the same characters as in
+  // the protocol's `escape.rs`, and a browser test compares the two lists.
   const hidden =
     /[\u0000-\u0008\u000b\u000c\u000e-\u001f\u007f-\u009f\u00ad\u034f\u0600-\u0605\u061c\u06dd\u070f\u0890\u0891\u08e2\u115f\u1160\u17b4\u17b5\u180b-\u180f\u200b-\u200f\u2028-\u202e\u2060-\u206f\u2800\u3164\ufe00-\ufe0f\ufeff\uffa0\ufff0-\ufffb\u{110bd}\u{110cd}\u{13430}-\u{1345f}\u{1bca0}-\u{1bca3}\u{1d173}-\u{1d17a}\u{e0000}-\u{e0fff}]/gu;
   const shown = (text) =>

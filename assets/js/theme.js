@@ -3,5 +3,5 @@ try {
   const theme = localStorage.getItem("zooscope.theme");
   if (theme === "dark" || theme === "light") document.documentElement.setAttribute("data-theme", theme);
 } catch {
-  // A browser that remembers nothing shows the colours of its system.
+  // If the storage is unavailable, the page uses the colour scheme of the system.
 }

@@ -37,7 +37,7 @@ esbuild
     format: "esm",
     target: "es2022",
     loader: { ".css": "text" },
-    // The notices of the packages have the licences.
+    // The licences need not be in the script, because the third-party notices of the release packages contain them.
     legalComments: "none",
     plugins: [installedPackages, verbatimView],
     write: false,

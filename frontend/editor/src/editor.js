@@ -12,7 +12,7 @@ import { languageSupport } from "./languages.js";
 import { changedLines, DIFF_LIMITS, folding, hasLineOver, indentationGuides, invisibleCharacters, setSyntax, syntaxError } from "./marks.js";
 import { checkSyntax } from "./syntax.js";
 
-// Read-only text without longer lines scrolls, so that a hex dump keeps its columns on a phone.
+// Read-only text with no line longer than this scrolls instead of wrapping, so that a hex dump keeps its columns on a phone.
 const MAX_UNWRAPPED_LINE = 100;
 // Milliseconds without typing before the syntax is checked.
 const CHECK_DELAY = 250;
@@ -75,7 +75,7 @@ class Editor {
       EditorView.contentAttributes.of({ "aria-label": label, tabindex: "0" }),
       EditorView.editorAttributes.of({ id: "editor" }),
       EditorView.updateListener.of((update) => this.#report(update)),
-      // Always on: when it is switched on, CodeMirror lays out all of a long line once, which can take minutes.
+      // Line wrapping is always on. Switching it on later makes CodeMirror lay out a long line in full, which can take minutes.
       EditorView.lineWrapping,
       keys(() => this.#save()),
       lineNumbers(),
@@ -92,7 +92,8 @@ class Editor {
     root.adoptedStyleSheets = [styles];
     this.#view = new EditorView({ root, parent: root });
 
-    // As on a text area. To the page, the host has the focus, so a dialog returns it there. Only the visible lines are in the DOM.
+    // Give the host `focus` and `value`, like a text area. The page sees the host as the focused element, so a dialog returns the focus
+    // there. `value` is needed because only the visible lines are in the DOM.
     host.focus = () => this.focus();
     Object.defineProperty(host, "value", { configurable: true, get: () => this.#view.state.doc.toString() });
   }
@@ -106,7 +107,7 @@ class Editor {
     const isNewLanguage = language !== before.language;
     this.#shown = { original, language, readOnly };
 
-    // Another language with another text is another document, such as the hex dump of the data.
+    // If both the language and the text change, as when switching to the hex dump of the data, start a new document.
     const isNewDocument = isNewLanguage && (isNewText || !before.language);
     this.#isShowing = true;
     if (isNewDocument) {
@@ -170,7 +171,7 @@ class Editor {
     if (docChanged || selectionSet) this.#reportCursor();
   }
 
-  // The last key may have made or repaired an error.
+  // Checks the syntax before saving, because the last key press may have added or fixed an error.
   #save() {
     this.#check();
     this.#listeners.onSave();

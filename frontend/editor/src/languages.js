@@ -5,7 +5,7 @@ import { yamlLanguage } from "@codemirror/lang-yaml";
 import { StreamLanguage, syntaxHighlighting } from "@codemirror/language";
 import { tagHighlighter, tags } from "@lezer/highlight";
 
-// As `java.util.Properties` reads them, and with the sections of INI files.
+// Highlights properties files as `java.util.Properties` reads them, and also the sections of INI files.
 const propertiesLanguage = StreamLanguage.define({
   startState: () => ({ isInValue: false, isContinued: false }),
   blankLine: (state) => (state.isContinued = false),
@@ -41,7 +41,7 @@ const colours = syntaxHighlighting(
 
 const LANGUAGES = { JSON: jsonLanguage, YAML: yamlLanguage, XML: xmlLanguage, Properties: propertiesLanguage };
 
-// Only the grammars: their packages would also close tags and brackets that the user has not typed.
+// Returns only the grammar of a language. Its full package would also insert closing tags and brackets that the user has not typed.
 export function languageSupport(name) {
   return name in LANGUAGES ? [LANGUAGES[name], colours] : [];
 }

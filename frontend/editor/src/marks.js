@@ -22,7 +22,7 @@ export function hasLineOver(doc, length) {
   return false;
 }
 
-// They look as elsewhere in the console, but the text keeps the character itself.
+// Shows invisible characters as the same escapes as elsewhere in the console. The text itself keeps the original character.
 export const invisibleCharacters = highlightSpecialChars({
   addSpecialChars: pattern,
   render: (code) => span("invisible", `\\u{${code.toString(16)}}`),

@@ -110,7 +110,7 @@ export function checkSyntax(language, doc) {
     const error = parser.findError(text);
     if (!error) return { verdict: "valid" };
 
-    // What is missing at the end is missing after the last text, not on an empty line below it.
+    // If something is missing at the end, mark the end of the last text, not an empty line below it.
     const offset = Math.min(error.offset, text.trimEnd().length);
     return { verdict: "invalid", message: error.message.slice(0, 120), offset };
   } catch {
