@@ -2,7 +2,7 @@
 
 image:
   repository: localhost/zooscope
-  # If it is empty, the version of the chart.
+  # If the tag is empty, the version of the chart is used.
   tag: "latest"
   # Such as "sha256:…". If it is set, the tag is not used.
   digest: ""
@@ -30,7 +30,7 @@ secrets: []
 
 # More volumes of the pod, such as [{name: ca, configMap: {name: company-ca}}].
 extraVolumes: []
-# Their folders in the container, such as [{name: ca, mountPath: /ca, readOnly: true}].
+# Where the extra volumes are mounted in the container, such as [{name: ca, mountPath: /ca, readOnly: true}].
 extraVolumeMounts: []
 
 # More variables of the container, such as [{name: ZOOSCOPE_LOG, value: zooscope=debug}].
@@ -53,9 +53,10 @@ ingress:
 # Limits connections to the pod, but not those from it. Each list is the `from` of a NetworkPolicy, but an empty one closes its port.
 networkPolicy:
   enabled: false
-  # Port 9180, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name: ingress}}}].
+  # The sources that may reach the console on port 9180, such as [{namespaceSelector: {matchLabels: {kubernetes.io/metadata.name:
+  # ingress}}}].
   consoleFrom: []
-  # Port 9181.
+  # The sources that may reach the metrics on port 9181.
   metricsFrom: []
 
 # The data folder, with the audit log and the history. `helm uninstall` keeps the claim.
@@ -64,7 +65,7 @@ persistence:
   enabled: true
   # The history takes up to 1 GiB for each cluster.
   size: 5Gi
-  # If it is empty, the default class.
+  # If this is empty, the default storage class is used.
   storageClass: ""
   # Use this claim instead of creating one.
   existingClaim: ""
@@ -88,7 +89,7 @@ serviceAccountName: ""
 serviceMonitor:
   enabled: false
   interval: 15s
-  # Those by which your Prometheus selects its ServiceMonitors.
+  # The labels by which your Prometheus selects its ServiceMonitors.
   labels: {}
 
 podSecurityContext:

@@ -4,7 +4,7 @@ kind: PersistentVolumeClaim
 metadata:
   {{- include "zooscope.metadata" . | nindent 2 }}
   annotations:
-    # It has the audit log.
+    # Keep the claim when the chart is uninstalled, because it contains the audit log.
     helm.sh/resource-policy: keep
 spec:
   accessModes: [ReadWriteOnce]

@@ -29,7 +29,8 @@ spec:
   endpoints:
     - port: metrics
       interval: {{ quote .Values.serviceMonitor.interval }}
-      # The alert rules take a new address for another console, and compare only the consoles of one job.
+      # Give the console stable labels. The alert rules would take a new pod address for another console, and they compare only the consoles
+      # of one job.
       relabelings:
         - { targetLabel: instance, replacement: {{ printf "%s/%s" .Release.Namespace (include "zooscope.name" .) | quote }} }
         {{- with (.Values.config.group | default dict).name }}
