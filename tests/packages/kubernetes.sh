@@ -169,7 +169,7 @@ prints '^No resources found' kubectl get ingress,networkpolicy,servicemonitor,cl
 three_servers='zookeeper = "zk1:2181,zk2:2181,zk3:2181"'
 helm get notes zooscope | grep -o -- "--set.*'" | prints "$three_servers" xargs helm template "$chart"
 
-# A certificate of its own, and a claim and an account that exist already. Also a digest, a CA, and closed ports.
+# Install with the console's own certificate, an existing claim and service account, an image digest, a CA, and closed ports.
 digest=sha256:$(openssl rand -hex 32)
 kubectl create configmap ca --from-file tls.crt
 kubectl create secret tls own --cert tls.crt --key tls.key
@@ -199,7 +199,7 @@ documented install/kubernetes.md >commands.sh
 source ./commands.sh <<<'correct horse battery' >commands.log
 prints "$three_servers" helm get manifest zooscope --revision 1
 
-# Everything on. Another configuration restarts the pod.
+# Install with all options on. A changed configuration must restart the pod.
 checksum() { get deployment/zooscope '{{index .spec.template.metadata.annotations "checksum/config"}}'; }
 old_checksum=$(checksum)
 sed -n '/```yaml/,/```$/{/```/!p}' "$repository/server/docs/install/kubernetes.md" >examples.yaml

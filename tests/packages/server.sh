@@ -22,7 +22,7 @@ HTTPServer(("10.1.2.3", 80), Receiver).serve_forever()
 END
 within 30 grep -q ready receiver.log
 
-# The first way of the sign-in page needs neither the package nor root. It ends with a console in the foreground.
+# The first method on the sign-in page needs neither the package nor root. It ends with a console in the foreground.
 own_start='^zooscope --config'
 documented install/sign-in.md | sed "/$own_start/ { s/^/exec /; q }" >own-user.sh
 install -d -o nobody home
@@ -35,7 +35,7 @@ within 30 curl -fs --cacert home/.config/zooscope/tls.crt -H "Origin: $url" -H '
 kill $own_console
 wait $own_console
 
-# The advice for a file of root leaves it readable for the console.
+# If the configuration belongs to root, following the console's advice must leave it readable for the console.
 config=home/.config/zooscope/zooscope.toml
 chown root:root $config
 chmod 644 $config

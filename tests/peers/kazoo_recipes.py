@@ -149,7 +149,7 @@ class Contender(Recipe):
                 self.inner.acquire(**self.options)
                 self.state = "holding"
                 SETTLED.wait(hold)
-                # Keep holding if it must settle now.
+                # After the command `settle`, keep holding the lock.
                 if SETTLED.is_set():
                     return
                 self.inner.release()

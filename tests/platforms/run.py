@@ -165,7 +165,7 @@ class Scenario:
         self.join("ann")
         self.join("bob")
 
-        # The console must not rely on the folder around its own.
+        # Make the parent of the data folder readable by all, because the console must not rely on it for privacy.
         self.data_dir.parent.mkdir()
         share(self.data_dir.parent)
 
@@ -338,7 +338,7 @@ class Scenario:
         expect_equal(console.data_dir.resolve(), self.binary.standard_data_dir().resolve())
         expect_equal(list(self.binary.current_folder.iterdir()), [])
 
-        # The command finds the address and the key there.
+        # The command finds the console's address and key in the default data folder.
         expect_in(LOCK, self.binary.run("locks"))
         console.process.stop()
 
@@ -385,7 +385,7 @@ def main():
     sys.stdout.reconfigure(encoding="utf-8", line_buffering=True)
     sys.path.insert(0, str(PEERS / "python"))
     logging.disable(logging.CRITICAL)
-    # An exception lets the cleanup run.
+    # Turn SIGTERM into an exception, so that the cleanup runs.
     signal.signal(signal.SIGTERM, lambda *_: sys.exit("terminated"))
 
     with contextlib.ExitStack() as cleanup:

@@ -42,7 +42,7 @@ def accumulo(name, *arguments):
 
 
 def start_manager(host):
-    """Waits until it is a candidate."""
+    """Starts a manager, and waits until it is a candidate in the election."""
     candidates = set(run.children(f"{root}/managers/lock"))
     process = accumulo(f"manager-{host}", "manager", "-a", host)
     until(f"the manager on {host} is a candidate", lambda: set(run.children(f"{root}/managers/lock")) - candidates)
@@ -54,7 +54,7 @@ def ask(command):
 
 
 def use_table(table):
-    """Each step is a transaction of the manager."""
+    """Creates, compacts and deletes a table. Each step is a transaction of the manager."""
     for command in (f"create {table} default", f"compact {table}", f"delete {table}"):
         ask(command)
 

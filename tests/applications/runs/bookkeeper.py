@@ -99,7 +99,7 @@ with Run("BookKeeper", "4.18.2") as run:
         trial.update(view())
 
     with run.healthy("stopped"):
-        # One after the other, the last bookie would mark the ledgers of the first as under-replicated.
+        # Stop all bookies at once. If they stopped in turn, the last would mark the ledgers of the first as under-replicated.
         processes = (client, *bookies.values())
         for process in processes:
             process.child.terminate()

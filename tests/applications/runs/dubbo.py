@@ -12,7 +12,7 @@ def start(run, name, *arguments):
 
 
 def start_providers(run, register_mode, *ports):
-    """The processes by their addresses."""
+    """Starts the providers, and returns their processes by address."""
     processes = [start(run, f"provider-{port}", "provider", register_mode, port) for port in ports]
     return {process.wait_for("^> ready").split()[-1]: process for process in processes}
 

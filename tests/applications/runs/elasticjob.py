@@ -29,7 +29,7 @@ class Instance:
 
 
 def watch(instances, seconds=PERIOD_SECONDS + 2):
-    """The shards that are started in the next seconds."""
+    """Waits for `seconds`, and returns the shards that were started meanwhile."""
     counts = [len(instance.runs()) for instance in instances]
     time.sleep(seconds)
     return {shard for instance, count in zip(instances, counts) for shard in instance.runs()[count:]}

@@ -71,7 +71,7 @@ def start_task_manager():
 
 
 def leaders(*job_managers):
-    """By their logs: the REST endpoint of a standby answers for the leader."""
+    """Returns the JobManagers that lead according to their logs. The REST API cannot tell, because a standby answers for the leader."""
     return [process.name for process in job_managers if len(process.lines(LEADS)) > len(process.lines(STEPS_DOWN))]
 
 
@@ -108,8 +108,8 @@ with Run("Flink", "2.3.0") as run:
 
     assert len(leaders(second, standby)) == 2
 
-    # Less than a full restart may be no fix. The old leader deletes the job's `connection_info` when it stops, which the new one
-    # may never publish again, and the TaskManager may no longer follow the leader.
+    # Only a full restart is a reliable fix. When the old leader stops, it deletes the job's `connection_info`, which the new one may never
+    # publish again. The TaskManager may also stop following the leader.
     for process in (task_manager, second, standby):
         process.stop()
     last = start_job_manager("node-2")

@@ -52,7 +52,7 @@ def restart(broker, settings):
 
 
 def leader_of(topic):
-    """`None` if Kafka does not list the topic."""
+    """Returns the leader of a topic's partition, or `None` if Kafka does not list the topic."""
     return client.ask("status").get("partitions", {}).get(f"{topic}-0", {}).get("leader")
 
 

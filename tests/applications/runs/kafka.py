@@ -76,7 +76,7 @@ class Client:
 
 
 def reassignments(run, client, brokers, first, second):
-    """The broker `second` is the controller."""
+    """Runs the trials with reassigned partitions. The broker `second` must be the controller."""
     for topic in ("moved", "requested", "cancelled"):
         client.do(f"create {topic} {second}")
     client.do(f"create obsolete {second} {first}")
@@ -175,7 +175,7 @@ def main(run):
         trial.update(client.view(first, second))
 
     with run.healthy("stopped"):
-        # The broker with the only replica of `single` is the last.
+        # The broker with the only replica of `single` stops last.
         for process in (client.process, brokers[second], brokers[first]):
             process.stop()
 

@@ -39,7 +39,7 @@ CONSOLE = "http://127.0.0.1:9180/api/v1/clusters/default"
 
 JVM = ["-XX:TieredStopAtLevel=1", "-XX:+UseSerialGC", "-XX:-UsePerfData", "-Xmx400m"]
 
-# The replay reads them from the recording.
+# The console's thresholds. They are saved in the recording, where the replay reads them.
 THRESHOLDS = {"held_s": [5, 10, 20], "waiting_s": [5, 15, 20], "outage_s": [15, 20], "queue_s": 20, "abandoned_s": 20}
 # Longer than each of the thresholds.
 OBSERVATION_SECONDS = 25
@@ -201,7 +201,7 @@ class Run:
         self.start("javac", "javac", *options, "-cp", f"{DOWNLOADS / (jars or self.name)}/lib/*", *sources).finish()
 
     def children(self, path):
-        """Sorted, and empty if the znode is missing."""
+        """Returns the sorted children of a znode, or an empty list if it is missing."""
         with contextlib.suppress(NoNodeError):
             return sorted(self.zk.get_children(path))
         return []
@@ -226,7 +226,7 @@ class Run:
             yield trial
 
     def settle(self, seconds=8):
-        """Gives the problem of a fault that has ended the time to close, before a healthy trial begins."""
+        """Waits until the problem of an ended fault has had time to close, so that a healthy trial can begin."""
         time.sleep(seconds)
 
     @contextlib.contextmanager
@@ -294,7 +294,7 @@ class Run:
         details = [ask_console("applications/at", key=application["key"]) for application in applications]
         answers = {
             "problems": ask_console("problems", open="true"),
-            # An application may be gone since the list.
+            # An application may have disappeared since it was listed.
             "applications": [detail for detail in details if "application" in detail],
             "at": now_ms(),
         }
@@ -302,7 +302,7 @@ class Run:
             print(json.dumps(answers), file=file)
 
     def _read_tree(self):
-        """Parents come before their children."""
+        """Reads the whole tree. Parents come before their children."""
         znodes = {}
         level = [f"/{name}" for name in self.children("/") if name != "zookeeper"]
         while level:

@@ -53,7 +53,7 @@ def patronictl(*arguments):
 
 
 def query(name, statement):
-    """`None` if it fails."""
+    """Runs an SQL statement, and returns its output, or `None` if it fails."""
     server = f"host={HOSTS[name]} user=postgres connect_timeout=10"
     result = subprocess.run([POSTGRESQL / "psql", server, "-Atc", statement], capture_output=True, text=True)
     return result.stdout.strip() if result.returncode == 0 else None

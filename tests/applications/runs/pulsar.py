@@ -61,7 +61,7 @@ def start_broker(host):
 
 
 def admin(path):
-    """Asks the broker that is not killed."""
+    """Calls the admin API of the broker that this run does not kill."""
     return json.loads(http(f"http://node-3:8080/admin/v2/{path}"))
 
 

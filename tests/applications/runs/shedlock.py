@@ -57,12 +57,12 @@ with Run("ShedLock", "4.42.0") as run:
         trial["held"] = []
 
     with run.healthy("late unlock", seconds=3) as trial:
-        # With no next holder, it throws.
+        # If there is no next holder, the old holder's late unlock throws an exception.
         assert ask(first, "lock mail") == "locked"
         plan = release(run, "/shedlock/mail")
         assert "NoNodeException" in ask(first, "unlock mail")
 
-        # Otherwise it frees the lock of the next holder, so that the task can run twice.
+        # If there is a next holder, the late unlock frees that holder's lock, so the task can run twice.
         assert ask(first, "lock mail") == "locked"
         release(run, "/shedlock/mail")
         assert ask(second, "lock mail") == "locked"

@@ -178,6 +178,6 @@ with Run("Solr", "9.10.1") as run:
         trial.update(view(second, first))
 
     with run.healthy("stopped"):
-        # The node with the only replica of `single` is the last.
+        # The node with the only replica of `single` stops last.
         nodes[second].stop()
         nodes[first].stop()

@@ -48,7 +48,7 @@ class Application:
         return self.report("lock")["state"] == "waiting"
 
     def stop(self):
-        """The peer has no shutdown hook. An application context would close its client."""
+        """Closes the client before the process stops, as an application context would. The peer itself has no shutdown hook."""
         self.do("end", client=self.name)
         self.process.stop()
 

@@ -12,7 +12,7 @@ ROOT = "/streams"
 # A Nimbus listens on all addresses, so each needs its own port.
 FIRST, SECOND = "node-2:6626", "node-3:6627"
 
-# Seeds have no port of their own. The second Nimbus names the leader, and outlives the first.
+# The seeds cannot have ports of their own. Clients learn the leader from the second Nimbus, which outlives the first.
 SETTINGS = {
     "storm.zookeeper.servers": ["127.0.0.1"],
     "storm.zookeeper.root": ROOT,

@@ -26,7 +26,7 @@ public final class Member {
         curator.blockUntilConnected();
         Runtime.getRuntime().addShutdownHook(new Thread(curator::close));
 
-        // The second one only has the name of a lock.
+        // The second znode is named like a lock, but is not one.
         for (String path : new String[] {"/app/workers/" + id, "/app/locks/" + id + "-lock"}) {
             new PersistentTtlNode(curator, path, TIMEOUT_MS, id.getBytes(StandardCharsets.UTF_8)).start();
         }

@@ -31,7 +31,7 @@ final class QueueClient {
     final CuratorFramework curator;
     final LinkedBlockingQueue<String> taken = new LinkedBlockingQueue<>();
     final LinkedBlockingQueue<String> results = new LinkedBlockingQueue<>();
-    /** The command has the id, priority or delay of the item. */
+    /** Adds an item. Its id, priority or delay comes from the command. */
     Put put;
     Take take = seconds -> taken.poll(seconds, TimeUnit.SECONDS);
     Supplier<Collection<String>> shards = List::of;

@@ -43,7 +43,7 @@ final class Recipe {
 
     /** Whether it is listed in reports. */
     boolean reported = true;
-    /** Several for a multi-lock. */
+    /** The paths of the recipe. Only a multi-lock has several. */
     List<String> paths;
     /** The state after `acquire`. */
     String acquired = "holding";
@@ -127,7 +127,7 @@ final class Recipe {
                 acquire.run();
                 state = "holding";
                 pause(hold);
-                // Keep holding if it must settle now.
+                // After the command `settle`, keep holding the lock.
                 if (settled) {
                     return;
                 }

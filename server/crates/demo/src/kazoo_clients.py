@@ -278,7 +278,7 @@ def main():
     spawn("gallery", gallery("/jobs/thumbs", 0.7))
     for number in range(1, 4):
         spawn(f"thumbnailer-{number:02}", thumbnailer("/jobs/thumbs", 1.8, may_hang=number == 3))
-    # The first gives up after two thirds of the period, which resolves the deadlock until the next period.
+    # The first transfer gives up after two thirds of the period, which resolves the deadlock until the next period.
     spawn("transfer-01", transfer("/app/locks/account-a", "/app/locks/account-b", DEADLOCK_PERIOD * 2 / 3))
     spawn("transfer-02", transfer("/app/locks/account-b", "/app/locks/account-a", DEADLOCK_PERIOD))
 
