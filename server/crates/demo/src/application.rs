@@ -7,7 +7,7 @@ use crate::client::{Client, Clients};
 
 const CONFIG: &str = "/app/config";
 const MEMBERS: &str = "/app/members";
-/// Each with its number of members.
+/// The name of each service, and its number of members.
 const SERVICES: [(&str, u8); 2] = [("checkout", 3), ("search", 2)];
 
 pub(crate) fn start(clients: &Clients) {
@@ -26,7 +26,7 @@ pub(crate) fn start(clients: &Clients) {
     }
 }
 
-/// A path below the environment, and its value.
+/// A setting: its path below the environment's znode, and its value.
 type Setting = (&'static str, Value);
 
 fn common_settings() -> Vec<Setting> {
@@ -101,7 +101,7 @@ fn production_settings() -> Vec<Setting> {
     ]
 }
 
-/// Keeps existing znodes, which the user may have edited.
+/// Creates the settings of an environment. Existing znodes are kept, because the user may have edited them.
 async fn write_settings(
     client: &Client,
     environment: &str,
@@ -128,7 +128,7 @@ async fn write_settings(
     Ok(())
 }
 
-/// Returns when the member's znode is deleted, so that the client registers again.
+/// Registers a member of a service. Returns when the member's znode is deleted, so that the client registers again.
 async fn register(client: Client, service: &str, [subnet, host]: [u8; 2]) -> Result<(), Error> {
     let directory = format!("{MEMBERS}/{service}");
     client.create_directory(&directory).await?;

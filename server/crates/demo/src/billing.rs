@@ -1,7 +1,6 @@
 //! The billing workers. They take turns at one lock until one of them hangs, and the others queue behind it one by one.
 //!
-//! Time is divided into beats, and each beat belongs to one worker. A worker writes a batch of three invoices in each round, on every
-//! second beat, so that its batch overlaps with those of its neighbours.
+//! Time is divided into short steps called beats, and each beat belongs to one worker. In each round, a worker writes a batch of three invoices, one on every second beat, so its batch overlaps with those of its neighbours.
 
 use std::sync::Arc;
 use std::sync::atomic::{AtomicUsize, Ordering};
@@ -16,12 +15,12 @@ use crate::story::{Pace, Story};
 
 const LOCK: &str = "/app/locks/billing";
 const WORKER_COUNT: u32 = 8;
-/// The beats of a batch, counted from its first.
+/// The beats on which a worker writes an invoice, counted from the start of its batch.
 const BATCH: [u32; 3] = [0, 2, 4];
-/// The beats from the start of one worker's batch to that of the next worker's.
+/// The number of beats between the start of one worker's batch and the start of the next worker's batch.
 const BATCH_DISTANCE: u32 = 3;
 const ROUND: u32 = WORKER_COUNT * BATCH_DISTANCE;
-/// After this beat of a batch, the other workers arrive in their order and at even intervals.
+/// The beat of a batch on which a worker can hang. After this beat, the other workers arrive in order and at even intervals.
 const HANGING_BEAT: u32 = BATCH[1];
 
 #[derive(Debug)]
@@ -56,7 +55,7 @@ pub(crate) fn start(clients: &Clients, story: &Story) {
 
 impl Billing {
     async fn work(&self, client: &Client, worker: u32) -> Result<(), Error> {
-        // Created here, so that the directory remains while the lock is idle.
+        // The directory is created explicitly, so that it remains while the lock is idle.
         client.create_directory(LOCK).await?;
 
         loop {
@@ -85,14 +84,14 @@ impl Billing {
         Some(hang)
     }
 
-    /// Usually three quarters of a beat. Now and then it is more than a beat, and the next worker waits.
+    /// Returns how long a worker holds the lock: usually three quarters of a beat. Now and then it takes more than a beat, and the next worker has to wait.
     fn work_time(&self) -> Duration {
         let percent = 30 + random_below(45) + random_below(45);
         self.beat * percent / 100
     }
 }
 
-/// The worker's first beat after the current one.
+/// Returns the next beat after `current` that belongs to the worker.
 fn next_beat(worker: u32, current: u32) -> u32 {
     let mut later = (1..=ROUND).map(|distance| current.saturating_add(distance));
     later

@@ -9,7 +9,7 @@ use std::path::Path;
 use std::process::{Child as Process, Command, ExitStatus};
 use std::time::{Duration, Instant};
 
-/// Windows has neither process groups of this kind nor `sh`, so no child can be started there.
+/// Whether child processes can be started on this system. Windows has neither Unix process groups nor `sh`.
 pub const IS_SUPPORTED: bool = cfg!(unix);
 
 #[derive(Debug, Clone, Copy)]
@@ -20,7 +20,7 @@ enum Signal {
     Kill,
 }
 
-/// Dropping it kills the whole process group.
+/// A child process. Dropping this value kills the child's whole process group.
 #[derive(Debug)]
 pub struct Child {
     process: Process,
@@ -36,10 +36,10 @@ impl Child {
         Self::spawn_with_watchdog(command, None)
     }
 
-    /// Also removes the child's directory if the owner is killed. Otherwise the owner removes it.
+    /// Like [`Self::spawn`], but the watchdog also removes the child's directory if the owner is killed. After a normal stop, the owner must remove the directory itself.
     ///
     /// # Errors
-    /// Those of [`Self::spawn`].
+    /// Fails in the same cases as [`Self::spawn`].
     pub fn spawn_in(command: &mut Command, directory: &Path) -> io::Result<Self> {
         Self::spawn_with_watchdog(command, Some(directory))
     }
@@ -82,12 +82,12 @@ impl Child {
         self.process.id()
     }
 
-    /// Gives access to the pipes.
+    /// Returns the underlying process, which gives access to its pipes.
     pub fn process(&mut self) -> &mut Process {
         &mut self.process
     }
 
-    /// `None` while it runs.
+    /// Returns the exit status, or `None` while the child is still running.
     ///
     /// # Errors
     /// If the operating system cannot report the status.
@@ -114,8 +114,10 @@ impl Child {
         self.signal(Signal::Stop)
     }
 
+    /// Resumes the process group after a pause.
+    ///
     /// # Errors
-    /// Those of [`Self::pause`].
+    /// Fails in the same cases as [`Self::pause`].
     pub fn resume(&self) -> io::Result<()> {
         self.signal(Signal::Continue)
     }
@@ -126,7 +128,7 @@ impl Child {
 
     /// Kills the process group and waits until the child is gone.
     pub fn kill(&mut self) {
-        // The group may be gone already.
+        // An error is ignored, because the process group may be gone already.
         let _ = self.signal(Signal::Kill);
         let _ = self.process.wait();
         self.end_watchdog();
@@ -150,7 +152,7 @@ impl Child {
         Err(io::ErrorKind::Unsupported.into())
     }
 
-    /// Ends the watchdog before another process can get the id of the child.
+    /// Kills the watchdog. This must happen before another process can reuse the child's process id.
     fn end_watchdog(&mut self) {
         if let Some(mut watchdog) = self.watchdog.take() {
             let _ = watchdog.kill();
@@ -181,7 +183,7 @@ mod tests {
             Child::spawn_in(Command::new("sleep").arg("600"), directory.path()).unwrap();
         assert!(child.exit_status().unwrap().is_none());
 
-        // The same happens when the owner is killed.
+        // Closing the watchdog's input simulates that the owner is killed.
         drop(child.watchdog.as_mut().unwrap().stdin.take());
         let status = child.process.wait().unwrap();
         child.watchdog.as_mut().unwrap().wait().unwrap();

@@ -11,13 +11,13 @@ use zookeeper_client::{Acls, CreateMode, Error};
 use crate::client_log::{ClientEvent, ClientLog};
 
 const RECONNECT_PAUSE: Duration = Duration::from_secs(1);
-/// Outlives a restart of ZooKeeper, and expires soon after the demo was killed.
+/// The timeout is long enough for a session to survive a restart of ZooKeeper, and short enough for it to expire soon after the demo is killed.
 const SESSION_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// Starts clients.
+/// Starts the demo's clients.
 #[derive(Debug)]
 pub(crate) struct Clients {
-    /// The connect string of each host. Not empty.
+    /// The connect string of each simulated host. The list is never empty.
     pub(crate) hosts: Vec<String>,
     pub(crate) log: ClientLog,
     pub(crate) stop: CancellationToken,

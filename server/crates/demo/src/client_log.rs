@@ -12,7 +12,7 @@ use std::sync::Arc;
 
 use serde::{Deserialize, Serialize};
 
-/// Contains one JSON object per line.
+/// The log of the clients' events, with one JSON object per line.
 #[derive(Debug, Clone)]
 pub struct ClientLog(Arc<File>);
 
@@ -20,10 +20,9 @@ pub struct ClientLog(Arc<File>);
 pub struct ClientEvent {
     /// Unix time in milliseconds.
     pub at_ms: i64,
-    /// The client's name, which it also writes as data if its library allows it.
+    /// The client's name. The client also writes this name into its znodes, if its library allows that.
     pub client: String,
-    /// `waits`, `acquired`, `released`, `gave_up`, `lost` (its znode was deleted before it released), `enqueued`, `took`, `finished`
-    /// or `failed`.
+    /// The kind of event: `waits`, `acquired`, `released`, `gave_up`, `lost` (the client's znode was deleted before it released the lock), `enqueued`, `took`, `finished` or `failed`.
     pub event: String,
     #[serde(default, skip_serializing_if = "Option::is_none")]
     pub lock: Option<String>,
@@ -48,7 +47,7 @@ impl ClientLog {
         Ok(Self(Arc::new(stdout.into())))
     }
 
-    /// Truncates an existing file.
+    /// Creates a log that writes to a file. An existing file is truncated.
     ///
     /// # Errors
     /// If the file cannot be created.
@@ -56,7 +55,7 @@ impl ClientLog {
         Ok(Self(Arc::new(File::create(path)?)))
     }
 
-    /// For a process that writes its own events.
+    /// Returns a handle to the log for a child process that writes its own events.
     pub(crate) fn to_stdio(&self) -> std::io::Result<Stdio> {
         Ok(self.0.try_clone()?.into())
     }

@@ -1,10 +1,10 @@
-//! A private ensemble of three servers. They share one address, because not every system has more than one for loopback.
+//! A private ensemble of three servers. The servers share one IP address, because some systems have only one loopback address.
 
 use crate::zookeeper::{Error, Options, Port, PrivateZooKeeper};
 
 const HEAP_MIB: u32 = 128;
 
-/// Dropping it kills the servers and removes their data.
+/// Three running ZooKeeper servers. Dropping this value kills the servers and removes their data.
 #[derive(Debug)]
 pub struct PrivateEnsemble {
     servers: [PrivateZooKeeper; 3],
@@ -21,10 +21,10 @@ struct ServerPorts {
 }
 
 impl PrivateEnsemble {
-    /// Starts the servers in parallel, and waits until all serve.
+    /// Starts the servers in parallel, and waits until all of them serve requests.
     ///
     /// # Errors
-    /// As [`PrivateZooKeeper::start`].
+    /// Fails in the same cases as [`PrivateZooKeeper::start`].
     pub async fn start(options: Options) -> Result<Self, Error> {
         let address = options.address;
         let reserve = |id| {

@@ -1,12 +1,12 @@
-//! A fault that stays away for a while after the user has fixed it.
+//! A simulated fault that returns some time after the user has fixed it.
 
 use std::sync::{Arc, Mutex, MutexGuard, PoisonError};
 use std::time::{Duration, Instant};
 
-/// The time from a fix to the return of the fault.
+/// How long a fault stays away after the user has fixed it.
 pub(crate) const FIX_DURATION: Duration = Duration::from_secs(5 * 60);
 
-/// Shared by several clients, of which at most one has the fault.
+/// A fault that several clients share. At most one of them suffers from it at a time.
 #[derive(Debug, Clone)]
 pub(crate) struct Fault(Arc<Mutex<State>>);
 
@@ -16,7 +16,7 @@ enum State {
     Active,
 }
 
-/// Dropping it fixes the fault.
+/// A fault that is happening now. Dropping this value marks the fault as fixed.
 #[derive(Debug)]
 pub(crate) struct ActiveFault(Fault);
 
@@ -25,7 +25,7 @@ impl Fault {
         Self(Arc::new(Mutex::new(State::DueAt(time))))
     }
 
-    /// `None` unless the fault is due.
+    /// Activates the fault. Returns `None` if it is not due yet, or is already active.
     pub(crate) fn begin(&self, now: Instant) -> Option<ActiveFault> {
         let mut state = self.state();
         let is_due = matches!(*state, State::DueAt(time) if now >= time);

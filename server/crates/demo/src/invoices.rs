@@ -1,4 +1,4 @@
-//! A lock that is slow, but never stuck: every ten minutes, one of its workers holds it far longer for five minutes.
+//! A lock that is slow, but never stuck. For five of every ten minutes, one of its workers holds it far longer than usual.
 
 use std::time::{Duration, Instant};
 
@@ -11,7 +11,7 @@ const LOCK: &str = "/app/locks/invoices";
 const WORKERS: u32 = 12;
 const SLOW_WORKER: u32 = 7;
 
-/// The console needs most of this time to learn the usual holds.
+/// The time until the first slowdown. The console needs most of this time to learn how long the lock is usually held.
 const FIRST_SLOWDOWN: Duration = Duration::from_secs(60);
 const SLOWDOWN_S: u64 = 5 * 60;
 const PERIOD_S: u64 = 10 * 60;
@@ -25,7 +25,7 @@ pub(crate) fn start(clients: &Clients) {
     }
 }
 
-/// `started` is set for the worker that becomes slow.
+/// Runs one worker. `started` is set only for the worker that becomes slow, and its slow periods are counted from that time.
 async fn write_invoices(client: Client, started: Option<Instant>) -> Result<(), Error> {
     let millis = |least: u32, spread| Duration::from_millis((least + random_below(spread)).into());
     client.create_directory(LOCK).await?;

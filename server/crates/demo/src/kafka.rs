@@ -15,7 +15,7 @@ const CONTROLLER_EPOCH: &str = "/kafka/controller_epoch";
 
 const BROKER_IDS: [u8; 3] = [1, 2, 3];
 const TOPIC_NAMES: [&str; 3] = ["orders", "payments", "shipments"];
-/// The brokers of each partition of a topic, the preferred leader first.
+/// The ids of the brokers that hold each partition of a topic. The preferred leader comes first.
 const REPLICAS: [[u8; 3]; 3] = [[1, 2, 3], [2, 3, 1], [3, 1, 2]];
 
 pub(crate) fn start(clients: &Clients) {
@@ -24,7 +24,7 @@ pub(crate) fn start(clients: &Clients) {
     }
 }
 
-/// Returns when the broker's znode is deleted, so that the client registers again. A real broker does not.
+/// Runs one broker. Returns when the broker's znode is deleted, so that the client registers again. A real broker would not register again.
 async fn run_broker(client: Client, id: u8) -> Result<(), Error> {
     client.create_directory(BROKERS).await?;
 
@@ -130,7 +130,7 @@ fn assignment() -> Value {
     json!({"partitions": partitions, "adding_replicas": {}, "removing_replicas": {}, "version": 3})
 }
 
-/// Unix time in milliseconds, which Kafka writes as a string.
+/// Returns the Unix time in milliseconds as a string, as Kafka writes it.
 fn timestamp() -> String {
     UNIX_EPOCH
         .elapsed()
@@ -139,7 +139,7 @@ fn timestamp() -> String {
         .to_string()
 }
 
-/// Returns `false` if the znode already exists.
+/// Creates a znode. Returns `false` if it already exists.
 async fn create(
     client: &Client,
     path: &str,
@@ -160,7 +160,7 @@ async fn create(
     }
 }
 
-/// `Null` if the znode is missing or has no JSON.
+/// Reads the data of a znode as JSON. Returns `Null` if the znode is missing or its data is not JSON.
 async fn read(client: &Client, path: &str) -> Result<Value, Error> {
     match client.zookeeper.get_data(path).await {
         Ok((data, _)) => Ok(serde_json::from_slice(&data).unwrap_or_default()),

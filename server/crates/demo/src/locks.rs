@@ -1,4 +1,4 @@
-//! Locks and an election with the lock of `zookeeper-client`, in each of its naming schemes, and a family with one lock for each order.
+//! Clients that use the lock of `zookeeper-client`: locks and an election in each of its naming schemes, and a family of locks with one lock for each order.
 
 use std::hash::{BuildHasher as _, RandomState};
 use std::time::{Duration, Instant};
@@ -14,15 +14,15 @@ const ORDER_LOCKS: &str = "/locks";
 /// How the clients name their znodes.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum NodeNames {
-    /// `_c_<uuid>-`, this prefix and the number, as in Curator.
+    /// The name is `_c_<uuid>-`, the given prefix and the sequence number, as in Curator.
     Curator(&'static str),
-    /// This prefix and the number.
+    /// The name is the given prefix and the sequence number.
     Shared(&'static str),
-    /// The client's name, `-`, this prefix and the number.
+    /// The name is the client's name, `-`, the given prefix and the sequence number.
     Custom(&'static str),
 }
 
-/// The loop that each client runs on its lock.
+/// The parameters of the loop in which each client acquires and releases its lock.
 #[derive(Debug, Clone, Copy)]
 struct Turns {
     path: &'static str,
@@ -123,7 +123,7 @@ fn start_turns(clients: &Clients) {
 }
 
 async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
-    // Created here, so that the directory remains while the lock is idle.
+    // The directory is created explicitly, so that it remains while the lock is idle.
     client.create_directory(turns.path).await?;
 
     loop {
@@ -134,13 +134,12 @@ async fn take_turns(client: Client, turns: Turns) -> Result<(), Error> {
     }
 }
 
-/// Locks one of the newest orders again and again. There is a new one each second.
-/// Sometimes another client has picked the same one. Half of the work goes to one old order, which is the family's hot key.
+/// Repeatedly locks an order. Half of the time it picks one of the newest orders, which another client may have picked too; a new order arrives each second. Otherwise it picks one old order, which is the hot key of the lock family.
 async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
     const FIRST_ORDER: u64 = 48_200;
     const HOT_ORDER: u64 = 40_117;
     const OPEN_ORDERS: u32 = 3;
-    /// The numbers repeat, which limits the directories even if ZooKeeper removes none.
+    /// Order numbers repeat after this many orders, which limits the number of lock directories even if ZooKeeper removes none.
     const MAX_ORDERS: u64 = 500;
 
     let millis = |least: u32, spread| Duration::from_millis((least + random_below(spread)).into());
@@ -162,7 +161,7 @@ async fn process_orders(client: Client, opened: Instant) -> Result<(), Error> {
     }
 }
 
-/// `limit` must not be 0.
+/// Returns a random number below `limit`, which must not be 0.
 pub(crate) fn random_below(limit: u32) -> u32 {
     RandomState::new().hash_one(()) as u32 % limit
 }
@@ -199,7 +198,7 @@ impl<'a> Hold<'a> {
     }
 
     pub(crate) async fn release(self) -> Result<(), Error> {
-        // The library does not watch its own znode, which may have been released by force.
+        // An operator may have released the lock by force. The library would not notice, because it does not watch its own znode.
         let event = if self.exists().await? {
             "released"
         } else {
@@ -212,10 +211,10 @@ impl<'a> Hold<'a> {
         Ok(())
     }
 
-    /// Polls, because a holder that watches its own znode would look as if it could be asked to release.
+    /// Waits until the holder's znode is deleted. It polls instead of setting a watch, because a holder that watches its own znode would look as if it could be asked to release the lock.
     pub(crate) async fn wait_for_forced_release(&self) -> Result<(), Error> {
         loop {
-            // The hang must outlast a lost connection, as the session does.
+            // The session survives a lost connection, so the simulated hang must survive it too.
             match self.exists().await {
                 Ok(true) | Err(Error::ConnectionLoss) => {}
                 Ok(false) => return Ok(()),

@@ -85,7 +85,7 @@ async fn restore_failing_item(client: &Client) -> Result<(), Error> {
     }
 }
 
-/// May miss an item that is just being requeued.
+/// Returns whether the queue contains a failing item. It may miss an item that is being requeued at this moment.
 async fn has_failing_item(client: &Client) -> Result<bool, Error> {
     client.create_directory(WEBHOOKS).await?;
     for name in client.zookeeper.list_children(WEBHOOKS).await? {
@@ -163,7 +163,7 @@ async fn consume(
             if children.is_empty() {
                 watcher.changed().await;
             } else {
-                // Other consumers process them all.
+                // The queue has items, but other consumers are processing all of them.
                 tokio::time::sleep(Duration::from_millis(500)).await;
             }
         }
@@ -209,7 +209,7 @@ async fn consume_one(
 
         match result {
             Ok(()) => return Ok(true),
-            // Another consumer or an operator has taken it.
+            // Another consumer or an operator has taken the item.
             Err(Error::NoNode) => {}
             Err(error) => return Err(error),
         }
@@ -251,7 +251,7 @@ async fn process(
     Ok(())
 }
 
-// An item in Curator's format: a version, then each item with its type and length, then an end mark.
+// In Curator's format, the data of a queue znode is a version, then each item with its type and length, then an end mark.
 const VERSION: u32 = 0x0001_0001;
 const ITEM: u8 = 1;
 const END: u8 = 2;
@@ -268,7 +268,7 @@ fn encode_item(item: &[u8]) -> Vec<u8> {
     .concat()
 }
 
-/// Returns the first item.
+/// Decodes data in Curator's format, and returns its first item.
 fn decode_item(data: &[u8]) -> Option<&[u8]> {
     let rest = data
         .strip_prefix(&VERSION.to_be_bytes())?

@@ -9,27 +9,27 @@ use std::time::{Duration, Instant};
 
 use tokio_util::sync::CancellationToken;
 
-/// From the start of the program. It is as late as a warning within the first minute allows.
+/// The time from the start of the program until a billing worker hangs. With a later hang, the console would not warn within the first minute.
 const HANG_AFTER: Duration = Duration::from_secs(25);
-/// The console tells a lock from an election after ten short holds.
+/// The number of holds that must finish before the hang. The console needs ten short holds to distinguish a lock from an election.
 const MIN_HOLDS: usize = 12;
 
 /// How soon the faults begin.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Pace {
-    /// One fault after the other. The clients work normally at first.
+    /// The clients work normally at first, and then the faults begin one after the other.
     Story,
-    /// All faults as soon as possible.
+    /// All faults begin as soon as possible.
     FastForward,
 }
 
 /// The console that watches the clients.
 pub trait Observer: Debug + Send + Sync {
-    /// How many of the last holds of a lock the console has seen from start to end. Must not block.
+    /// Returns how many of the latest holds of a lock the console has seen from start to end. This method must not block.
     fn hold_count(&self, lock: &str) -> usize;
 }
 
-/// A fault that follows the hang.
+/// A fault that begins after the billing worker has hung.
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Chapter {
     HungConsumer,
@@ -62,7 +62,7 @@ impl Story {
         }
     }
 
-    /// Whether a long hold can no longer look like an election. `finished_holds` counts only if there is no observer.
+    /// Returns whether the console has seen enough holds to know that this is a lock, so that it will not mistake a long hold for an election. Without an observer, `finished_holds` is used as the count.
     pub(crate) fn is_known_as_lock(&self, lock: &str, finished_holds: usize) -> bool {
         let observer = self.observer.as_ref();
         observer.map_or(finished_holds, |observer| observer.hold_count(lock)) >= MIN_HOLDS
@@ -75,7 +75,7 @@ impl Story {
     pub(crate) async fn wait_for(&self, chapter: Chapter) {
         let after_hang = match (self.pace, chapter) {
             (Pace::FastForward, _) => return,
-            // Its claim is a warning 30 seconds later.
+            // The console warns about the hung consumer's claim 30 seconds after this.
             (Pace::Story, Chapter::HungConsumer) => Duration::from_secs(45),
             (Pace::Story, Chapter::PoisonItem) => Duration::from_secs(70),
             (Pace::Story, Chapter::Deadlock) => Duration::from_secs(120),

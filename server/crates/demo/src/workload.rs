@@ -53,15 +53,15 @@ pub struct Options {
     pub connect: String,
     /// A Python that can import kazoo. Default: `python3`.
     pub python: Option<PathBuf>,
-    /// Its `PYTHONPATH`. Default: that of this process.
+    /// The `PYTHONPATH` for the kazoo clients. By default, they inherit it from this process.
     pub python_path: Option<PathBuf>,
-    /// The time between two deadlocks, at least 18 seconds. Each lasts for two thirds of it.
+    /// The time from one deadlock to the next, at least 18 seconds. Each deadlock lasts for two thirds of this period.
     pub deadlock_period: Duration,
     pub client_log: ClientLog,
     pub pace: Pace,
-    /// The start of the program, from which the time of the hang is counted. Default: when the options were made.
+    /// The start of the program, from which the delay of the billing worker's hang is counted. The default is the time at which the options were created.
     pub started: Instant,
-    /// The hang waits until this console has seen enough holds. Without one, it waits until the clients have finished as many.
+    /// The console that watches the clients. The billing worker hangs only after this console has seen enough holds or, without a console, after the clients have finished that many holds.
     pub observer: Option<Arc<dyn Observer>>,
 }
 
@@ -91,7 +91,7 @@ pub struct Workload {
 }
 
 impl Workload {
-    /// Runs without the kazoo clients if they cannot be started: see [`Self::missing_kazoo`].
+    /// Starts all clients. If the kazoo clients cannot be started, the others run without them: see [`Self::missing_kazoo`].
     pub async fn start(options: Options) -> Self {
         let stop = CancellationToken::new();
         let tasks = TaskTracker::new();
@@ -151,7 +151,7 @@ impl Drop for Workload {
     }
 }
 
-/// Tells the script when its faults begin. The script closes its sessions when this future is dropped, because its input then ends.
+/// Tells the Python script when to begin each of its faults. Dropping this future closes the script's input, and the script then closes its sessions.
 async fn direct_kazoo(input: ChildStdin, story: Story) {
     tokio::join!(
         begin_fault(&input, &story, Chapter::HungConsumer, "hang"),
@@ -168,7 +168,7 @@ async fn begin_fault(mut input: &ChildStdin, story: &Story, chapter: Chapter, co
     }
 }
 
-/// The error is a message for the user.
+/// Starts the Python process with the kazoo clients. The error is a message for the user.
 async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, String> {
     if !child::IS_SUPPORTED {
         return Err(
@@ -176,7 +176,7 @@ async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, Stri
         );
     }
 
-    // The import check blocks.
+    // The check that Python can import kazoo blocks, so it runs on another thread.
     let spawned = tokio::task::spawn_blocking(move || spawn_kazoo(&options, &hosts)).await;
     spawned.unwrap_or_else(|error| Err(error.to_string())).map_err(|reason| {
         format!(
@@ -186,7 +186,7 @@ async fn start_kazoo(options: Options, hosts: Vec<String>) -> Result<Child, Stri
     })
 }
 
-/// With `-c`, Python imports from the current folder first, where another user may have left a module. `-P` needs Python 3.11.
+/// Makes the script ignore modules in the current folder. With `-c`, Python looks there first, and another user may have left a module there. The flag `-P` would do the same, but needs Python 3.11.
 fn without_current_folder(script: &str) -> String {
     format!("import sys; sys.path = [folder for folder in sys.path if folder]\n{script}")
 }

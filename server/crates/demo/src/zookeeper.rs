@@ -24,7 +24,7 @@ pub struct Options {
     /// The client port. Default: a free one.
     pub port: Option<u16>,
     pub admin_server: bool,
-    /// Default: a free one.
+    /// The port of the admin server. By default, a free port is chosen.
     pub admin_port: Option<u16>,
     /// The maximum size of the Java heap.
     pub heap_mib: u32,
@@ -32,9 +32,9 @@ pub struct Options {
     pub java: Vec<String>,
     /// More environment variables for Java.
     pub environment: Vec<(String, OsString)>,
-    /// Session timeouts are between 2 and 20 ticks.
+    /// ZooKeeper's `tickTime`. The server allows session timeouts between 2 and 20 ticks.
     pub tick_ms: u32,
-    /// The id in an ensemble, whose `server.N=` lines go in `extra`.
+    /// The server's id in an ensemble. The `server.N=` lines of the ensemble go in `extra`.
     pub my_id: Option<u8>,
     /// More lines for `zoo.cfg`. They override the default ones.
     pub extra: Vec<String>,
@@ -91,10 +91,10 @@ pub enum Error {
     NotReady { seconds: u64, log: String },
 }
 
-/// Dropping it kills the server and removes its data. This also happens if this process is killed.
+/// A running ZooKeeper server. The server is killed and its data is removed when this value is dropped, and also when this process is killed.
 #[derive(Debug)]
 pub struct PrivateZooKeeper {
-    // Dropped before `directory`.
+    // This field comes first, so that the process is killed before `directory` is removed.
     child: Option<Child>,
     class_path: OsString,
     options: Options,
@@ -106,8 +106,7 @@ pub struct PrivateZooKeeper {
 #[derive(Debug)]
 pub(crate) struct Port {
     pub(crate) number: u16,
-    /// Keeps a free port from other processes while the server starts or is stopped. Linux assigns no port that is bound, but lets
-    /// a server listen beside a socket that does not. Other systems don't, so there the port stays unreserved.
+    /// A bound socket that keeps other processes from taking the port while the server is starting or stopped. Linux never assigns a bound port, but still lets the server listen on it as long as this socket does not listen. Other systems don't allow that, so there the port stays unreserved.
     _reservation: Option<TcpSocket>,
 }
 
@@ -142,7 +141,7 @@ impl Port {
 }
 
 impl PrivateZooKeeper {
-    /// Waits until the server serves.
+    /// Starts a server, and waits until it serves requests.
     ///
     /// # Errors
     /// If Java or ZooKeeper is not installed, the data directory cannot be written, or the server exits or times out during its start.
@@ -184,22 +183,22 @@ impl PrivateZooKeeper {
         self.port.number
     }
 
-    /// `None` unless [`Options::admin_server`] is set.
+    /// Returns the port of the admin server, or `None` unless [`Options::admin_server`] is set.
     pub fn admin_port(&self) -> Option<u16> {
         self.admin_port.as_ref().map(|port| port.number)
     }
 
-    /// Contains the data, `zoo.cfg` and `zookeeper.log`.
+    /// Returns the directory that contains the server's data, `zoo.cfg` and `zookeeper.log`.
     pub fn directory(&self) -> &Path {
         self.directory.path()
     }
 
-    /// `None` while the server is stopped.
+    /// Returns the process id, or `None` while the server is stopped.
     pub fn pid(&mut self) -> Option<u32> {
         Some(self.child.as_mut()?.process().id())
     }
 
-    /// The end of the log.
+    /// Returns the end of the server's log.
     fn log(&self) -> String {
         const LINES: usize = 30;
         let text = fs::read(self.directory().join("zookeeper.log")).unwrap_or_default();
@@ -219,7 +218,7 @@ impl PrivateZooKeeper {
         self.child = None;
     }
 
-    /// Terminates the server, and kills it after ten seconds.
+    /// Asks the server to terminate, and kills it if it is still running after ten seconds.
     pub async fn stop(&mut self) {
         if let Some(mut child) = self.child.take()
             && child.terminate().is_ok()
@@ -328,7 +327,7 @@ impl PrivateZooKeeper {
         let mut command = Command::new(find_java());
         command
             .arg(format!("-Xmx{}m", self.options.heap_mib))
-            // Start quickly and use few threads.
+            // These flags make the JVM start quickly and use few threads.
             .args([
                 "-XX:+UseSerialGC",
                 "-XX:TieredStopAtLevel=1",
@@ -408,7 +407,7 @@ fn find_java() -> PathBuf {
         .unwrap_or_else(|| PathBuf::from("java"))
 }
 
-/// A Java class path with a ZooKeeper server from the given directory, or `ZOOKEEPER_HOME`, or Debian's packages.
+/// Returns the Java class path for a ZooKeeper server. It uses the given directory, or else `ZOOKEEPER_HOME`, or else Debian's packages.
 fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, Error> {
     let home = match home {
         Some(home) => Some(home.to_owned()),
@@ -423,9 +422,9 @@ fn find_class_path(home: Option<&Path>, admin_server: bool) -> Result<OsString, 
     }
 }
 
-/// An unpacked release has its libraries in `lib`, an old one in `home`. `conf` configures the logger.
+/// Returns the class path of an unpacked release. Its libraries are in `lib`, or directly in `home` for an old release. The folder `conf` has the configuration of the logger.
 fn distribution_class_path(home: &Path) -> Result<OsString, Error> {
-    // Java starts in another folder.
+    // The path must be absolute, because Java starts in another folder.
     let home = std::path::absolute(home).map_err(|_| Error::NoZooKeeperIn(home.to_owned()))?;
     let lib = home.join("lib");
     if !contains_zookeeper_jar(&lib) && !contains_zookeeper_jar(&home) {
@@ -435,7 +434,7 @@ fn distribution_class_path(home: &Path) -> Result<OsString, Error> {
     join_class_path(&[lib.join("*"), home.join("*"), home.join("conf")])
 }
 
-/// The manifest of Debian's zookeeper.jar lacks the servlet API, a part of Netty, and a logger.
+/// Returns the class path of Debian's packages. The manifest of their zookeeper.jar lacks the servlet API, a part of Netty, and a logger.
 fn debian_class_path(java: &Path, admin_server: bool) -> Result<OsString, Error> {
     let zookeeper = java.join("zookeeper.jar");
     if !zookeeper.is_file() {
@@ -455,7 +454,7 @@ fn debian_class_path(java: &Path, admin_server: bool) -> Result<OsString, Error>
     ])
 }
 
-/// Fails if the name of the directory contains a colon.
+/// Joins paths into a class path. Fails if a path contains a colon.
 fn join_class_path(parts: &[PathBuf]) -> Result<OsString, Error> {
     std::env::join_paths(parts).map_err(|_| Error::NoZooKeeperIn(parts[0].clone()))
 }
@@ -465,7 +464,7 @@ fn contains_zookeeper_jar(directory: &Path) -> bool {
         entries.flatten().any(|entry| {
             let name = entry.file_name();
             let name = name.to_string_lossy();
-            // Not zookeeper-jute-3.8.0.jar.
+            // A version must follow the prefix, so that a file such as zookeeper-jute-3.8.0.jar does not match.
             name.strip_prefix("zookeeper-")
                 .and_then(|rest| rest.strip_suffix(".jar"))
                 .is_some_and(|version| version.starts_with(|first: char| first.is_ascii_digit()))
@@ -495,7 +494,7 @@ mod tests {
         );
     }
 
-    /// A process that never listens, with five minutes to start.
+    /// Returns a fake server whose process never listens, with a start timeout of five minutes.
     #[cfg(unix)]
     fn silent_server() -> PrivateZooKeeper {
         PrivateZooKeeper {
