@@ -1,5 +1,4 @@
-//! Certificates and private keys from PEM files and PKCS #12 stores. The format is recognised by the content, because Java writes
-//! PKCS #12 also into a file called `.jks`. For any other store, the error has the command that converts it.
+//! Reads certificates and private keys from PEM files and PKCS #12 stores. The format is recognised by the content, because Java may write PKCS #12 into a file called `.jks`. For a store in any other format, the error contains the command that converts it.
 
 use std::fs::File;
 use std::io::Read as _;
@@ -16,14 +15,14 @@ use zeroize::Zeroizing;
 use crate::secret::{Secret, check_private, unreadable};
 use crate::{private, shell_word};
 
-/// Java's own truststore has about 200 KiB.
+/// The size limit for a file. For comparison, Java's own truststore has about 200 KiB.
 const MAX_FILE_BYTES: u64 = 4 * 1024 * 1024;
 
-/// A file with certificates, and perhaps keys. Each use reads both files again, so they can be renewed.
+/// A file with certificates, and perhaps keys. The store and its password file are read again on each use, so they can be renewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Store {
     pub path: PathBuf,
-    /// Follows the rules of [`Secret::from_file`]. Without it, the password is empty.
+    /// The file with the store's password, which must meet the rules of [`Secret::from_file`]. Without this file, the password is empty.
     pub password_file: Option<PathBuf>,
 }
 
@@ -35,7 +34,7 @@ pub enum StoreError {
     Alias(String),
 }
 
-/// A private key, and its certificate followed by the issuers.
+/// A private key with its certificate chain. The key's own certificate comes first, followed by its issuers.
 #[derive(Debug)]
 pub struct Identity {
     pub chain: Vec<CertificateDer<'static>>,
@@ -45,13 +44,13 @@ pub struct Identity {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Format {
     Pkcs12,
-    /// With its name in `keytool`. No well-kept crate reads these.
+    /// One of Java's own formats, with the name that `keytool` uses for it. No well-maintained crate reads these formats.
     Java(&'static str),
-    /// Also anything unknown.
+    /// A PEM file. A file in an unknown format is treated as PEM too.
     Pem,
 }
 
-/// The part of a store that a PEM file needs.
+/// The part of a store that must be copied when the store is converted to a PEM file.
 #[derive(Debug, Clone, Copy)]
 enum Part {
     Certificates,
@@ -80,7 +79,7 @@ impl Format {
 }
 
 impl Store {
-    /// A file without a password.
+    /// Returns a store that has no password.
     pub fn new(path: impl Into<PathBuf>) -> Self {
         Self {
             path: path.into(),
@@ -88,8 +87,7 @@ impl Store {
         }
     }
 
-    /// The certificates to trust: all of a PEM file, or of a store without keys. Of a store with keys, Java trusts only the keys' own
-    /// certificates and those that are marked as trusted, and so does this.
+    /// Reads the certificates to trust. For a PEM file or a store without keys, these are all its certificates. For a store with keys, it follows Java and trusts only the keys' own certificates and the certificates that are marked as trusted.
     ///
     /// # Errors
     /// If the file is unreadable or has no certificate, or the password is wrong.
@@ -120,10 +118,10 @@ impl Store {
         Ok(certificates)
     }
 
-    /// The key with this alias, in any case of letters, or else the only key.
+    /// Reads the key with this alias, ignoring case. Without an alias, it reads the store's only key.
     ///
     /// # Errors
-    /// If others can read the file, it is no readable store, the password is wrong, or the key is missing or ambiguous.
+    /// If other users can read the file, the file is not a readable store, the password is wrong, or the key is missing or ambiguous.
     pub fn read_identity(&self, alias: Option<&str>) -> Result<Identity, StoreError> {
         check_private(&self.path).map_err(StoreError::File)?;
         let bytes = read(&self.path).map_err(StoreError::File)?;
@@ -229,7 +227,7 @@ impl Store {
         ))
     }
 
-    /// Writes a PKCS #12 store in which everything has the store's password. `keytool` asks for the passwords that it lacks.
+    /// Returns the `keytool` command that converts this store to PKCS #12, and the store that it creates. Everything in the new store has the store's password. `keytool` prompts for any password that it lacks.
     fn keytool_command(&self, format: &str) -> (String, Self) {
         let copy = self.with_suffix(".p12");
         let mut command = format!(
@@ -245,7 +243,7 @@ impl Store {
         (format!("{command} && {repair}"), copy)
     }
 
-    /// Writes a PEM file that only its owner can read. Needs OpenSSL 3.
+    /// Returns the command that converts this store to a PEM file that only its owner can read, and the file that it creates. The command needs OpenSSL 3.
     fn openssl_command(&self, part: Part) -> (String, Self) {
         let (flags, suffix) = match part {
             Part::Certificates => ("-nokeys", ".crt"),
@@ -265,7 +263,7 @@ impl Store {
         (command, copy)
     }
 
-    /// Replacing the extension instead could name the store itself, or overwrite another file.
+    /// Returns a store whose file name has the suffix appended. Replacing the extension instead could give the name of this store itself, or of another file that would be overwritten.
     fn with_suffix(&self, suffix: &str) -> Self {
         let mut path = self.path.clone().into_os_string();
         path.push(suffix);
@@ -276,7 +274,7 @@ impl Store {
     }
 }
 
-/// Whether the file is a store of any format. `false` if it is unreadable.
+/// Returns whether the file is a key store of any format, or `false` if it is unreadable.
 pub fn is_store(path: &Path) -> bool {
     read(path).is_ok_and(|bytes| Format::of(&bytes) != Format::Pem)
 }
@@ -289,10 +287,9 @@ pub fn read_certificates(path: &Path) -> Result<Vec<CertificateDer<'static>>, St
     parse_certificates(path, &read_pem(path, Part::Certificates)?)
 }
 
-/// The certificates in `SSL_CERT_FILE`, which replace those of the system for HTTPS. Invalid ones are skipped.
+/// Reads the certificates in `SSL_CERT_FILE`, which replace the system's certificates for HTTPS. Invalid certificates are skipped.
 ///
-/// `None` on Linux, the only system on which `rustls-platform-verifier` reads that file itself. Also `None` without the variable, or
-/// after a warning if the file is unusable.
+/// Returns `None` on Linux, the only system on which `rustls-platform-verifier` reads that file itself. Also returns `None` if the variable is not set, or, after logging a warning, if the file is unusable.
 pub fn read_ssl_cert_file() -> Option<Vec<CertificateDer<'static>>> {
     if cfg!(target_os = "linux") {
         return None;
@@ -318,7 +315,7 @@ pub fn read_private_key(path: &Path) -> Result<PrivateKeyDer<'static>, String> {
         .map_err(|_| format!("`{}`: the file contains no private key", path.display()))
 }
 
-/// Java writes an EC key without its public half, and `ring` refuses such a key. Other keys are returned as they are.
+/// Adds the public half to an EC key that lacks it. Java writes such keys, and `ring` refuses them. Other keys are returned unchanged.
 fn with_public_key(key: PrivateKeyDer<'static>) -> PrivateKeyDer<'static> {
     let der = key.secret_der();
     let completed = p256::SecretKey::from_pkcs8_der(der)

@@ -11,7 +11,7 @@ use zooscope_protocol::Timestamp;
 #[derive(Clone)]
 pub struct Clock(Arc<dyn Fn() -> Timestamp + Send + Sync>);
 
-/// A moment by the monotonic clock, which measures durations, and by the wall clock.
+/// One moment, as read from both the monotonic clock, which measures durations, and the wall clock.
 #[derive(Debug, Clone, Copy)]
 pub struct ClockReading {
     pub instant: Instant,
@@ -19,7 +19,7 @@ pub struct ClockReading {
 }
 
 impl Clock {
-    /// `now` is called for each event of a cluster, so it must not block.
+    /// Creates a clock that reads the time from `now`. That function is called for each event of a cluster, so it must not block.
     pub fn new(now: impl Fn() -> Timestamp + Send + Sync + 'static) -> Self {
         Self(Arc::new(now))
     }
@@ -29,12 +29,12 @@ impl Clock {
         (self.0)()
     }
 
-    /// The present minus a duration, in whole milliseconds.
+    /// Returns the time that lies `duration` in the past, in whole milliseconds.
     pub fn ago(&self, duration: Duration) -> Timestamp {
         Timestamp(self.now().0 - i64::try_from(duration.as_millis()).unwrap_or_default())
     }
 
-    /// The present by both clocks.
+    /// Reads the current time from both the monotonic clock and the wall clock.
     pub fn read(&self) -> ClockReading {
         ClockReading {
             instant: Instant::now(),
@@ -50,7 +50,7 @@ impl fmt::Debug for Clock {
 }
 
 impl ClockReading {
-    /// This reading plus the elapsed time. It differs from [`Clock::now`] if the wall clock has jumped.
+    /// Returns the time of this reading plus the time that has elapsed since. The result differs from [`Clock::now`] if the wall clock has jumped.
     pub fn expected_time(self) -> Timestamp {
         Timestamp(self.time.0 + self.instant.elapsed().as_millis() as i64)
     }

@@ -1,4 +1,4 @@
-//! The surroundings of a user who starts the console in a terminal. Most facts come from environment variables.
+//! The desktop environment of a user who starts the console in a terminal: the folder for data, the browser, and SSH logins. Most facts come from environment variables.
 
 use std::env;
 use std::ffi::OsStr;
@@ -33,20 +33,19 @@ pub fn data_folder() -> Option<PathBuf> {
     standard.map(|folder| folder.join("zooscope"))
 }
 
-/// Whether this process belongs to a login over SSH, by the variables of `ssh(1)`.
+/// Returns whether this process runs in an SSH login, according to the environment variables of `ssh(1)`.
 pub fn is_over_ssh() -> bool {
     is_set("SSH_CONNECTION") || is_set("SSH_TTY")
 }
 
-/// The command that makes a loopback address of this machine reachable on the SSH client's machine, at the same port. It names this
-/// machine by the address at which the login arrived, which differs from the client's view behind NAT or a jump host.
+/// Returns the `ssh` command that forwards a loopback address of this machine to the same port on the SSH client's machine. The command names this machine by the address at which the login arrived. Behind NAT or a jump host, the client knows it by another address.
 pub fn tunnel_command(address: SocketAddr) -> String {
     let connection = env::var("SSH_CONNECTION").unwrap_or_default();
     let user = env::var(if cfg!(windows) { "USERNAME" } else { "USER" }).ok();
     format_tunnel(address, &connection, user.as_deref())
 }
 
-/// `connection` has the address and the port of the client, then those of the server.
+/// Formats the tunnel command. `connection` contains the client's address and port, followed by the server's address and port.
 fn format_tunnel(address: SocketAddr, connection: &str, user: Option<&str>) -> String {
     let mut server = connection.split(' ').skip(2);
     let host = server.next().and_then(|host| host.parse::<IpAddr>().ok());
@@ -57,7 +56,7 @@ fn format_tunnel(address: SocketAddr, connection: &str, user: Option<&str>) -> S
     };
 
     let login = user.map_or_else(String::new, |user| format!("{}@", shell_word(user)));
-    // Shells take the brackets of an IPv6 address for a pattern.
+    // An IPv6 address needs quotes, because shells treat its brackets as a glob pattern.
     let quote = if address.is_ipv6() { "'" } else { "" };
     let port = address.port();
     format!("ssh -L {quote}{port}:{address}{quote} {port_flag}{login}{host}")
@@ -68,19 +67,17 @@ pub fn has_display() -> bool {
     cfg!(any(target_os = "macos", windows)) || is_set("DISPLAY") || is_set("WAYLAND_DISPLAY")
 }
 
-/// Whether the console can tell that a browser of its own user is one. Only Linux names the owner of a socket, and under WSL the
-/// browser runs on Windows.
+/// Returns whether the console can detect that a browser runs as the console's own user. Only Linux reports the owner of a socket, and that does not help under WSL, where the browser runs on Windows.
 pub fn recognizes_own_browser() -> bool {
     socket_owner::is_supported() && !is_set("WSL_DISTRO_NAME")
 }
 
-/// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or else with the system's default
-/// browser. Text browsers are skipped. Other users can read `target` in the list of processes, so it must not contain a secret.
+/// Opens a URL or the absolute path of a page with the first command in `$BROWSER` that starts, or else with the system's default browser. Text browsers are skipped. Other users can read `target` in the list of processes, so it must not contain a secret.
 ///
 /// The returned process may run as long as the browser. It has no access to the terminal, and survives Ctrl-C there.
 ///
 /// # Errors
-/// That of the last command, if none of them starts.
+/// Returns the error of the last command if no command starts.
 pub fn open_in_browser(target: &OsStr) -> io::Result<Child> {
     let list = env::var_os("BROWSER").unwrap_or_default();
     let chosen = env::split_paths(&list).filter_map(|entry| browser_command(&entry, target));
@@ -120,7 +117,7 @@ fn browser_command(entry: &Path, target: &OsStr) -> Option<Command> {
 }
 
 fn detach(command: &mut Command) -> &mut Command {
-    // Only the foreground group gets Ctrl-C. The kernel stops any other group that reads from the terminal or changes its mode.
+    // The browser gets its own process group, because only the foreground group gets Ctrl-C. The kernel also stops any other group that reads from the terminal or changes its mode.
     #[cfg(unix)]
     std::os::unix::process::CommandExt::process_group(command, 0);
 

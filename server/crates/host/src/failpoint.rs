@@ -11,10 +11,10 @@ use std::time::Duration;
 
 const POLL_INTERVAL: Duration = Duration::from_millis(2);
 
-/// How often the armed failpoint was reached.
+/// The number of times that the armed failpoint was reached.
 static REACHED: AtomicU32 = AtomicU32::new(0);
 
-/// Waits while a test holds the console here.
+/// Marks a failpoint, and waits for as long as a test has armed it.
 pub async fn reach(name: &'static str) {
     if let Some(arm) = stop_at(name) {
         while arm.exists() {
@@ -34,7 +34,7 @@ pub fn reach_blocking(name: &'static str) {
     }
 }
 
-/// The path of the file `arm` if the console must stop here.
+/// Returns the path of the file `arm` if the console must stop at this failpoint.
 fn stop_at(name: &str) -> Option<PathBuf> {
     if !cfg!(debug_assertions) {
         return None;

@@ -1,4 +1,4 @@
-//! Operations on files whose calls or rules differ between systems.
+//! File operations whose system calls or rules differ between operating systems.
 
 use std::borrow::Cow;
 use std::fs::{self, File, Metadata};
@@ -14,15 +14,15 @@ use percent_encoding::percent_decode_str;
 
 const RENAME_TIMEOUT: Duration = Duration::from_secs(1);
 const RENAME_PAUSE: Duration = Duration::from_millis(20);
-/// The usual file systems of macOS and Windows ignore the case of names.
+/// Whether folder names must be escaped. The usual file systems of macOS and Windows ignore the case of names.
 const ESCAPES_NAMES: bool = !cfg!(target_os = "linux");
 
-/// Reads at an offset, and returns the number of bytes, which is short only at the end of the file. Threads can share the file.
+/// Reads at an offset, and returns the number of bytes read. The buffer is filled unless the file ends first. Threads can share the file.
 ///
 /// On Windows it moves the file's cursor, so don't combine it with [`io::Read`].
 ///
 /// # Errors
-/// Those of the system, except an interruption.
+/// Returns any error of the operating system except `Interrupted`.
 pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize> {
     let mut filled = 0;
 
@@ -46,7 +46,7 @@ pub fn read_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<usize>
 /// Like [`read_at`], but fills the whole buffer.
 ///
 /// # Errors
-/// Those of [`read_at`], and `UnexpectedEof` if the file is too short.
+/// Fails like [`read_at`], and with `UnexpectedEof` if the file is too short.
 pub fn read_exact_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<()> {
     if read_at(file, buffer, offset)? < buffer.len() {
         return Err(io::ErrorKind::UnexpectedEof.into());
@@ -54,10 +54,10 @@ pub fn read_exact_at(file: &File, buffer: &mut [u8], offset: u64) -> io::Result<
     Ok(())
 }
 
-/// The counterpart of [`read_exact_at`].
+/// Writes all bytes at an offset. This is the counterpart of [`read_exact_at`].
 ///
 /// # Errors
-/// Those of the system, except an interruption.
+/// Returns any error of the operating system except `Interrupted`.
 pub fn write_all_at(file: &File, bytes: &[u8], offset: u64) -> io::Result<()> {
     let mut done = 0;
 
@@ -86,13 +86,13 @@ pub fn disk_bytes(file: &Metadata) -> u64 {
     file.blocks().saturating_mul(BLOCK_BYTES)
 }
 
-/// The length of a file. On Windows, a file has no holes unless its program asks for them.
+/// Returns the bytes that a file takes on the disk. On Windows that is its length, because a file is sparse only if its program asks for that.
 #[cfg(windows)]
 pub fn disk_bytes(file: &Metadata) -> u64 {
     file.len()
 }
 
-/// A number that changes if another file takes the name of an open database: its inode.
+/// Returns the inode of a database file. The number changes if another file replaces the open database.
 #[cfg(unix)]
 pub fn database_identity(file: &Metadata) -> u64 {
     file.ino()
@@ -106,12 +106,12 @@ pub fn database_identity(_file: &Metadata) -> u64 {
 
 /// Renames a file or a folder, and replaces a file that has the new name.
 ///
-/// Windows refuses that while SQLite or a virus scanner has one of the files open, so there it blocks and retries for up to a second.
+/// Windows refuses to rename while SQLite or a virus scanner has one of the files open. On Windows, this function therefore blocks and retries for up to a second.
 ///
 /// # Errors
-/// Those of the last attempt.
+/// Returns the error of the last attempt.
 pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
-    // `ERROR_ACCESS_DENIED` and `ERROR_SHARING_VIOLATION`
+    // The codes 5 and 32 are `ERROR_ACCESS_DENIED` and `ERROR_SHARING_VIOLATION`.
     let is_in_use =
         |error: &io::Error| cfg!(windows) && matches!(error.raw_os_error(), Some(5 | 32));
     let started = Instant::now();
@@ -126,9 +126,9 @@ pub fn rename(from: &Path, to: &Path) -> io::Result<()> {
     }
 }
 
-/// Turns a name of ASCII letters, digits, `-`, `_` and `.` into that of a folder. Different names get different folders.
+/// Turns a name of ASCII letters, digits, `-`, `_` and `.` into a folder name. Different names get different folders.
 ///
-/// Linux keeps the name. Other systems percent-encode capitals, and what Windows forbids: the names of devices, and a final dot.
+/// On Linux the name is unchanged. On other systems, capital letters are percent-encoded, and so are device names and a final dot, which Windows forbids.
 pub fn escape_name(name: &str) -> Cow<'_, str> {
     if ESCAPES_NAMES {
         portable_name(name).into()

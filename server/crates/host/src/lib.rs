@@ -24,14 +24,14 @@ use std::borrow::Cow;
 
 use zooscope_protocol::text::escape::quote_for_shell;
 
-/// The configuration of MIT Kerberos, unless `KRB5_CONFIG` names other files.
+/// The path of MIT Kerberos' configuration file, which applies unless `KRB5_CONFIG` names other files.
 pub const KRB5_CONFIG_FILE: &str = if cfg!(windows) {
     r"C:\ProgramData\MIT\Kerberos5\krb5.ini"
 } else {
     "/etc/krb5.conf"
 };
 
-/// The file that reads the keyboard, even if the standard input is a pipe.
+/// The device file from which keyboard input can be read, even if the standard input is a pipe.
 pub const TERMINAL_FILE: &str = if cfg!(windows) { "CONIN$" } else { "/dev/tty" };
 
 /// The error and its causes on one line.
@@ -52,7 +52,7 @@ pub fn shell_word(text: &str) -> Cow<'_, str> {
     }
 }
 
-/// It prefers double quotes, which `cmd` understands too. PowerShell also takes typographic quotes for quotes.
+/// Quotes a text for PowerShell. Double quotes are preferred, because `cmd` understands them too. PowerShell treats typographic quotes like plain ones, so they need the same care.
 fn powershell_word(text: &str) -> Cow<'_, str> {
     let is_plain = |c: char| c.is_ascii_alphanumeric() || r"/._-\:".contains(c);
     if text.chars().all(is_plain) {

@@ -1,5 +1,4 @@
-//! Connections from commands to the console of a data folder, for its own user and root. They use a Unix socket in that folder. On
-//! Windows they use a named pipe, whose name is in a file there.
+//! Local connections from commands to the console that runs on a data folder. Only the console's own user and root can use them. The transport is a Unix socket in the data folder or, on Windows, a named pipe whose name is stored in a file there.
 
 use std::io;
 use std::path::{Path, PathBuf};
@@ -11,7 +10,7 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// Its file is deleted when it is dropped.
+/// A listener for local connections. Dropping it deletes its file.
 #[derive(Debug)]
 pub struct Listener {
     path: PathBuf,
@@ -19,7 +18,7 @@ pub struct Listener {
 }
 
 impl Listener {
-    /// Replaces the file that a crash has left, so the caller must have locked the data folder. Needs a Tokio runtime.
+    /// Listens at a path. A file that a crash has left there is replaced, so the caller must have locked the data folder. Needs a Tokio runtime.
     ///
     /// # Errors
     /// If the folder is not writable, or the path is too long for a Unix socket.
@@ -32,7 +31,7 @@ impl Listener {
         })
     }
 
-    /// One side of a named pipe cannot be closed alone, so messages must show where they end.
+    /// Accepts the next connection. Messages must mark their own end, because a named pipe cannot be closed in only one direction.
     ///
     /// # Errors
     /// `PermissionDenied` if the client is another user on Unix. On Windows, such a client can connect, but cannot send anything.
@@ -49,7 +48,7 @@ impl Drop for Listener {
     }
 }
 
-/// On Windows, the console must also hold the mark of [`crate::socket_owner::mark_listening`].
+/// Connects to the console that listens at a path. On Windows, that console must also hold the file lock of [`crate::socket_owner::mark_listening`].
 ///
 /// # Errors
 /// If no console listens, or this user has no access.
@@ -105,7 +104,7 @@ mod windows {
     #[derive(Debug)]
     pub(super) struct Listener {
         name: String,
-        /// Each client gets an instance of the pipe. One always exists, so that nobody else can take the name.
+        /// The pipe instance that waits for the next client. One instance always exists, so that no other process can take the pipe's name.
         waiting: NamedPipeServer,
     }
 

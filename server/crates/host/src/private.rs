@@ -33,10 +33,10 @@ pub fn open(path: &Path) -> io::Result<File> {
     File::options().write(true).open(path)
 }
 
-/// Like [`open`], but follows no link.
+/// Like [`open`], but always creates a new file, and does not follow links.
 ///
 /// # Errors
-/// Those of [`open`], or if the name exists.
+/// Fails like [`open`], and also if the name already exists.
 pub fn create_new(path: &Path) -> io::Result<File> {
     system::create_new(path)
 }
@@ -46,8 +46,7 @@ pub(crate) fn create_folder(path: &Path) -> io::Result<()> {
     system::create_folder(path)
 }
 
-/// Makes sure that SQLite's journals in a folder will be private. On Unix they get the mode of their database, so nothing is needed.
-/// On Windows they get the ACL of the folder: this restricts an empty one, and fails if others have access to any other.
+/// Makes sure that SQLite's journals in a folder will be private. On Unix, journals get the mode of their database, so nothing needs to be done. On Windows they inherit the folder's ACL, so this restricts an empty folder, and fails if other users have access to a folder that is not empty.
 pub(crate) fn protect_folder(path: &Path) -> io::Result<()> {
     system::protect_folder(path)
 }
@@ -60,17 +59,17 @@ pub fn is_exposed(path: &Path) -> io::Result<bool> {
     system::is_exposed(path)
 }
 
-/// The command with which an operator makes a file private, such as `chmod 600 FILE`. This user can still read it afterwards.
+/// Returns the command with which an operator makes a file private, such as `chmod 600 FILE`. This process's user can still read the file afterwards.
 pub fn repair_command(path: &Path) -> String {
     system::repair_command(path)
 }
 
-/// Whether a file or a folder belongs to this user. In another user's folder, even root would create files that the owner cannot open.
+/// Returns whether a file or a folder belongs to this process's user. Root is no exception: in another user's folder, it would create files that the owner cannot open.
 pub fn is_own(path: &Path) -> bool {
     system::is_own(path)
 }
 
-/// Whether a name belongs to neither this user nor root. For a link, the owner of the link counts. `false` if the name is missing.
+/// Returns whether a path belongs to neither this process's user nor root. For a link, the owner of the link itself counts. Returns `false` if the path does not exist.
 pub fn is_foreign(path: &Path) -> bool {
     system::is_foreign(path)
 }

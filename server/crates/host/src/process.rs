@@ -1,19 +1,19 @@
-//! The protection, the limits and the counters of this process.
+//! Protects the memory of this process, raises its limits, and reads its counters for metrics.
 
 #[cfg(unix)]
 use rustix::process::{Resource, Rlimit, getrlimit, setrlimit};
 
-/// The counters that Prometheus' clients report for every process.
+/// The counters that Prometheus' client libraries report for every process.
 #[derive(Debug, Clone, Copy)]
 pub struct Usage {
-    /// User and system time.
+    /// The CPU time in user mode and in the kernel together.
     pub cpu_seconds: f64,
-    /// In Unix time.
+    /// The start of the process, in seconds since the Unix epoch.
     pub start_seconds: f64,
     pub threads: f64,
 }
 
-/// Keeps secrets out of core dumps on Linux and macOS, and from the user's other processes on Linux. A failure is logged.
+/// Keeps secrets out of core dumps on Linux and macOS. On Linux, it also keeps the user's other processes from reading this process's memory. A failure is logged.
 pub fn protect_memory() {
     #[cfg(target_os = "linux")]
     if let Err(error) =
@@ -53,11 +53,11 @@ pub fn raise_file_limit() {
     }
 }
 
-/// Does nothing, because Windows has no such limit.
+/// Does nothing, because Windows has no limit of open files to raise.
 #[cfg(windows)]
 pub fn raise_file_limit() {}
 
-/// `None` on systems other than Linux.
+/// Reads the counters of this process. Returns `None` on systems other than Linux.
 pub fn usage() -> Option<Usage> {
     /// `USER_HZ`, which is the same for all programs on Linux.
     const TICKS_PER_SECOND: f64 = 100.0;
@@ -66,7 +66,7 @@ pub fn usage() -> Option<Usage> {
         return None;
     }
 
-    // The numbers are those of proc(5). The second field may contain spaces.
+    // Fields are numbered as in proc(5). The second field may contain spaces, so the line is split only after it.
     let stat = std::fs::read_to_string("/proc/self/stat").ok()?;
     let fields: Vec<&str> = stat.rsplit_once(')')?.1.split_whitespace().collect();
     let field = |number: usize| fields.get(number - 3)?.parse::<f64>().ok();

@@ -1,6 +1,6 @@
-//! The time by which saved data expires.
+//! The clock that decides when saved data expires.
 //!
-//! It follows the wall clock, but never jumps, not even over a restart. So a wrong clock deletes nothing at once.
+//! This clock follows the wall clock, but never jumps, not even across a restart. A wrong wall clock therefore cannot make data expire all at once.
 
 use std::path::{Path, PathBuf};
 use std::sync::Arc;
@@ -17,7 +17,7 @@ use crate::tasks::run_blocking;
 
 const FILE: &str = "retention-clock";
 const SAVE_INTERVAL: Duration = Duration::from_secs(600);
-/// The greatest speed as a multiple of real time. Above 1, so that it catches up after the console was stopped.
+/// The maximum speed of the retention clock, as a multiple of real time. It is above 1, so that the clock catches up after the console was stopped.
 const MAX_SPEED: i64 = 2;
 
 /// Follows a wall clock at no more than twice the speed of real time. Its reading is saved in the data folder.
@@ -30,7 +30,7 @@ pub struct RetentionClock {
 }
 
 impl RetentionClock {
-    /// Continues at the time that is saved in the data folder. Only a folder without one trusts the wall clock.
+    /// Starts the clock at the time that is saved in the data folder. It starts at the time of the wall clock only if no time is saved.
     pub fn open(data_dir: &Path, wall_clock: Clock) -> Self {
         let path = data_dir.join(FILE);
         let saved = std::fs::read_to_string(&path)
@@ -66,7 +66,7 @@ impl RetentionClock {
         data_dir.join(FILE).exists()
     }
 
-    /// Never later than the wall clock.
+    /// Returns the time of this clock, which is never later than the wall clock.
     pub fn now(&self) -> Timestamp {
         let now = self.wall_clock.read();
         if self.is_simulated {
@@ -76,7 +76,7 @@ impl RetentionClock {
         self.advance(now).min(now.time)
     }
 
-    /// Moves towards the wall clock.
+    /// Advances this clock towards the wall clock.
     fn advance(&self, now: ClockReading) -> Timestamp {
         let mut last = self.last.lock();
         let elapsed_ms = now

@@ -1,6 +1,6 @@
-//! The versions of saved files. Each store has a schema with its own version, and one step from each version to the next.
+//! The versions of saved files. Each store has a schema with its own version, and one upgrade step from each version to the next.
 //!
-//! To change what a store saves, append a step. Never edit one: data folders have already taken it.
+//! To change what a store saves, append a step. Never edit an existing step, because it has already run in existing data folders.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -15,7 +15,7 @@ use zeroize::Zeroizing;
 use crate::failpoint;
 use crate::storage::{BUSY_TIMEOUT, FileError, open_read_only, open_without_journal};
 
-/// Reached inside each step of an upgrade, before the step takes effect.
+/// The failpoint that is reached inside each step of an upgrade, before the step takes effect.
 pub const UPGRADE_FAILPOINT: &str = "upgrade";
 
 /// A file or a data folder has a version that this program cannot read.
@@ -36,13 +36,13 @@ pub enum VersionError {
 pub struct DatabaseSchema {
     /// The version after the first step. Older files cannot be read.
     pub first_version: u32,
-    /// SQL. The first step creates the tables.
+    /// The SQL of each upgrade step. The first step creates the tables.
     pub steps: &'static [&'static str],
 }
 
-/// A small file that is replaced as a whole. As JSON it is `{"version": 1, "content": …}`; bare content is version 1, too.
+/// The schema of a small file that is always replaced as a whole. Its JSON form is `{"version": 1, "content": …}`. Content without this envelope counts as version 1.
 ///
-/// The steps run in memory whenever an older file is read, and the next write saves the result.
+/// The upgrade steps run in memory whenever an older file is read, and the next write saves the result.
 #[derive(Debug)]
 pub struct DocumentSchema {
     /// The first step turns the content of version 1 into that of version 2.
@@ -56,7 +56,7 @@ pub enum DocumentError {
     File(#[from] FileError),
     #[error(transparent)]
     Version(#[from] VersionError),
-    /// It lacks the parser's message, which could quote a secret.
+    /// The file cannot be parsed. The parser's message is left out, because it could quote a secret.
     #[error("`{0}` is damaged; restore it from a backup, or move it away")]
     Damaged(PathBuf),
 }
@@ -70,7 +70,7 @@ struct Envelope<T> {
 /// Checks that a version lies between the oldest readable one and the current one.
 ///
 /// # Errors
-/// If it does not. They name `path`.
+/// If the version is too old or too new. The error names `path`.
 pub fn check_version(
     path: &Path,
     found: i64,
@@ -86,24 +86,24 @@ pub fn check_version(
     Ok(())
 }
 
-/// 0 for an empty database.
+/// Returns the version of a database, which is 0 if the database is empty.
 ///
 /// # Errors
-/// If the file is no database.
+/// If the file is not a database.
 pub fn database_version(connection: &Connection) -> rusqlite::Result<i64> {
     connection.pragma_query_value(None, "user_version", |row| row.get(0))
 }
 
 impl DatabaseSchema {
-    /// The version after the last step.
+    /// Returns the current version, which the last upgrade step produces.
     pub fn version(&self) -> u32 {
         self.first_version + self.steps.len() as u32 - 1
     }
 
-    /// Reads the version of a file without changing it or creating a journal.
+    /// Checks the version of a file, without changing the file or creating a journal.
     ///
     /// # Errors
-    /// If the steps cannot upgrade it. A missing, empty or damaged file passes.
+    /// If the steps cannot upgrade that version. A missing, empty or damaged file is not an error.
     pub fn check_file(&self, path: &Path) -> Result<(), VersionError> {
         let file = open_without_journal(path).unwrap_or_else(|| open_read_only(path));
 
@@ -113,7 +113,7 @@ impl DatabaseSchema {
         }
     }
 
-    /// Opens a database for writing, and runs the steps that it lacks. Each is one transaction. Call [`Self::check_file`] first.
+    /// Opens a database for writing, and runs the missing upgrade steps, each in its own transaction. Call [`Self::check_file`] first.
     ///
     /// # Errors
     /// If the file is missing or damaged, cannot be written, or stays locked for 5 s.
@@ -156,7 +156,7 @@ impl DatabaseSchema {
     }
 
     fn migrations(&self, before_commit: fn()) -> Migrations<'static> {
-        // The library counts versions by the position of a step.
+        // The migration library numbers versions by the position of their step, so empty steps stand in for the versions before the first one.
         let unsupported = (1..self.first_version).map(|_| M::up(""));
         let steps = self.steps.iter().map(|sql| {
             M::up_with_hook(sql, move |_: &rusqlite::Transaction<'_>| {
@@ -180,15 +180,15 @@ fn other_error(error: &dyn std::error::Error) -> rusqlite::Error {
 }
 
 impl DocumentSchema {
-    /// The version after the last step.
+    /// Returns the current version, which the last upgrade step produces.
     pub fn version(&self) -> u32 {
         self.steps.len() as u32 + 1
     }
 
-    /// Runs the steps that content of the version `found` lacks.
+    /// Upgrades content from the version `found` to the current version.
     ///
     /// # Errors
-    /// If that version is unknown. They name `path`.
+    /// If `found` is an unknown version. The error names `path`.
     pub fn upgrade(&self, path: &Path, found: u32, content: Value) -> Result<Value, VersionError> {
         check_version(path, found.into(), 1, self.version())?;
 
@@ -219,7 +219,7 @@ impl DocumentSchema {
         serde_json::from_value(content).map(Some).map_err(damaged)
     }
 
-    /// Like [`Self::read`], for a file whose loss the console can bear. An error is logged.
+    /// Like [`Self::read`], but logs an error and returns the default. Use it for files that the console can afford to lose.
     pub fn read_or_default<T: DeserializeOwned + Default>(&self, path: &Path) -> T {
         let read = self.read(path).inspect_err(|error| {
             tracing::warn!(path = %path.display(), %error, "cannot read a saved file, so it starts empty");
@@ -227,8 +227,10 @@ impl DocumentSchema {
         read.ok().flatten().unwrap_or_default()
     }
 
+    /// Checks the version of a JSON file.
+    ///
     /// # Errors
-    /// If a JSON file has an unknown version. A missing or damaged file passes.
+    /// If the version is unknown. A missing or damaged file is not an error.
     pub fn check_file(&self, path: &Path) -> Result<(), VersionError> {
         match self.read::<Value>(path) {
             Err(DocumentError::Version(error)) => Err(error),

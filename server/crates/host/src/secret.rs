@@ -18,7 +18,7 @@ pub struct Secret(Zeroizing<String>);
 impl Secret {
     const MAX_FILE_BYTES: u64 = 64 * 1024;
 
-    /// Takes the text without copying it.
+    /// Wraps a text as a secret, without copying it.
     pub fn new(text: String) -> Self {
         Self(Zeroizing::new(text))
     }
@@ -26,7 +26,7 @@ impl Secret {
     /// Reads a file that contains only the secret, and that other users cannot read.
     ///
     /// # Errors
-    /// Those of [`read_private_file`], or if the file has not exactly one line.
+    /// Fails like [`read_private_file`], and also unless the file has exactly one line.
     pub fn from_file(path: &Path) -> Result<Self, String> {
         let text = read_private_file(path)?;
         let text = Zeroizing::new(text);
@@ -45,8 +45,7 @@ impl Secret {
         Ok(Self::new(line.to_owned()))
     }
 
-    /// Reads a key of [`random_id`] from a file, or saves a new one if the file is missing, damaged or readable by others. If that
-    /// fails, as on a full disk, it is logged and the key lasts only as long as this process.
+    /// Reads a key that [`random_id`] generated from a file. If the file is missing, damaged or readable by others, a new key is generated and saved. If saving fails, for example on a full disk, the error is logged and the key lasts only as long as this process.
     pub fn load_or_create(path: &Path) -> Self {
         let new = Self::new(random_id());
         let saved = Self::from_file(path).ok();
@@ -82,7 +81,7 @@ impl std::fmt::Debug for Secret {
 /// Reads a file that other users cannot read.
 ///
 /// # Errors
-/// Those of [`read_private_bytes`], or if the file is not UTF-8.
+/// Fails like [`read_private_bytes`], and also if the file is not UTF-8.
 pub fn read_private_file(path: &Path) -> Result<String, String> {
     String::from_utf8(read_private_bytes(path)?)
         .map_err(|_| format!("`{}` is not UTF-8 text", path.display()))
@@ -120,7 +119,7 @@ pub(crate) fn unreadable(path: &Path, error: &io::Error) -> String {
     )
 }
 
-/// Quotes only the part of a path that exists. The rest may be the secret itself, written in place of the name of its file.
+/// Describes a file for an error message, and quotes only the part of its path that exists. The rest may be the secret itself, entered by mistake instead of a file name.
 fn describe_file(path: &Path) -> String {
     match path.parent() {
         _ if path.exists() => format!("`{}`", path.display()),
@@ -129,7 +128,7 @@ fn describe_file(path: &Path) -> String {
     }
 }
 
-/// The digest of FIPS 180-4.
+/// Returns the SHA-256 digest (FIPS 180-4).
 pub fn sha256(bytes: &[u8]) -> [u8; 32] {
     Sha256::digest(bytes).into()
 }

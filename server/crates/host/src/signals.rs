@@ -9,7 +9,7 @@ use self::unix as system;
 #[cfg(windows)]
 use self::windows as system;
 
-/// SIGHUP, from the creation of this value on.
+/// A receiver for the SIGHUP signals that arrive after it was created.
 #[derive(Debug)]
 pub struct ReloadRequests(system::Hangups);
 
@@ -20,13 +20,13 @@ impl ReloadRequests {
         system::hangups().map(Self)
     }
 
-    /// `None` if no more can arrive.
+    /// Waits for the next request to reload. Returns `None` if no more can arrive.
     pub async fn recv(&mut self) -> Option<()> {
         self.0.recv().await
     }
 }
 
-/// Waits for Ctrl-C, or like [`terminated`]. The first poll installs the handlers.
+/// Waits for Ctrl-C, or for any event that [`terminated`] waits for. The first poll installs the handlers.
 pub async fn interrupted() {
     tokio::select! {
         _ = tokio::signal::ctrl_c() => {}
@@ -34,19 +34,19 @@ pub async fn interrupted() {
     }
 }
 
-/// Waits for SIGTERM. On Windows it waits for Ctrl-Break, a shutdown, or the end of the window.
+/// Waits for SIGTERM. On Windows it waits for Ctrl-Break, a shutdown, or the closing of the console window.
 pub async fn terminated() {
     system::terminated().await;
 }
 
-/// Waits until the terminal of this process closes, from this call on. Windows ends the process five seconds later.
+/// Returns a future that completes when the terminal of this process closes. It listens from the moment of this call. On Windows, the process is ended five seconds after the terminal closes.
 ///
-/// Call it before [`ReloadRequests::listen`]. Otherwise the process would survive a terminal that closes in between.
+/// Call it before [`ReloadRequests::listen`]. Otherwise the process would survive a terminal that closes between the two calls.
 pub fn terminal_closed() -> impl Future<Output = ()> {
     system::terminal_closed()
 }
 
-/// Makes a write beyond the limit for the size of files fail. By default, SIGXFSZ would end the process. Windows has no such limit.
+/// Makes a write that exceeds the file size limit return an error. By default, SIGXFSZ would end the process. Windows has no such limit.
 pub fn survive_file_size_limit() {
     #[cfg(unix)]
     unix::handle_file_size_signal();
@@ -75,7 +75,7 @@ mod unix {
         wait_for_hangup(has_terminal().then(hangups).and_then(Result::ok))
     }
 
-    /// SIGHUP also asks for a reload. Only after a real hangup does the output stop being a terminal.
+    /// Waits until the terminal hangs up. SIGHUP can also be a request to reload, so a signal counts only if the output is no longer a terminal.
     async fn wait_for_hangup(hangups: Option<Hangups>) {
         let Some(mut hangups) = hangups else {
             return std::future::pending().await;
@@ -87,7 +87,7 @@ mod unix {
         io::stdout().is_terminal() || io::stderr().is_terminal()
     }
 
-    /// Tokio never removes a handler.
+    /// Installs a handler for SIGXFSZ. The listener can be dropped, because Tokio never removes a handler.
     pub(super) fn handle_file_size_signal() {
         let number = rustix::process::Signal::XFSZ.as_raw();
         signal(SignalKind::from_raw(number)).ok();
@@ -100,7 +100,7 @@ mod windows {
 
     use tokio::signal::windows::{CtrlClose, ctrl_break, ctrl_close, ctrl_shutdown};
 
-    /// Never created.
+    /// A placeholder that is never created, because Windows has no SIGHUP.
     pub(super) type Hangups = tokio::sync::mpsc::Receiver<()>;
 
     pub(super) fn hangups() -> io::Result<Hangups> {

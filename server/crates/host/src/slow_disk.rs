@@ -1,4 +1,4 @@
-//! Notices a disk that has stopped answering. Such a disk returns no error, so only the time of a write shows it.
+//! Detects a disk that has stopped answering. Such a disk returns no error, so it can only be detected by how long a write takes.
 
 use std::time::Duration;
 
@@ -8,11 +8,11 @@ use tokio::time::Instant;
 /// A write that takes this long counts as failed until it ends.
 pub const MAX_WRITE_TIME: Duration = Duration::from_secs(30);
 
-/// The starts of the writes that are running.
+/// The start times of the writes that are in progress.
 #[derive(Debug, Default)]
 pub struct WriteTimer(Mutex<Vec<Instant>>);
 
-/// Drop it when the write has ended.
+/// A write that is in progress. Drop this value when the write has ended.
 #[derive(Debug)]
 #[must_use]
 pub struct RunningWrite<'a> {
@@ -27,7 +27,7 @@ impl WriteTimer {
         RunningWrite { timer: self, since }
     }
 
-    /// What to report in place of an error while a write is overdue. It never waits for the disk.
+    /// Returns an error message if a write in progress is overdue. This method never waits for the disk.
     pub fn error(&self) -> Option<String> {
         let oldest = self.0.lock().iter().min().copied()?;
         let seconds = MAX_WRITE_TIME.as_secs();

@@ -49,7 +49,7 @@ pub struct FileError {
 }
 
 impl FileError {
-    /// `operation` is a verb that completes "cannot …".
+    /// Creates the error. `operation` is a verb, such as "write", that follows "cannot" in the message.
     pub fn new(operation: &'static str, path: &Path, source: io::Error) -> Self {
         Self {
             operation,
@@ -59,11 +59,10 @@ impl FileError {
     }
 }
 
-/// Locks the data folder, which is created if it is missing, until the returned file is dropped. Two consoles on one folder
-/// would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
+/// Locks the data folder until the returned file is dropped, and creates the folder if it is missing. Without the lock, two consoles on one folder would have separate freezes, plans and approvals. `zooscope audit verify` reads the folder without the lock.
 ///
 /// # Errors
-/// If another process has the lock, or the folder is not writable. Those of [`check_owners`]. On Windows also if other users have access to it.
+/// If another process has the lock, the folder is not writable, or [`check_owners`] fails. On Windows, also if other users have access to the folder.
 pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     create_private_folder(data_dir)?;
     check_owners(data_dir)?;
@@ -81,13 +80,12 @@ pub fn lock_data_dir(data_dir: &Path) -> Result<File, Error> {
     }
 }
 
-/// Makes sure that no other user has prepared the data folder. Its mode says nothing: Kubernetes' volumes belong to root, and may be
-/// writable by all. A missing folder passes.
+/// Checks the owners of the data folder, to make sure that no other user has planted anything in it. The folder's mode is not checked, because Kubernetes volumes belong to root and may be writable by everyone. A missing folder is not an error.
 ///
 /// # Errors
 /// If the folder, a link on the way to it, or an entry in it belongs to neither this user nor root.
 pub fn check_owners(data_dir: &Path) -> Result<(), Error> {
-    // With a slash at its end, the path of a link stands for the link's target.
+    // A trailing slash is removed, because with it the path of a link would refer to the link's target.
     let folder = data_dir.components().as_path();
     let links = folder.ancestors().filter(|path| path.is_symlink());
 
@@ -112,7 +110,7 @@ pub fn write_atomic(path: &Path, contents: &[u8]) -> Result<(), FileError> {
 /// Like [`write_atomic`], but doesn't wait for the disk: a power failure can lose the new contents.
 ///
 /// # Errors
-/// Those of [`write_atomic`].
+/// Fails in the same cases as [`write_atomic`].
 pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileError> {
     replace(path, contents, false).map_err(|source| FileError::new("write", path, source))
 }
@@ -120,7 +118,7 @@ pub fn write_atomic_unsynced(path: &Path, contents: &[u8]) -> Result<(), FileErr
 fn replace(path: &Path, contents: &[u8], sync: bool) -> io::Result<()> {
     let new = path.with_added_extension("new");
 
-    // An existing file would keep its owner, its mode and its readers.
+    // A leftover file is removed first, because it would keep its owner and mode, and any process that has it open could read the new contents.
     std::fs::remove_file(&new).ok();
     let mut output = private::create_new(&new)?;
     output.write_all(contents)?;
@@ -161,7 +159,7 @@ pub fn create_private_folder(path: &Path) -> Result<(), FileError> {
     private::create_folder(path).map_err(|source| FileError::new("create", path, source))
 }
 
-/// The entries of a folder, in the order of their names. Empty if it cannot be read.
+/// Returns the entries of a folder, sorted by name. The list is empty if the folder cannot be read.
 pub fn list_folder(folder: &Path) -> Vec<PathBuf> {
     let entries = std::fs::read_dir(folder).into_iter().flatten().flatten();
     let mut paths: Vec<_> = entries.map(|entry| entry.path()).collect();
@@ -183,7 +181,7 @@ pub fn open_read_only(path: &Path) -> rusqlite::Result<Connection> {
     }
 }
 
-/// Reads a database without locks, and leaves no files beside it. `None` if it has a journal, which may hold newer pages.
+/// Opens a database for reading without locks, and leaves no files beside it. Returns `None` if the database has a journal, which may hold newer pages.
 pub(crate) fn open_without_journal(path: &Path) -> Option<rusqlite::Result<Connection>> {
     if path.with_extension("db-wal").exists() {
         return None;
@@ -203,7 +201,7 @@ fn prepare_reader(connection: Connection) -> rusqlite::Result<Connection> {
     connection.busy_timeout(BUSY_TIMEOUT)?;
     connection.pragma_update(None, "trusted_schema", false)?;
 
-    // SQLite opens the file only for the first query.
+    // SQLite opens the file only at the first query, so this query makes errors show now.
     connection.pragma_query(None, "user_version", |_| Ok(()))?;
     Ok(connection)
 }

@@ -1,11 +1,11 @@
-//! Groups of tasks that stop together, and in which no lasting task ends unnoticed.
+//! Groups of tasks that stop together. A *lasting* task is meant to run until that stop, and the group notices if one panics or ends early.
 
 use tokio::sync::watch;
 use tokio::task::JoinHandle;
 use tokio_util::sync::CancellationToken;
 use tokio_util::task::TaskTracker;
 
-/// The tasks of one cluster, or those of the whole console. Clones share them. Spawning needs a Tokio runtime.
+/// A group of tasks: those of one cluster, or those of the whole console. Clones refer to the same group. Spawning needs a Tokio runtime.
 #[derive(Debug, Clone)]
 pub struct Tasks {
     tracker: TaskTracker,
@@ -15,7 +15,7 @@ pub struct Tasks {
 }
 
 impl Tasks {
-    /// Lasting tasks may end once `stop` is cancelled.
+    /// Creates an empty group. Once `stop` is cancelled, lasting tasks may end without counting as failed.
     pub fn new(stop: CancellationToken) -> Self {
         Self {
             tracker: TaskTracker::new(),
@@ -24,7 +24,7 @@ impl Tasks {
         }
     }
 
-    /// For work that ends by itself. Only the handle reports a panic.
+    /// Spawns work that ends by itself. A panic is reported only through the returned handle.
     pub fn spawn<T: Send + 'static>(
         &self,
         work: impl Future<Output = T> + Send + 'static,
@@ -40,7 +40,7 @@ impl Tasks {
         self.tracker.spawn_blocking(work)
     }
 
-    /// For a task that watches the stop itself. If it panics or ends before that, the group has failed. Operators see `name`.
+    /// Spawns a long-running task that watches the stop token itself. If the task panics, or ends before the stop, the group has failed. `name` identifies the task to operators.
     pub fn spawn_lasting(
         &self,
         name: &'static str,
@@ -49,7 +49,7 @@ impl Tasks {
         self.supervise(name, self.spawn(task));
     }
 
-    /// Like [`Self::spawn_lasting`], for a task that is simply dropped at the stop.
+    /// Like [`Self::spawn_lasting`], for a task that does not watch the stop token. The task is dropped when the group stops.
     pub fn spawn_until_stop(
         &self,
         name: &'static str,
@@ -94,7 +94,7 @@ impl Tasks {
 /// Runs a blocking step of a lasting task on another thread.
 ///
 /// # Panics
-/// If the step does, so that its task fails.
+/// If the step panics, so that the calling task fails too.
 pub async fn run_blocking(step: impl FnOnce() + Send + 'static) {
     if let Err(error) = tokio::task::spawn_blocking(step).await
         && let Ok(panic) = error.try_into_panic()

@@ -5,10 +5,9 @@ use std::time::Duration;
 
 use tokio::net::TcpListener;
 
-/// Makes the kernel close a connection whose client receives nothing for `timeout`, and bounds the unsent data in its buffer. Accepted
-/// connections inherit both.
+/// Makes the kernel close a connection whose client receives nothing for `timeout`, and limits the unsent data in the socket's buffer. Accepted connections inherit both options.
 ///
-/// A timeout on writes could not tell such a client from a slow one: a write succeeds only after a third of the send buffer is free.
+/// A timeout on writes could not distinguish a stalled client from a slow one, because a write succeeds only after a third of the send buffer is free.
 ///
 /// # Errors
 /// If the kernel refuses an option.

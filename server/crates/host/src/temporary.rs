@@ -12,16 +12,16 @@ use crate::storage::list_folder;
 pub const VARIABLE: &str = if cfg!(windows) { "TMP" } else { "TMPDIR" };
 
 const PREFIX: &str = "zooscope-";
-/// Marks a folder that its process could not delete.
+/// The name of the file that marks a temporary folder which its process could not delete.
 const ABANDONED_FILE: &str = "abandoned";
 
-/// It is deleted when it is dropped.
+/// A private temporary folder, which is deleted when this value is dropped.
 ///
-/// Windows cannot delete a database that is still open. The next process that creates such a folder then deletes the rest.
+/// Windows cannot delete a database that is still open. The next process that creates a temporary folder then deletes what is left.
 #[derive(Debug)]
 pub struct TemporaryFolder(PathBuf);
 
-/// The folder for large temporary files. Without [`VARIABLE`], it avoids a `/tmp` that is in memory.
+/// Returns the folder for large temporary files. Unless [`VARIABLE`] is set, it prefers `/var/tmp` to a `/tmp` that is stored in memory.
 pub fn parent() -> PathBuf {
     let usual = std::env::temp_dir();
     let on_disk = PathBuf::from("/var/tmp");
@@ -50,7 +50,7 @@ impl TemporaryFolder {
         Ok(folder)
     }
 
-    /// An absolute path.
+    /// Returns the absolute path of the folder.
     pub fn path(&self) -> &Path {
         &self.0
     }

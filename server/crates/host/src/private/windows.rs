@@ -1,4 +1,4 @@
-//! ACLs. Users and groups are compared by the text of their security identifier (SID).
+//! Keeps files private on Windows by their ACLs. Users and groups are compared by the text of their security identifier (SID).
 
 use std::collections::BTreeSet;
 use std::fs::{self, File, OpenOptions};
@@ -15,29 +15,29 @@ use windows_permissions::{Ace, LocalBox, SecurityDescriptor};
 
 use crate::shell_word;
 
-// `winnt.h` and `winbase.h`
+// These constants are from `winnt.h` and `winbase.h`.
 const READ_CONTROL: u32 = 0x2_0000;
 const WRITE_DAC: u32 = 0x4_0000;
-/// Without it, a folder cannot be opened.
+/// Windows requires this flag to open a folder.
 const FILE_FLAG_BACKUP_SEMANTICS: u32 = 0x200_0000;
-/// Reading attributes and permissions, passing through a folder, and waiting for a handle.
+/// The rights that give no access to contents: reading attributes and permissions, passing through a folder, and waiting for a handle.
 const HARMLESS_RIGHTS: u32 = 0x12_00a8;
 
 const EVERYONE: &str = "S-1-1-0";
 const SYSTEM: &str = "S-1-5-18";
 const ADMINISTRATORS: &str = "S-1-5-32-544";
-/// `CREATOR OWNER` and `OWNER RIGHTS`
+/// The SIDs of `CREATOR OWNER` and `OWNER RIGHTS`.
 const OWNER_PLACEHOLDERS: [&str; 2] = ["S-1-3-0", "S-1-3-4"];
-/// Sandboxed applications need an entry of this kind in addition to that of their user, so it admits nobody by itself.
+/// The prefix of the SIDs for sandboxed applications. Such an application also needs an ACL entry for its user, so an entry with this prefix grants no access by itself.
 const APP_CONTAINER_PREFIX: &str = "S-1-15-";
 
-/// Takes two steps, because the options of the standard library cannot give a file an ACL.
+/// Creates a private file, and then opens it. These are two steps, because `OpenOptions` cannot give a file an ACL.
 pub(super) fn create_new(path: &Path) -> io::Result<File> {
     create_empty(path)?;
     OpenOptions::new().write(true).open(path)
 }
 
-/// The file is not shared until it has its ACL. A handle that another user has opened before would keep its access.
+/// Creates an empty private file. The file is held open exclusively until it has its ACL, because a handle that another user opened earlier would keep its access.
 fn create_empty(path: &Path) -> io::Result<()> {
     let mut options = OpenOptions::new();
     options.write(true).create_new(true).share_mode(0);
@@ -59,7 +59,7 @@ pub(super) fn create_folder(path: &Path) -> io::Result<()> {
 }
 
 pub(super) fn protect_folder(path: &Path) -> io::Result<()> {
-    // The owner can change the ACL at any time.
+    // The folder's owner must be trusted, because an owner can change the ACL at any time.
     let own = own_user()?;
     if !owner(path)?.is_some_and(|owner| is_trusted(&owner, &own)) {
         return Err(io::Error::other(
@@ -67,7 +67,7 @@ pub(super) fn protect_folder(path: &Path) -> io::Result<()> {
         ));
     }
 
-    // A new ACL is passed on to all files below, which may be those of other programs.
+    // Only an empty folder is restricted, because a new ACL is passed on to all files below it, and those may belong to other programs.
     if fs::read_dir(path)?.next().is_none() {
         restrict(path)?;
     }
@@ -85,7 +85,7 @@ pub(super) fn is_exposed(path: &Path) -> io::Result<bool> {
     Ok(!strangers(path)?.is_empty())
 }
 
-/// It works in PowerShell and in `cmd`. Entries that are not inherited must be removed by their SID.
+/// Returns a command that works in both PowerShell and `cmd`. ACL entries that are not inherited must be removed by their SID.
 pub(super) fn repair_command(path: &Path) -> String {
     let user = own_user().map_or_else(|_| "USER".to_owned(), |sid| format!("*{sid}"));
     let inheritance = if path.is_dir() { "(OI)(CI)" } else { "" };
@@ -100,7 +100,7 @@ pub(super) fn repair_command(path: &Path) -> String {
     command
 }
 
-/// The group of administrators owns what an elevated process creates. An entry for this user counts then.
+/// Returns whether a file belongs to this process's user. Files that an elevated process creates are owned by the group of administrators, so such a file also counts if its ACL has an entry for this user.
 pub(super) fn is_own(path: &Path) -> bool {
     let (Ok(own), Ok(Some(owner))) = (own_user(), owner(path)) else {
         return false;
@@ -216,7 +216,7 @@ fn read_descriptor(
     GetSecurityInfo(&handle, SeObjectType::SE_FILE_OBJECT, parts)
 }
 
-/// These rights don't count as access to the contents, so this also opens a file that is not shared.
+/// Opens a file to read or change its permissions. These rights don't count as access to the contents, so this works even while the file is open exclusively.
 fn open_permissions(path: &Path, rights: u32) -> io::Result<File> {
     let mut options = OpenOptions::new();
     options

@@ -15,7 +15,7 @@ const ATTEMPTS: usize = 3;
 /// In a user namespace, all users without a mapping have this id (`user_namespaces(7)`).
 const OVERFLOW_USER: u32 = 65_534;
 
-/// A row of a table. IPv4 addresses are never mapped to IPv6.
+/// A row of a socket table. IPv4 addresses are stored as such, never as IPv4-mapped IPv6 addresses.
 #[derive(Debug, PartialEq, Eq)]
 struct Socket {
     local: SocketAddr,
@@ -76,7 +76,7 @@ pub(super) fn listener_user(address: SocketAddr) -> Option<PeerUser> {
     }
 }
 
-/// Each line begins with `NAME:PASSWORD:ID` (`passwd(5)`).
+/// Looks up the name of this process's user in `/etc/passwd`, where each line begins with `NAME:PASSWORD:ID` (`passwd(5)`).
 pub(super) fn own_account() -> Option<String> {
     let accounts = std::fs::read_to_string("/etc/passwd").ok()?;
     let id = own_user().to_string();
@@ -108,7 +108,7 @@ fn find_user(matches: impl Fn(&Socket) -> bool) -> io::Result<Option<u32>> {
     Ok(None)
 }
 
-/// `None` for the heading, and for a socket that no process has open. Such a socket has the inode 0, and is listed as root's.
+/// Parses a row of a table. Returns `None` for the heading, and for a socket that no process has open. The kernel lists such a socket with inode 0 and root as its owner.
 fn parse_row(row: &str) -> Option<Socket> {
     let fields: Vec<&str> = row.split_ascii_whitespace().collect();
     let [_, local, remote, _, _, _, _, user, _, inode, ..] = fields[..] else {
@@ -125,7 +125,7 @@ fn parse_row(row: &str) -> Option<Socket> {
     })
 }
 
-/// The host consists of 32-bit words in the byte order of the machine.
+/// Parses an address from a table. The kernel prints the IP address as 32-bit words in the byte order of the machine.
 fn parse_address(text: &str) -> Option<SocketAddr> {
     let (host, port) = text.split_once(':')?;
     let port = u16::from_str_radix(port, 16).ok()?;
