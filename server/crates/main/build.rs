@@ -1,11 +1,11 @@
-//! Finds the commit, and sets linker options for Windows. Also makes the frontend's folder, because the server resolves its path when it is compiled.
+//! Finds the Git commit, and sets linker options for Windows. Also creates the frontend's folder, because its path is resolved when the server is compiled.
 
 use std::path::Path;
 use std::process::Command;
 
 fn main() {
     let frontend = "../../../target/frontend";
-    // If this fails, the server has no frontend, and says so.
+    // A failure is ignored: the server then has no frontend, and reports that itself.
     let _ = std::fs::create_dir_all(frontend);
 
     // Debug builds read the frontend from disk while they run, so only release builds depend on its files.
@@ -15,7 +15,7 @@ fn main() {
         if is_release { frontend } else { "build.rs" }
     );
 
-    // The main thread gets the 8 MiB of Linux and macOS. With Windows' default, the futures of a debug build could overflow it.
+    // On Windows, the main thread gets a stack of 8 MiB, as on Linux and macOS. The futures of a debug build could overflow the default stack.
     if std::env::var_os("CARGO_CFG_WINDOWS").is_some() {
         let is_msvc = std::env::var("CARGO_CFG_TARGET_ENV").is_ok_and(|name| name == "msvc");
         let option = if is_msvc { "/STACK:" } else { "-Wl,--stack," };

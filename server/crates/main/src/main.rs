@@ -1,15 +1,15 @@
-//! The `zooscope` binary. A new commit or frontend compiles only this crate, so keep it small.
+//! The `zooscope` binary. Only this crate is recompiled after a new commit or a change of the frontend, so keep it small.
 
 use std::process::ExitCode;
 
 use rust_embed::RustEmbed;
 use zooscope::build_info::BuildInfo;
 
-/// Returns the memory of a tree that shrinks to the operating system. The allocator of the C library keeps it.
+/// mimalloc returns memory to the operating system when a tree shrinks. The allocator of the C library would keep that memory.
 #[global_allocator]
 static ALLOCATOR: mimalloc::MiMalloc = mimalloc::MiMalloc;
 
-/// The output of `cargo bundle`.
+/// The files of the frontend, which `cargo bundle` builds.
 #[derive(RustEmbed)]
 #[folder = "../../../target/frontend"]
 #[allow_missing = true]
