@@ -1,18 +1,17 @@
-//! Lets one action at a time change a lock.
+//! Lets only one action at a time change a lock.
 //!
-//! ZooKeeper checks only the version of a deleted znode, and the next holder of a lock of one znode has the same path and version. Two
-//! releases that have both verified the old holder would delete its successor too.
+//! ZooKeeper checks only the version of a deleted znode. If a lock consists of a single znode, its next holder has the same path and version. So if two releases had both verified the old holder, the second would delete its successor.
 
 use std::collections::BTreeSet;
 
 use tokio::sync::watch;
 use zooscope_protocol::ZnodePath;
 
-/// The locks on which actions run. It has no clusters, because two of them may show the same tree. Clones share the locks.
+/// The paths of the locks that actions are changing right now. They are not grouped by cluster, because two clusters may show the same tree. Clones share the same set.
 #[derive(Debug, Clone, Default)]
 pub(super) struct BusyLocks(watch::Sender<BTreeSet<ZnodePath>>);
 
-/// Ends on drop.
+/// The exclusive right of one action to change some locks. Dropping it lets the next action proceed.
 #[derive(Debug)]
 pub(super) struct Turn {
     busy: BusyLocks,

@@ -1,4 +1,4 @@
-//! One user in one cluster, with the mirror that is not redacted. This is all that planning and the executor need.
+//! The context of a request: one user in one cluster, with the cluster's unredacted mirror. Planning and the executor need nothing else.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -14,18 +14,18 @@ use super::busy_locks::BusyLocks;
 use crate::access::{Principal, Visibility};
 use crate::app::{App, MirroredCluster};
 
-/// Cheap to clone. It is made for each request.
+/// One user in one cluster. A `Caller` is created for each request, and is cheap to clone.
 #[derive(Debug, Clone)]
 pub(super) struct Caller {
     pub(super) app: App,
     pub(super) cluster: MirroredCluster,
     pub(super) mirror: Mirror,
     pub(super) principal: Principal,
-    /// A form plans half-typed input, which is no attempt to act.
+    /// Whether a form is planning input that the user is still typing. That is not an attempt to act, so denials are not audited.
     pub(super) is_dry_run: bool,
     pub(super) busy_locks: BusyLocks,
     clusters: Arc<RwLock<Clusters>>,
-    /// The generation of the clusters when the request began.
+    /// The value of [`Clusters::generation`] when the request began.
     generation: u64,
 }
 
@@ -34,13 +34,13 @@ pub(super) struct Caller {
 pub(super) struct Clusters {
     /// The mirrors are not redacted, because hidden znodes and masked data decide who holds a lock.
     pub(super) by_name: HashMap<String, (MirroredCluster, Mirror)>,
-    /// How often clusters were withdrawn.
+    /// A counter that increases whenever a cluster is withdrawn.
     pub(super) generation: u64,
     busy_locks: BusyLocks,
 }
 
 impl Caller {
-    /// `None` if there is no such cluster.
+    /// Returns `None` if there is no such cluster.
     pub(super) fn new(
         app: &App,
         clusters: &Arc<RwLock<Clusters>>,
@@ -62,7 +62,7 @@ impl Caller {
         })
     }
 
-    /// The same user in another cluster.
+    /// Returns a caller for the same user in another cluster.
     pub(super) fn in_cluster(&self, cluster: &str) -> Result<Self, Refusal> {
         let caller = Self::new(&self.app, &self.clusters, cluster, self.principal.clone());
         caller.ok_or_else(|| {
@@ -71,8 +71,7 @@ impl Caller {
         })
     }
 
-    /// Calls `access`, and keeps all clusters from being withdrawn meanwhile. Fails if one was withdrawn since the request began: its
-    /// name may now stand for another ensemble, on which the plan must never run.
+    /// Calls `access`, and keeps all clusters from being withdrawn meanwhile. Fails if any cluster was withdrawn since the request began, because its name may now stand for another ensemble, on which the plan must never run.
     pub(super) fn unless_clusters_changed<T>(
         &self,
         access: impl FnOnce() -> T,
@@ -93,13 +92,13 @@ impl Caller {
         self.app.authorizer.visibility(&self.principal, self.name())
     }
 
-    /// Saved data of such a znode leaves the audit log only as the download of an administrator, which is audited.
+    /// Whether the audit log masks the saved data of this znode. Only an administrator can get such data, with a download that is itself audited.
     pub(super) fn is_masked_in_audit(&self, path: &ZnodePath) -> bool {
         let masks = &self.app.config.audit.masks;
         masks.iter().any(|mask| mask.covers(path))
     }
 
-    /// The `salt` of all plans in this cluster.
+    /// Returns the salt for the digests of all plans in this cluster.
     pub(super) fn digest_salt(&self) -> String {
         format!("{}/{}", self.app.digest_key.expose(), self.name())
     }

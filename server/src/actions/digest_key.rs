@@ -1,5 +1,4 @@
-//! The secret in the digests of plans. A digest covers masked data and password hashes. Without the secret, a restricted user could
-//! find a short value by brute force.
+//! The secret key that goes into the digests of plans. A digest covers masked data and password hashes, so without the key a restricted user could find a short value by brute force.
 
 use std::path::Path;
 
@@ -7,13 +6,12 @@ use zooscope_host::secret::{Secret, sha256_hex};
 
 const FILE: &str = "digest-key";
 
-/// Reads the key from the data folder, or creates it. It outlives a restart, because the commit marker of a repeated request is derived
-/// from its digest.
+/// Reads the key from the data folder, or creates it. The key must survive a restart, because a repeated request needs the same digest to arrive at the same commit marker.
 pub fn load_digest_key(data_dir: &Path) -> Secret {
     Secret::load_or_create(&data_dir.join(FILE))
 }
 
-/// The digest of a plan that cannot be undone.
+/// Derives the digest that a plan gets if it cannot be undone.
 pub(super) fn without_undo(digest: &str) -> String {
     sha256_hex(format!("{digest} without undo").as_bytes())
 }

@@ -1,4 +1,4 @@
-//! Each transaction saves a few long-lived znodes in the audit log. They show an undo whether it is planned on the same ensemble.
+//! Landmarks are a few long-lived znodes that each transaction saves in the audit log. An undo looks for them to check that it runs on the same ensemble.
 
 use zooscope_changes::{SavedChange, ZnodeSnapshot, data_hash, marker_directory};
 use zooscope_cluster::Landmark;
@@ -7,7 +7,7 @@ use zooscope_protocol::Zxid;
 
 use super::caller::Caller;
 
-/// The znodes that show later on which ensemble an action ran.
+/// Reads the znodes by which an undo can later recognise this ensemble.
 pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> Vec<ZnodeSnapshot> {
     let mut landmarks = caller.mirror.landmarks();
 
@@ -24,14 +24,14 @@ pub(super) async fn read_landmarks(caller: &Caller, session: &SessionHandle) -> 
     landmarks.into_iter().map(snapshot).collect()
 }
 
-/// Whether this cluster is known to be the ensemble on which these znodes were saved, with the same chroot.
+/// Whether the saved znodes are known to come from the ensemble of this cluster, with the same chroot.
 pub(super) fn has_landmarks(caller: &Caller, saved: &[ZnodeSnapshot]) -> bool {
     let own = landmark_change(caller);
     let has_other_chroot = |znode: &ZnodeSnapshot| {
         matches!(znode.change, SavedChange::Landmark { .. }) && znode.change != own
     };
 
-    // An edited znode is a landmark too.
+    // Any saved znode that still exists counts as a landmark, including one that the action has edited.
     let revision = caller.mirror.current();
     let is_here = |ZnodeSnapshot { path, stat, .. }: &ZnodeSnapshot| {
         let (path, stat) = (path.clone(), *stat);

@@ -1,4 +1,4 @@
-//! The ZooKeeper sessions in which actions are checked and executed, and their large reads.
+//! Opens the ZooKeeper sessions in which actions are checked and executed, and reads many znodes through them in chunks.
 
 use std::time::Duration;
 
@@ -11,7 +11,7 @@ use zooscope_protocol::{Refusal, Stat, ZnodePath};
 use crate::config::Cluster;
 
 pub(super) const SESSION_TIMEOUT: Duration = Duration::from_secs(6);
-/// About how much data one answer may contain.
+/// The approximate limit on the data in one answer from ZooKeeper.
 const MAX_READ_BYTES: usize = 1024 * 1024;
 const MAX_READS: usize = 1_000;
 
@@ -31,7 +31,7 @@ pub(super) async fn open_session(cluster: &Cluster) -> Result<SessionHandle, Err
     }
 }
 
-/// Reads znodes with answers of a bounded size, and passes each to `receive`, in order. The numbers are the expected sizes of their data.
+/// Reads znodes in chunks of a bounded size, and passes each znode to `receive`, in order. Each path comes with the expected size of its data.
 pub(super) async fn read_in_chunks(
     session: &SessionHandle,
     mut znodes: &[(ZnodePath, i32)],

@@ -5,7 +5,7 @@ use zooscope_cluster::zookeeper::Error;
 use zooscope_protocol::action::refusal::{ExecutionRefusal, TransactionRefusal, TreeRefusal};
 use zooscope_protocol::{Refusal, Stat};
 
-/// Why a change no longer applies to its znode, given the answer to a read of it. The children of the znode are not considered.
+/// Returns the reason why a change no longer applies to its znode, given the result of reading that znode. Its children are not considered.
 pub(in crate::actions) fn conflict(
     change: &Change,
     stat: Result<&Stat, &Error>,

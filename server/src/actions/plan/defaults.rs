@@ -1,4 +1,4 @@
-//! Completes the action of a request, so that planning it again gives the same plan.
+//! Fills in the defaults of a requested action, so that planning it again later gives the same plan.
 
 use zooscope_model::{Revision, views};
 use zooscope_protocol::action::job::JobAction;

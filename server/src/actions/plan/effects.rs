@@ -1,10 +1,10 @@
-//! The effects of a plan that come from the executor, and not from the action.
+//! The effects that the executor adds to a plan, apart from those of the action itself.
 
 use zooscope_changes::marker_directory;
 use zooscope_model::Revision;
 use zooscope_protocol::action::Effect;
 
-/// The first transaction in a cluster creates the directory of the commit markers. The revision must not be redacted.
+/// Returns an effect if the directory of the commit markers does not exist yet, because the first transaction in a cluster creates it. The revision must not be redacted.
 pub(super) fn marker_directory_effect(revision: &Revision) -> Option<Effect> {
     let is_missing = revision.tree.get(&marker_directory()).is_none();
     is_missing.then_some(Effect::CreatesMarkerDirectory)

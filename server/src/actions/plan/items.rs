@@ -27,7 +27,7 @@ use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, Visibility, permission};
 use crate::actions::caller::Caller;
 
-/// The limit of 512 KiB for servers before 3.6, less room for ACLs and the marker.
+/// The size limit of a batch. It is the 512 KiB that servers before 3.6 accept, minus room for ACLs and the commit marker.
 const MAX_BATCH_BYTES: usize = 480 * 1024;
 
 /// The input from which a job and its plan are made.
@@ -45,7 +45,7 @@ struct JobDraft {
     steps: Vec<Step>,
 }
 
-/// The caller must have the `permissions` for the queue or for one of the items.
+/// Plans a job on the selected items. The user must already have been checked for the `permissions`, on the queue or on one of the items.
 pub(super) async fn plan_item_job(
     caller: &Caller,
     revision: Arc<Revision>,
@@ -103,7 +103,7 @@ fn plan_items(
                     bytes: estimated_bytes(revision, &path),
                 });
             }
-            // Hidden items are not even mentioned.
+            // An item that is hidden from the caller is not even listed as left out.
             Err(_) if !visibility.can_see(&path) => {}
             Err(refusal) => refused.push(ExcludedZnode { path, refusal }),
         }
@@ -242,7 +242,7 @@ fn select_targets(
     Ok(targets)
 }
 
-/// Data is only searched if the person can see it.
+/// Whether an item matches the filter. Its data is searched only if the caller may see it.
 fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
     if filter
         .taken
@@ -264,7 +264,7 @@ fn is_selected(filter: &QueueFilter, item: &Item, can_see_data: bool) -> bool {
         || can_see_data && (contains(&String::from_utf8_lossy(&item.preview.0)) || is_in_origin())
 }
 
-/// Adds the warnings whose code is new, except those that are about a single item.
+/// Adds each warning whose code is not in the list yet, except for warnings about a single item.
 fn merge_warnings(warnings: &mut Vec<Statement<Warning>>, more: Vec<Statement<Warning>>) {
     for warning in more {
         let is_known = warnings.iter().any(|known| known.code() == warning.code());
@@ -283,12 +283,11 @@ fn estimated_bytes(revision: &Revision, path: &ZnodePath) -> usize {
         .tree
         .get(path)
         .map_or(0, |znode| znode.stat().data_length);
-    // Several writes contain the path, and the origin of a dead letter has up to 4 KiB.
+    // The path appears in several writes, and the `origin` znode of a dead letter takes up to 4 KiB.
     usize::try_from(data).unwrap_or(0) + 6 * path.as_str().len() + 4_096
 }
 
-/// How many of the next items fit into one transaction, at least one. They are few, because one item that a consumer takes delays all
-/// others.
+/// Returns how many of the next items go into one transaction, which is at least one. Batches are small, because a consumer that takes one item delays all other items of its batch.
 pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem>) -> usize {
     let mut total = 0;
     let mut directory = None;
@@ -303,7 +302,7 @@ pub(in crate::actions) fn next_batch<'a>(items: impl Iterator<Item = &'a JobItem
     fitting.count().max(1)
 }
 
-/// The number of transactions if nothing changes.
+/// Returns the number of transactions that the job needs if no item changes meanwhile.
 fn batch_count(mut items: &[JobItem]) -> u32 {
     let mut count = 0;
     while !items.is_empty() {

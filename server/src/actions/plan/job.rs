@@ -23,15 +23,15 @@ const MAX_EXCLUDED_LISTED: usize = 1_000;
 
 #[derive(Debug)]
 pub(in crate::actions) struct PlannedJob {
-    /// It is not redacted, and lists all refused items.
+    /// The unredacted plan, which lists all refused items.
     pub(in crate::actions) plan: JobPlan,
     pub(in crate::actions) work: JobWork,
     pub(in crate::actions) needs: Vec<Need>,
     pub(in crate::actions) requirements: Requirements,
     pub(in crate::actions) regions: Vec<Region>,
-    /// The rules of its owner, with which the comparison of a transfer was made.
+    /// The visibility of the job's owner. For an import, a copy or a move, source and target were compared with it.
     pub(super) planned_with: Visibility,
-    /// The number of items that it keeps in memory, refused ones included.
+    /// The number of items that the job keeps in memory, including the refused ones.
     size: usize,
     decisions: Mutex<Vec<PolicyDecision>>,
 }
@@ -54,7 +54,7 @@ pub(in crate::actions) enum JobWork {
 #[derive(Debug, Clone)]
 pub(in crate::actions) struct JobItem {
     pub(in crate::actions) action: Action,
-    /// About how many bytes it adds to a transaction.
+    /// An estimate of the bytes that the item adds to a transaction.
     pub(in crate::actions) bytes: usize,
 }
 
@@ -87,7 +87,7 @@ impl PlannedJob {
         self.size
     }
 
-    /// `None` for a job on items.
+    /// Returns the planned changes of a job on trees, or `None` for a job on queue items.
     pub(in crate::actions) fn tree(&self) -> Option<&TreeJob> {
         match &self.work {
             JobWork::Items(_) => None,
@@ -95,7 +95,7 @@ impl PlannedJob {
         }
     }
 
-    /// The znodes that the results name.
+    /// Returns the paths of the znodes for which the job reports a result.
     pub(in crate::actions) fn item_paths(&self) -> Box<dyn Iterator<Item = &ZnodePath> + '_> {
         match &self.work {
             JobWork::Items(items) => Box::new(items.iter().filter_map(|item| item.action.path())),
@@ -103,7 +103,7 @@ impl PlannedJob {
         }
     }
 
-    /// Calls `decide` once for each policy. It checks all paths, and each request for the progress needs the result.
+    /// Returns the result of `decide`, cached for each policy, role and permission. `decide` checks all paths of the job, which is too slow to repeat for every progress request.
     pub(in crate::actions) fn cached_decision(
         &self,
         policy: &Arc<Policy>,
@@ -130,7 +130,7 @@ impl PlannedJob {
         is_allowed
     }
 
-    /// If the job has paths in two clusters, the reader gets only what the rules of both allow.
+    /// Returns what the reader may see of the job. If the job has paths in two clusters, the rules of both apply.
     pub(in crate::actions) fn visibility(&self, app: &App, reader: &Principal) -> Visibility {
         let clusters: BTreeSet<&str> = self.needs.iter().map(|need| &*need.cluster).collect();
 
@@ -156,7 +156,7 @@ impl PlannedJob {
     }
 }
 
-/// A reader must not learn from the plan whether masked data is equal.
+/// Whether a reader may see that this znode is left out of the job. A znode that is left out because it differs from its source is not shown if its data is masked, since that would reveal something about the data.
 pub(in crate::actions) fn shows_excluded(znode: &ExcludedZnode, visibility: &Visibility) -> bool {
     let path = &znode.path;
     let is_difference = || znode.refusal == TreeRefusal::TargetDiffers { path: path.into() }.into();
@@ -172,7 +172,7 @@ pub(in crate::actions) mod tests {
 
     use super::*;
 
-    /// Deletes these items of the queue `/q`.
+    /// Returns a job that deletes these items of the queue `/q`.
     pub(in crate::actions) fn job(digest: &str, paths: &[&str]) -> PlannedJob {
         let paths = paths.iter().map(|path| ZnodePath::parse(path).unwrap());
         let item = |path| JobItem {

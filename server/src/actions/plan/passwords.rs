@@ -1,4 +1,4 @@
-//! Hashes the passwords in new ACLs, and counts those that could be the console's own.
+//! Hashes the passwords in new ACLs, and counts the entries that could be guesses of the console's own ZooKeeper password.
 
 use base64::Engine as _;
 use base64::engine::general_purpose::STANDARD;
@@ -9,18 +9,18 @@ use zooscope_protocol::{AclEntry, Action, Refusal};
 
 use crate::actions::caller::Caller;
 
-/// ZooKeeper's `DigestAuthenticationProvider` hashes the user, too.
+/// Returns the ID of an ACL entry in the scheme `digest`. As in ZooKeeper's `DigestAuthenticationProvider`, the hash covers the user name as well as the password.
 pub fn digest_id(user: &str, password: &str) -> String {
     let hash = Sha1::digest(format!("{user}:{password}"));
     format!("{user}:{}", STANDARD.encode(hash))
 }
 
-/// Replaces passwords by their hashes, so that they are in no plan and no log.
+/// Replaces passwords with their hashes, so that no plan and no log contains a password.
 pub(super) fn hash_passwords(acl: Vec<AclEntry>) -> Result<Vec<AclEntry>, Refusal> {
     acl.into_iter().map(hash_password).collect()
 }
 
-/// Counts each entry for one of the console's own users, whether its password is right or not. Call it before the ACL is examined.
+/// Counts each ACL entry that names one of the console's own ZooKeeper users as a password guess, whether it is right or not. Call this before the ACL is examined.
 pub(super) fn count_guesses(caller: &Caller, acl: &[AclEntry]) -> Result<(), Refusal> {
     let config = &caller.cluster.config;
     let is_own = |name: &str| {
@@ -80,7 +80,7 @@ mod tests {
             permissions: 1,
         };
 
-        // The example of ZooKeeper's programmer's guide.
+        // This example is from the ZooKeeper Programmer's Guide.
         let hashed = hash_password(entry("password", "super:admin")).unwrap();
         assert_eq!(
             hashed,

@@ -15,7 +15,7 @@ use crate::access::policy::Requirements;
 use crate::access::{Need, Permission, permission};
 use crate::actions::caller::Caller;
 
-/// Like [`check_action`], and records a denial.
+/// Like [`check_action`], but also records a denial in the audit log.
 pub(in crate::actions) async fn require_permission(
     caller: &Caller,
     action: &Action,
@@ -38,7 +38,7 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
     authorizer.check(&caller.principal, &permissions, &paths, caller.name())?;
 
     match action {
-        // A refusal of identical data would let the caller guess the data.
+        // Writing identical data is refused, so a caller who could write masked data could use that refusal to guess it.
         Action::SetData(SetData { target, .. })
             if !caller.visibility().can_see_data(&target.path) =>
         {
@@ -48,7 +48,7 @@ pub(super) fn check_action(caller: &Caller, action: &Action) -> Result<(), Refus
     }
 }
 
-/// Denies an action on an item whose claims are hidden. The refusal of a taken item would name its consumer.
+/// Denies an action on an item whose claims are hidden from the caller. Otherwise the refusal for a taken item would reveal its consumer.
 pub(super) fn check_claims(
     caller: &Caller,
     revision: &Revision,

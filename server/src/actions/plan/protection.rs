@@ -14,24 +14,26 @@ use zooscope_protocol::{Permission, Refusal, ZnodePath};
 use crate::access::Need;
 use crate::actions::caller::Caller;
 
-/// The znodes of one cluster that are protected.
+/// The protected znodes that an operation would change in one cluster.
 #[derive(Default)]
 struct RefusedZnodes<'a> {
     all: BTreeSet<&'a ZnodePath>,
-    /// Those that lack a rule.
+    /// The znodes in `all` for which no rule allows the action by name.
     paths: BTreeSet<&'a ZnodePath>,
     permissions: BTreeSet<Permission>,
 }
 
-/// Znodes that can share a rule.
+/// A group of protected znodes that one suggested rule can cover.
 #[derive(PartialEq, Eq, PartialOrd, Ord)]
 struct RuleGroup {
     top: ZnodePath,
-    /// The depth of the roots of their applications. A rule that reaches higher is too broad.
+    /// The depth of the root znodes of the group's applications. A rule that reaches above this depth is too broad.
     root_depth: Option<usize>,
 }
 
-/// A rule forbids the actions that it does not name, so the suggested rules also name the other `needs` of the operation there.
+/// Fails if no rule allows the change of a protected znode by name. The refusal suggests the missing rules.
+///
+/// A rule forbids all actions that it does not name, so each suggested rule also names the operation's other `needs` at its path.
 pub(super) fn check_protection(
     caller: &Caller,
     protected: &[ProtectedZnodes],
@@ -59,7 +61,7 @@ pub(super) fn check_protection(
         return Ok(());
     };
 
-    // The demo takes no configuration.
+    // The demo has no configuration file, so its refusal suggests no rules.
     let flags = &caller.app.config.flags;
     if flags.demo {
         return Err(ZnodeRefusal::ProtectedRecipe { protection }.into());
@@ -96,7 +98,7 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
 
     let mut paths = Vec::new();
     for (group, mut members) in groups {
-        // A job plans each item of a queue separately, but one rule must do for all of them.
+        // A job plans each item of a queue separately, but one rule must cover all of them.
         if let [item] = members.as_slice() {
             members.extend(queue_directory(&revision, item));
         }
@@ -122,7 +124,7 @@ fn missing_rules(caller: &Caller, mut refused: RefusedZnodes<'_>, needs: &[Need]
     }
 }
 
-/// Applications share a rule only inside a subtree that is changed as a whole, so that their neighbours stay protected.
+/// Returns the group that shares a suggested rule with `path`. Several applications are grouped only inside a subtree that is changed as a whole, so that the rule leaves neighbouring applications protected.
 fn group_of(revision: &Revision, path: &ZnodePath, changed: &BTreeSet<&ZnodePath>) -> RuleGroup {
     let root = revision.application_top(path);
     let root_depth = root.as_ref().map(ZnodePath::depth);

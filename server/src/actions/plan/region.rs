@@ -21,8 +21,7 @@ impl Region {
     }
 }
 
-/// Whether one region contains the other. Two clusters can be the same ensemble, with any chroots. If the console cannot tell,
-/// they count as the same.
+/// Whether one region contains the other. Two clusters can be the same ensemble, even with different chroots. If the console cannot tell whether they are, it assumes so.
 pub(in crate::actions) async fn overlap(
     caller: &Caller,
     one: &Region,

@@ -1,7 +1,6 @@
 //! Plans the deletion of a znode that the console may not read, and checks that it is still the planned one.
 //!
-//! Since 3.8.4 and 3.9.2, ZooKeeper withholds the czxid of such a znode. It can only be recreated after a deletion, so the parent's
-//! count of deleted children identifies it instead.
+//! Since 3.8.4 and 3.9.2, ZooKeeper withholds the czxid of such a znode. A znode can only be recreated after it was deleted, so the console compares the parent's count of deleted children instead.
 
 use zooscope_changes::{Payloads, Saving};
 use zooscope_cluster::zookeeper::{CommitError, Error, SessionHandle, Write};
@@ -14,7 +13,7 @@ use zooscope_protocol::{Action, Plan, Refusal, Stat, Step, Target, ZnodePath, Zx
 use crate::actions::caller::Caller;
 use crate::actions::session::{open_session, request_refusal};
 
-/// `revision` must not be redacted, because masked znodes are unreadable in a redacted one.
+/// Returns the target of an action that deletes a znode which the console may not read. `revision` must not be redacted, because masked znodes look unreadable in a redacted one.
 pub(super) fn unreadable_target<'a>(revision: &Revision, action: &'a Action) -> Option<&'a Target> {
     let Action::Delete(target) = action else {
         return None;
@@ -65,12 +64,12 @@ pub(in crate::actions) async fn verify_unreadable(
     Err(ExecutionRefusal::SiblingDeleted { parent }.into())
 }
 
-/// Stays the same when a child is created, such as the parent of the commit markers.
+/// Returns the czxid of a parent and its count of deleted children. Neither changes when a child is created, as happens when the console creates the parent of the commit markers.
 fn deletions(parent: &Stat) -> (Zxid, u32) {
     (parent.czxid, parent.children_deleted())
 }
 
-/// Checks that the znode is unreadable, and compares its stat. If that is withheld, it returns the stat of the parent.
+/// Checks that the znode is still unreadable, and that its stat matches the plan. If ZooKeeper withholds that stat, returns the stat of the parent instead.
 async fn identify(session: &SessionHandle, znode: &ExpectedZnode) -> Result<Option<Stat>, Refusal> {
     let path = &znode.path;
     match session.data(path).await {

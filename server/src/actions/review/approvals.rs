@@ -1,4 +1,4 @@
-//! The approval of a second person. It covers one plan with one reason and ticket, and is used once.
+//! Approvals by a second person. An approval covers one plan with one reason and ticket, and can be used once.
 
 use std::collections::BTreeSet;
 
@@ -51,7 +51,7 @@ pub(super) async fn request_approval(
     operation_body(caller, &operation)
 }
 
-/// Rules of the policy can deny `approve` at some paths.
+/// Fails if a rule of the policy denies the caller `approve` at a path of the operation.
 pub(super) async fn check_approver_rules(
     caller: &Caller,
     request: &Operation,
@@ -73,7 +73,7 @@ pub(super) async fn check_approver_rules(
         .await
 }
 
-/// `digest` is that of the plan that the approver has read.
+/// Checks that a user may decide this request. `digest` identifies the plan that the approver has read.
 pub(super) fn check_decision(
     request: &Operation,
     approver: &Principal,
@@ -111,7 +111,7 @@ pub(super) fn decision_detail(request: &Operation, verdict: Verdict, reason: &st
     }
 }
 
-/// Whether a requested action has another plan by now. A job skips changed items instead.
+/// Whether planning the requested action again would give a different plan. This does not apply to jobs, which skip changed items instead.
 pub(super) async fn has_changed(caller: &Caller, operation: &Operation) -> bool {
     let Some(ReviewedPlan::Action(plan, _)) = &operation.plan else {
         return false;
@@ -125,7 +125,7 @@ pub(super) async fn has_changed(caller: &Caller, operation: &Operation) -> bool 
     !now.is_ok_and(|(now, _)| now.digest == plan.digest)
 }
 
-/// Names the approver in the audit entries of an execution.
+/// Returns the detail that names the approver in the audit entries of an execution.
 pub(in crate::actions) fn approval_detail(
     reservation: &Reservation,
 ) -> Option<Statement<AuditDetail>> {

@@ -1,4 +1,4 @@
-//! Shows the reviewer of a job the changes and the data that the job holds. The source may have changed since.
+//! Shows the reviewer of a job its planned changes and the data that they will write. This comes from the job itself, because the source may have changed since the plan.
 
 use zooscope_changes::{Change, ChangeKind, Data, TreeJob};
 use zooscope_cluster::zookeeper::Error;
@@ -13,7 +13,7 @@ use crate::actions::caller::Caller;
 use crate::actions::plan::conflict::conflict;
 use crate::app::read_refusal;
 
-/// `visibility` has the reader's rules for all clusters of the job.
+/// Returns the content that one change of a job will write. `visibility` must combine the reader's rules for all clusters of the job.
 pub(super) async fn change_content_of(
     caller: &Caller,
     job: &TreeJob,
@@ -73,7 +73,7 @@ pub(super) async fn change_content_of(
     })
 }
 
-/// `None` if it does not exist. It is not redacted.
+/// Reads a znode without redaction. Returns `None` if it does not exist.
 async fn read_node(
     caller: &Caller,
     cluster: &str,
@@ -86,7 +86,7 @@ async fn read_node(
     }
 }
 
-/// `source_data` is `None` unless the source is unchanged.
+/// Returns the data and the ACL that a znode will have after a change. `source_data` is the data of the source znode, or `None` if the source has changed since the plan.
 fn written_content(
     change: &Change,
     before: Option<&ZnodeContent>,

@@ -16,33 +16,33 @@ use crate::clock;
 
 const ACTION_LIFETIME: Duration = Duration::from_secs(120);
 const JOB_LIFETIME: Duration = Duration::from_secs(300);
-/// How long a request can be approved and executed.
+/// How long a request for approval stays valid, for both the decision and the execution.
 pub(super) const REQUEST_LIFETIME: Duration = Duration::from_secs(600);
 
 #[derive(Debug, Clone)]
 pub(in crate::actions) struct Operation {
     pub(in crate::actions) id: String,
     pub(in crate::actions) cluster: String,
-    /// The subject of the only user who can execute it.
+    /// The subject of the user who made the plan. Only that user can execute the operation.
     pub(super) owner: String,
     pub(super) owner_name: String,
     pub(in crate::actions) digest: String,
     pub(in crate::actions) kind: ActionKind,
     pub(in crate::actions) scope: ZnodePath,
-    /// A finished action drops its plan, which can contain a megabyte of data.
+    /// The reviewed plan. A finished action drops it, because it can contain a megabyte of data.
     pub(in crate::actions) plan: Option<ReviewedPlan>,
-    /// Stays empty for a single action.
+    /// The results of a job's items. A single action has none.
     pub(in crate::actions) results: Arc<JobResults>,
     pub(in crate::actions) state: State,
     pub(super) lifetime: Lifetime,
-    /// The lifetime of the first request for this plan. Later requests end with it, so that they cannot keep an old plan alive.
+    /// The lifetime of the first request for approval of this plan. Later requests expire at the same time, so that they cannot keep an old plan alive.
     pub(super) first_request: Option<Lifetime>,
 }
 
 /// The time in which an operation can be started.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Lifetime {
-    /// Only this decides the expiry, because the wall clock can jump. The timestamps are for display.
+    /// The moment of expiry on the monotonic clock. The timestamps are only for display, because the wall clock can jump.
     pub(super) deadline: Instant,
     pub(super) since: Timestamp,
     pub(super) until: Timestamp,
@@ -75,7 +75,7 @@ impl Operation {
         }
     }
 
-    /// A new operation for the same plan, which expires no later than this one. `None` without a plan.
+    /// Returns a new operation for the same plan, which expires no later than this one. Returns `None` if the plan was dropped.
     pub(super) fn planned_again(&self) -> Option<Self> {
         Some(Self {
             id: random_id(),
@@ -93,7 +93,7 @@ impl Operation {
         }
     }
 
-    /// A copy or a move also involves the cluster of its source.
+    /// Whether the operation works on this cluster. A copy or a move also involves the cluster of its source.
     pub(super) fn involves(&self, cluster: &str) -> bool {
         let mut needs = self.job().into_iter().flat_map(|job| &job.needs);
         self.cluster == cluster || needs.any(|need| need.cluster == cluster)
@@ -108,7 +108,7 @@ impl Operation {
         warnings.any(|warning| warning.code() == WarningCode::AboveDefaultMaxbuffer)
     }
 
-    /// Whether both belong to the same user and execute the same plan.
+    /// Whether both operations belong to the same user and execute the same plan.
     pub(super) fn has_same_plan(&self, other: &Self) -> bool {
         self.digest == other.digest && self.owner == other.owner && self.cluster == other.cluster
     }
@@ -117,7 +117,7 @@ impl Operation {
         self.job().is_some() && self.state.run().is_some()
     }
 
-    /// Whether it concerns other users too, so that lists and the stream contain it.
+    /// Whether the operation concerns other users too, and therefore appears in lists and in the stream.
     pub(super) fn is_listed(&self) -> bool {
         self.state.is_request() || self.is_started_job()
     }

@@ -13,7 +13,7 @@ use super::state::{Report, State};
 use crate::access::Visibility;
 use crate::actions::plan::job::{PlannedJob, shows_excluded};
 
-/// Each role has one visibility, until the policy is reloaded.
+/// The limit on cached tallies. Few are needed, because each role has only one visibility until the policy is reloaded.
 const MAX_TALLIES: usize = 8;
 
 #[derive(Debug, Default)]
@@ -25,17 +25,17 @@ struct Results {
     all: Vec<JobResult>,
     /// The indexes of the results whose items were not done.
     problems: Vec<usize>,
-    /// The stream asks after each batch and for each browser, so each result is counted only once for all of them.
+    /// The running counts for each visibility. The stream asks for the progress after each batch and for each browser, and this cache lets each result be counted only once.
     tallies: HashMap<Visibility, Tally>,
 }
 
-/// Leaves out the items that are hidden from the reader.
+/// The counts of a job's items and results, without the items that are hidden from the reader.
 #[derive(Debug, Clone, Copy, Default)]
 struct Tally {
     shows_all_paths: bool,
     items: u32,
     excluded: u32,
-    /// How many results were examined.
+    /// The number of results that the counts already cover.
     examined: usize,
     done: u32,
     changed: u32,
@@ -43,7 +43,7 @@ struct Tally {
     unknown: u32,
 }
 
-/// The results that a [`JobProgress`] contains.
+/// The choice of results to include in a [`JobProgress`].
 #[derive(Debug, Clone, Copy)]
 pub(super) enum ResultSelection {
     None,
@@ -69,7 +69,7 @@ impl JobResults {
         self.0.lock().tally(job, visibility).shows_all_paths
     }
 
-    /// `None` until the job has started.
+    /// Returns the progress of a job as one reader may see it, or `None` until the job has started.
     pub(super) fn progress(
         &self,
         job: &PlannedJob,

@@ -22,23 +22,23 @@ pub(in crate::actions) enum State {
     AwaitingApproval(Request),
     Approved(DecidedRequest),
     Rejected(DecidedRequest),
-    /// One request checks the plan and the permissions. Other requests cannot use the plan or its approval meanwhile.
+    /// An execution request is checking the plan and the permissions. Other requests cannot use the plan or its approval meanwhile.
     Checking {
         key: IdempotencyKey,
         approval: Option<DecidedRequest>,
     },
     Running(Run),
-    /// A job ends after its current batch.
+    /// A user has stopped the job, which will end after its current batch.
     Stopping(Run),
     Finished(Run, Report),
-    /// The store removes the operation.
+    /// The operation is no longer valid, and the store removes it.
     Discarded,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Event {
     Execute(IdempotencyKey),
-    /// The execution has ended without a result, so its key can be used again.
+    /// The execution has ended without a result, so its idempotency key can be used again.
     Abort,
     /// The checks have found that a second person must approve.
     Ask(Request),
@@ -50,7 +50,7 @@ pub(super) enum Event {
     Discard,
 }
 
-/// A key is unique among the operations of one user.
+/// The key by which a repeated execution request is recognised. It is unique among the operations of one user.
 pub(in crate::actions) type IdempotencyKey = String;
 
 /// A request for approval. The approval covers only this reason and ticket, and the digest of the plan.
@@ -91,7 +91,7 @@ pub(in crate::actions) enum Report {
     Action(ExecutionResult),
     Job {
         ended: Timestamp,
-        /// `None` if all items were processed.
+        /// The reason why the job has ended early, or `None` if all items were processed.
         stop_reason: Option<StopReason>,
     },
 }
@@ -118,7 +118,7 @@ pub(super) fn transition(state: &State, event: Event) -> Result<State, Refusal> 
         (State::Checking { approval, .. }, Event::Abort) => {
             approval.map_or(State::Planned, State::Approved)
         }
-        // A start uses up the approval. A rejection is reported once.
+        // Both states fall back to a plain plan: starting has used up the approval, and a rejection is reported to the owner only once.
         (State::Running(_) | State::Rejected(_), Event::Abort) => State::Planned,
 
         (State::Checking { approval: None, .. }, Event::Ask(request)) => {
@@ -166,7 +166,7 @@ fn undecidable(state: &State) -> Refusal {
 }
 
 impl State {
-    /// `None` until the operation has started.
+    /// Returns the details of the run, or `None` until the operation has started.
     pub(in crate::actions) fn run(&self) -> Option<&Run> {
         match self {
             Self::Running(run) | Self::Stopping(run) | Self::Finished(run, _) => Some(run),
@@ -185,7 +185,7 @@ impl State {
         }
     }
 
-    /// The request for approval, also after the start.
+    /// Returns the request for approval, even if the operation has started since.
     pub(in crate::actions) fn request(&self) -> Option<&Request> {
         match self {
             Self::AwaitingApproval(request) => Some(request),
@@ -249,7 +249,7 @@ mod tests {
         }
     }
 
-    /// Each state by its name in the table. `+` means with an approval.
+    /// Returns each state with the name that it has in `TABLE`. A `+` in the name means that the state has an approval.
     fn states() -> Vec<(&'static str, State)> {
         let checking = |approval| State::Checking {
             key: "k".into(),
@@ -278,7 +278,7 @@ mod tests {
         ]
     }
 
-    /// `-` is a refusal.
+    /// The expected transitions. A `-` means that the event is refused in that state.
     const TABLE: &str = "
                   execute   abort    ask      approve  reject   start    stop      finish    discard
         planned   checking  -        -        -        -        -        -         -         discarded

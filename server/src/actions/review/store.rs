@@ -21,18 +21,18 @@ use crate::clock;
 // Above these limits, the operation that has not changed for the longest time is removed.
 const MAX_PLANNED_ACTIONS: usize = 1_000;
 const MAX_FINISHED_ACTIONS: usize = 1_000;
-/// A large action holds several copies of up to 16 MB. This many can be planned, and as many again can wait for approval.
+/// The limit on planned large actions, each of which holds several copies of up to 16 MB of data. The same number may also wait for approval.
 const MAX_LARGE_ACTIONS: usize = 4;
 const MAX_JOBS: usize = 20;
 const MAX_JOB_ITEMS: usize = 500_000;
 
-// Open requests and running jobs are never removed, so these limits refuse new ones.
+// Open requests for approval and running jobs are never removed, so new ones are refused above these limits.
 const MAX_REQUESTS: usize = 1_000;
 const MAX_REQUESTS_PER_USER: usize = 20;
 const MAX_REQUESTED_JOBS: usize = MAX_JOBS / 2;
 const MAX_REQUESTED_JOB_ITEMS: usize = MAX_JOB_ITEMS / 2;
 const MAX_REQUESTED_JOBS_PER_USER: usize = 3;
-/// Leaves room for the largest job of another user.
+/// One user may request only half of the items, which leaves room for the largest job of another user.
 const MAX_REQUESTED_JOB_ITEMS_PER_USER: usize = MAX_REQUESTED_JOB_ITEMS / 2;
 const MAX_RUNNING_JOBS: usize = 4;
 
@@ -46,7 +46,7 @@ pub(in crate::actions) struct Store {
 #[derive(Debug, Default)]
 struct Operations {
     by_id: BTreeMap<String, Entry>,
-    /// Counts all changes.
+    /// The number of changes to any operation so far.
     change_count: u64,
     has_listed_changed: bool,
 }
@@ -54,7 +54,7 @@ struct Operations {
 #[derive(Debug)]
 struct Entry {
     operation: Arc<Operation>,
-    /// The value of `change_count` at its last change.
+    /// The value of `change_count` when this operation last changed.
     last_change: u64,
 }
 
@@ -72,13 +72,13 @@ pub(in crate::actions) enum Admission {
     Repeated(Arc<Operation>),
 }
 
-/// The exclusive use of an operation by one execution. If it is dropped without an outcome, an action can be executed again.
+/// The exclusive right of one execution to use an operation. If the reservation is dropped without an outcome, a single action can be executed again.
 #[derive(Debug)]
 pub(in crate::actions) struct Reservation {
     store: Arc<Store>,
     pub(in crate::actions) operation: Arc<Operation>,
     pub(in crate::actions) plan: ReviewedPlan,
-    /// Once it has ended, the operation may belong to another reservation, so dropping this one must not change it.
+    /// Whether the reservation has ended. The operation may then belong to another reservation, so dropping this one must not change it.
     has_ended: bool,
 }
 
@@ -90,7 +90,7 @@ pub(super) enum Asked {
 }
 
 impl Store {
-    /// Replaces the owner's earlier copy of the same plan, unless it has become a request or has started.
+    /// Adds an operation. It replaces the owner's earlier operation with the same plan, unless that one has started or has become a request for approval.
     pub(in crate::actions) fn add(&self, operation: Operation) {
         self.with(|operations| {
             operations.discard_planned_copies(&operation);
@@ -102,7 +102,7 @@ impl Store {
         self.with(|operations| operations.matching(matches).cloned().collect())
     }
 
-    /// Fails if the operation does not exist, or if its state does not allow the event.
+    /// Applies an event to an operation. Fails if the operation does not exist, or if its state does not allow the event.
     pub(super) fn apply(&self, id: &str, event: Event) -> Result<Arc<Operation>, Refusal> {
         self.with(|operations| operations.apply(id, event))
     }
@@ -112,7 +112,7 @@ impl Store {
         self.with(|operations| operations.discard(|_| true));
     }
 
-    /// Like [`Self::discard_all`], for some clusters. Fails if an operation is running in one of them.
+    /// Like [`Self::discard_all`], but only for these clusters. Fails if an operation is running in one of them.
     pub(in crate::actions) fn discard_in(&self, clusters: &[&str]) -> Result<(), Refusal> {
         self.with(|operations| {
             for cluster in clusters {
@@ -155,7 +155,7 @@ impl Store {
             let chosen = operations.choose(owner, &digest, &request.into())?;
             let operation = operations.apply(&chosen.id, Event::Execute(key.clone()));
 
-            // Its owner now knows of the rejection, and can ask again.
+            // Executing a rejected request fails below, which tells the owner of the rejection. The request becomes a plain plan, so that the owner can ask again.
             if matches!(chosen.state, State::Rejected(_)) {
                 operations.apply(&chosen.id, Event::Abort)?;
             }
@@ -218,7 +218,7 @@ impl Operations {
         self.matching(matches).next().cloned()
     }
 
-    /// The operation for an execution: the decided request with the same reason and ticket, or else the plain plan.
+    /// Chooses the operation that an execution uses. It prefers an approved or rejected request with the same reason and ticket, and otherwise takes the plain plan.
     fn choose(
         &mut self,
         owner: Owner<'_>,
@@ -249,7 +249,7 @@ impl Operations {
             return Ok(chosen);
         }
 
-        // A request outlives the plan that it was made from.
+        // The plain plan may have expired while a request for approval that was made from it is still valid.
         let requested = own(&|known| known.state.is_request());
         let has_run = own(&Operation::is_started_job).is_some();
 
@@ -266,7 +266,7 @@ impl Operations {
         let had_request = operation.state.request().is_some();
         operation.state = transition(&operation.state, event)?;
 
-        // A decision names a request by its ID, so a later request with another reason must not have the same.
+        // An approver's decision names a request by its ID, so a later request with another reason must get a new ID.
         if had_request && operation.state == State::Planned {
             self.remove(id);
             operation.id = random_id();
@@ -317,7 +317,7 @@ impl Operations {
     }
 
     fn expire(&mut self, now: Instant) {
-        // An execution that has begun in time may finish its checks.
+        // An execution that began before the expiry may finish its checks.
         self.discard(|operation| {
             operation.lifetime.deadline <= now && !matches!(operation.state, State::Checking { .. })
         });
@@ -336,14 +336,14 @@ impl Operations {
             if transition(&operation.state, Event::Discard) == Ok(State::Discarded) {
                 self.remove(&operation.id);
             } else if let Some(entry) = self.by_id.get_mut(&operation.id) {
-                // It runs to its end, but cannot be planned again if it is refused.
+                // A running operation continues to its end. It expires now, so that it cannot be executed again if it is refused.
                 Arc::make_mut(&mut entry.operation).lifetime.deadline = Instant::now();
             }
         }
     }
 
     fn enforce_limits(&mut self) {
-        // The plan of a rejected request is only a plan again.
+        // A rejected request counts as a planned operation again.
         let is_planned =
             |known: &Operation| matches!(known.state, State::Planned | State::Rejected(_));
         let is_finished = |known: &Operation| matches!(known.state, State::Finished(..));
@@ -373,7 +373,7 @@ impl Operations {
         }
     }
 
-    /// Spares the operation that has just changed. Returns whether one was removed.
+    /// Removes the matching operation that has been unchanged for the longest time, but never the one that has just changed. Returns whether an operation was removed.
     fn remove_oldest(&mut self, matches: impl Fn(&Operation) -> bool) -> bool {
         let candidates = self
             .by_id
@@ -385,7 +385,7 @@ impl Operations {
         id.inspect(|id| self.remove(id)).is_some()
     }
 
-    /// The number of matching jobs, and the number of their items.
+    /// Returns the number of matching jobs, and the total number of their items.
     fn count_jobs(&self, matches: impl Fn(&Operation) -> bool) -> (usize, usize) {
         let operations = self.matching(matches);
         let jobs = operations.filter_map(|operation| operation.job());
@@ -466,7 +466,7 @@ impl Reservation {
             operations.check_room_for_request(&self.operation)?;
             let asked = operations.apply(&self.operation.id, Event::Ask(request))?;
 
-            // The approver reads the newest warnings and effects.
+            // The request gets the newest plan, so that the approver reads the current warnings and effects.
             Ok::<_, Refusal>(Asked::New(operations.put(Operation {
                 plan: Some(self.plan.clone()),
                 ..Operation::clone(&asked)
@@ -477,7 +477,7 @@ impl Reservation {
         Ok(asked)
     }
 
-    /// Uses up the plan and its approval. Fails if too many jobs are running, or if the operation was discarded.
+    /// Marks the operation as running, which uses up the plan and its approval. Fails if too many jobs are running, or if the operation was discarded.
     pub(super) fn start(&mut self) -> Result<(), Refusal> {
         self.operation = self.store.with(|operations| {
             operations.check_room_to_start(&self.operation)?;
@@ -520,7 +520,7 @@ impl Reservation {
                 operations.put(copy);
             }
 
-            // It may have been discarded during its checks.
+            // An error is ignored, because the operation may have been discarded during its checks.
             operations.apply(id, event).ok();
         });
     }
@@ -532,7 +532,7 @@ impl Drop for Reservation {
             return;
         }
 
-        // Only a panic drops a running job. Some of its batches may be done, so it must not start again.
+        // The reservation of a running job is dropped only after a panic. Some batches may be done by then, so the job must not start again.
         let event = if self.operation.is_started_job() {
             tracing::error!(job = self.operation.digest, "a job crashed");
             Event::Finish(Report::Job {

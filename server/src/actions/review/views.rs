@@ -27,15 +27,15 @@ use crate::app::App;
 /// How much of an operation a user may see.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Access {
-    /// The state and the progress of a job.
+    /// The user sees only the state and the progress of a job.
     Progress,
-    /// Also the plan, and the request for approval.
+    /// The user also sees the plan and the request for approval.
     Full,
 }
 
-/// `None` if the operation is hidden.
+/// Returns how much of an operation the reader may see, or `None` if it is hidden.
 ///
-/// A started job is visible wherever its scope is. A request is visible to the approvers who see all of its paths.
+/// Everyone who can see the scope of a started job sees its progress. The plan is visible to its owner and, if approval was requested, to the approvers who can see all of its paths.
 fn access(operation: &Operation, reader: &Principal, visibility: &Visibility) -> Option<Access> {
     if operation.is_started_job() && !visibility.can_see(&operation.scope) {
         return None;
@@ -72,7 +72,7 @@ pub(super) fn visibility_of(operation: &Operation, app: &App, reader: &Principal
     }
 }
 
-/// `None` if the operation is hidden.
+/// Returns the summary of an operation, or `None` if the operation is hidden from the reader.
 fn visible_summary(
     operation: &Operation,
     reader: &Principal,
@@ -127,7 +127,7 @@ fn public_state(state: &State) -> Option<OperationState> {
     })
 }
 
-/// The requests for approval and the started jobs of all clusters, ordered by ID. With `id` only that one, with the first results.
+/// Returns the requests for approval and the started jobs of all clusters, ordered by ID. If `id` is given, returns only that operation, together with its first results.
 pub(in crate::actions) fn visible_operations(
     store: &Store,
     app: &App,
@@ -153,7 +153,7 @@ pub(super) fn is_visible(caller: &Caller, operation: &Operation) -> bool {
     access(operation, &caller.principal, &visibility).is_some()
 }
 
-/// Whether the caller may read the plan, with all of its paths.
+/// Whether the caller may read the plan of an operation, with all of its paths.
 pub(super) fn is_readable(caller: &Caller, operation: &Operation) -> bool {
     let visibility = visibility_of(operation, &caller.app, &caller.principal);
     let job = operation.job();
@@ -227,7 +227,7 @@ pub(in crate::actions) fn redacted_plan(
             .redacted_plan(&job.visibility(&caller.app, &caller.principal))
             .into(),
     };
-    // The role of an approver says nothing about the undo of the owner.
+    // `requirements.undo` depends on the caller's role, so it applies only if the caller is the owner. An approver's role does not show whether the owner can undo the plan.
     if !requirements.undo && owner == caller.principal.subject {
         withdraw_promise(&mut plan);
     }
@@ -235,12 +235,12 @@ pub(in crate::actions) fn redacted_plan(
     OperationPlanBody { plan, requirements }
 }
 
-/// The stored plan keeps the promise, because another role may be allowed to undo it.
+/// Removes the effect that promises an undo from the plan that is shown, and warns instead. The stored plan keeps the effect, because another role may be allowed to undo it.
 fn withdraw_promise(plan: &mut OperationPlan) {
     let mut needs_warning = false;
     plan.effects.retain(|effect| match effect.fact() {
         Some(Effect::CanBeRestored { saved }) => {
-            // A creation destroys nothing.
+            // A creation destroys nothing, so it needs no warning.
             needs_warning = *saved != SavedContent::Creation;
             false
         }
@@ -256,7 +256,7 @@ fn withdraw_promise(plan: &mut OperationPlan) {
 pub(in crate::actions) fn redact_plan(caller: &Caller, plan: &mut Plan) {
     plan.redact(&caller.visibility());
 
-    // As in the ACL of a znode, the hashes are for administrators.
+    // Only administrators may see password hashes, in a plan as well as in the ACL of a znode.
     if caller.principal.role < Role::Admin {
         plan.work.remove_password_hashes();
     }

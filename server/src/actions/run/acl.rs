@@ -1,4 +1,4 @@
-//! Replaces ACLs. ZooKeeper has no transactions for that, so each is a request of its own, without a commit marker.
+//! Replaces ACLs. ZooKeeper cannot do that in a transaction, so each ACL takes its own request, and there is no commit marker.
 
 use futures::StreamExt as _;
 use zooscope_changes::{SavedChange, ZnodeSnapshot, acl_hash};
@@ -23,7 +23,7 @@ pub(super) struct AclChange {
     acl: Vec<AclEntry>,
 }
 
-/// Saves the old ACLs, then replaces them. Those that have changed since the plan are skipped, unless all have.
+/// Saves the old ACLs in the audit log, and then replaces them. ACLs that have changed since the plan are skipped. If all have changed, the action is refused.
 pub(super) async fn replace_acls(
     session: &SessionHandle,
     changes: &[AclChange],
@@ -138,7 +138,7 @@ pub(super) async fn resolve_acls(
 }
 
 impl AclChange {
-    /// `None` if the plan does something else.
+    /// Returns the ACL changes of a plan, or `None` if the plan does anything other than replace ACLs.
     pub(super) fn all_of(plan: &Plan) -> Option<Vec<Self>> {
         let change = |(step, znode): (&Step, &ExpectedZnode)| match step {
             Step::SetAcl {
@@ -163,7 +163,7 @@ impl AclChange {
         changes.filter(|changes| !changes.is_empty())
     }
 
-    /// Checks that it is the planned znode with the planned ACL. Its data may have changed.
+    /// Checks that `stat` belongs to the planned znode and has the planned ACL version. The znode's data may have changed.
     pub(super) fn verify(&self, stat: &Stat) -> Result<(), Refusal> {
         if stat.czxid == self.znode.czxid && stat.aversion == self.version {
             return Ok(());
@@ -177,7 +177,7 @@ impl AclChange {
         let (acl, stat) = session.acl_and_stat(&self.znode.path).await?;
         self.verify(&stat)?;
 
-        // The data stays in ZooKeeper.
+        // The data is not saved, because an ACL change leaves it as it is.
         Ok(ZnodeSnapshot {
             path: self.znode.path.clone(),
             data: Some(Vec::new()),
@@ -191,8 +191,7 @@ impl AclChange {
 
     async fn write(&self, session: &SessionHandle) -> Result<(), Failure> {
         let path = &self.znode.path;
-        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again.
-        // Unlike `stat`, this also works with ADMIN permission alone.
+        // ZooKeeper compares only the version of the ACL, which may be the same if the znode was deleted and created again. So the znode is verified first. Unlike `stat`, `acl_and_stat` also works with ADMIN permission alone.
         let (_, stat) = session.acl_and_stat(path).await?;
         self.verify(&stat)?;
 
@@ -206,7 +205,7 @@ impl AclChange {
         }
     }
 
-    /// The version of the ACL shows whether it was replaced. `None` if it has changed again or cannot be read.
+    /// Finds out from the version of the ACL whether this change was made. Returns `None` if the ACL has changed again or cannot be read.
     async fn was_executed(&self, session: &SessionHandle) -> Result<Option<bool>, Error> {
         let path = &self.znode.path;
         let stat = match session.acl_and_stat(path).await {
@@ -224,7 +223,7 @@ impl AclChange {
         };
 
         if stat.aversion == self.version {
-            // The request may still be on its way. It fails after the version has changed.
+            // The lost request may still be on its way. Writing the same ACL back raises the version, so that the request can no longer succeed.
             let write_back = async {
                 session
                     .set_acl(path, &session.acl(path).await?, self.version)
@@ -232,7 +231,7 @@ impl AclChange {
             };
 
             return match write_back.await {
-                // Without ADMIN, the request fails, too.
+                // If the console lacks ADMIN permission, the lost request fails for the same reason.
                 Ok(_) | Err(Error::NoAuth) => Ok(Some(false)),
                 Err(error) => Err(error),
             };
@@ -244,7 +243,7 @@ impl AclChange {
 
         match session.acl(path).await {
             Ok(acl) => Ok(Some(without_hashes(&acl) == without_hashes(&self.acl))),
-            // The console may have lost access by this change.
+            // The new ACL itself may have taken away the console's access.
             Err(Error::NoAuth) => Ok(Some(true)),
             Err(error) => Err(error),
         }

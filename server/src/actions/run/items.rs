@@ -25,7 +25,7 @@ const MIRROR_TIMEOUT: Duration = Duration::from_secs(1);
 /// How long the job waits for the mirror to show that items are deleted.
 const RESULT_TIMEOUT: Duration = Duration::from_secs(30);
 
-/// What follows a transaction.
+/// The next step for a batch after one of its transactions.
 enum Next {
     Batch,
     /// The item at this index has caused a refusal.
@@ -103,7 +103,7 @@ impl ItemRunner<'_> {
         }
     }
 
-    /// Plans and authorizes one transaction. `None` if the batch is empty or was refused.
+    /// Plans and authorizes one transaction. Returns `None` if the batch is empty or was refused.
     async fn prepare(
         &mut self,
         revision: &Revision,
@@ -134,7 +134,7 @@ impl ItemRunner<'_> {
         }
     }
 
-    /// Executes one transaction, and records the results that it decides.
+    /// Executes one transaction, and records the result of each item that it has settled.
     async fn execute(
         &mut self,
         execution: &mut Execution,
@@ -165,7 +165,7 @@ impl ItemRunner<'_> {
         }
     }
 
-    /// Waits until the mirror shows a deletion, because its undo is planned from the mirror.
+    /// Waits until the mirror shows a deletion, because an undo of that deletion would be planned from the mirror.
     async fn wait_for_mirror(&self, execution: &Execution, commit: &Commit) {
         if self.job.planned.plan.work.action != (JobAction::Delete {}) {
             return;
@@ -181,7 +181,7 @@ impl ItemRunner<'_> {
         plan(revision, &self.job.caller.digest_salt(), &action)
     }
 
-    /// A refused transaction may have changed versions with `Touch` steps before it. Waits until the mirror shows them.
+    /// Waits until the mirror shows the versions that `Touch` steps have raised. These steps run before the transaction, so they have an effect even if it is refused.
     async fn revision_after_touch(&self, plan: &Plan) -> Option<Arc<Revision>> {
         let touches = plan.work.steps.iter().filter_map(|step| match step {
             Step::Touch { path, version } => Some((path, *version)),
@@ -211,7 +211,7 @@ impl ItemRunner<'_> {
         )
     }
 
-    /// Removes the items that have changed since the plan, according to the mirror and to ZooKeeper itself, and returns them.
+    /// Removes from the batch the items that have changed since the plan, and returns them. It checks both the mirror and ZooKeeper itself.
     async fn remove_changed(
         &self,
         revision: &Revision,
@@ -249,7 +249,7 @@ impl ItemRunner<'_> {
         changed
     }
 
-    /// Records that items were skipped, which counts as one failure. Fails if there were too many in a row.
+    /// Records that items were skipped, which counts as one failure. Fails after too many failures in a row.
     fn record_failure<'a>(
         &mut self,
         paths: impl IntoIterator<Item = &'a ZnodePath>,
@@ -267,7 +267,7 @@ fn paths_of(batch: &[Action]) -> impl Iterator<Item = &ZnodePath> {
     batch.iter().filter_map(Action::path)
 }
 
-/// The planned znodes that have changed, with the refusals that this causes.
+/// Returns the planned znodes that have changed, each with the resulting refusal.
 async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePath, Refusal)> {
     let znodes = plans.iter().flat_map(|plan| &plan.work.identities);
     let checks = znodes.map(|znode| async move {
@@ -289,7 +289,7 @@ async fn changed_znodes(session: &SessionHandle, plans: &[Plan]) -> Vec<(ZnodePa
         .await
 }
 
-/// The action that a znode belongs to: the znode is the item, the lock of the item, which has the same name, or a child of the item.
+/// Returns the index of the action that a znode belongs to. The znode may be the item itself, a child of the item, or the item's claim, which has the same name.
 fn affected_index(batch: &[Action], znode: &ZnodePath) -> Option<usize> {
     let parent = znode.parent();
     let index_of = |matches: &dyn Fn(&ZnodePath) -> bool| {

@@ -1,4 +1,4 @@
-//! What the runners of items and of trees share: the authorization of each batch, the results, and the reasons to stop.
+//! The parts that jobs on items and jobs on trees share: the authorization of each batch, the results, and the reasons to stop.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::actions::plan::job::PlannedJob;
 use crate::actions::review::approvals::approval_detail;
 use crate::actions::review::store::Reservation;
 
-/// A single unknown outcome stops the job too.
+/// The number of failures in a row at which a job stops. An unknown outcome stops the job at once.
 const MAX_CONSECUTIVE_FAILURES: u32 = 3;
 /// How long the job waits for the cluster to be live again.
 const LIVE_TIMEOUT: Duration = Duration::from_secs(60);
@@ -44,8 +44,7 @@ pub(super) struct BatchState {
     pub(super) consecutive_failures: u32,
     /// How many transactions were begun so far.
     transactions: u32,
-    /// The maximum size of the next batch. It is halved after a transaction that was refused because of one item, and doubled after each
-    /// success. In large batches, one item that a client changes delays all others.
+    /// The maximum size of the next batch. It is halved after a transaction that was refused because of one item, and doubled after each success. The reason is that one item that a client changes delays all other items of its batch.
     pub(super) batch_limit: usize,
     /// The policy's change count when the job was last checked against it.
     checked_policy: u64,
@@ -96,7 +95,7 @@ impl RunningJob {
             .ok_or(StopReason::NotLive)
     }
 
-    /// Records a refusal that the next batches would get too.
+    /// Records a refusal for these paths, and returns it as the reason to stop the job. This is for refusals that the next batches would get too.
     pub(super) fn give_up<'a>(
         &self,
         paths: impl Iterator<Item = &'a ZnodePath>,
@@ -261,7 +260,7 @@ fn result(
     }
 }
 
-/// Changed items are expected in a running queue, so they are not failures.
+/// Returns the result for a refused item. A changed item does not count as failed, because changes are expected in a running queue.
 fn refused_outcome(code: RefusalCode) -> JobOutcome {
     match code {
         RefusalCode::Changed

@@ -13,7 +13,7 @@ use super::transaction::{
     Failure, Transaction, VerifiedZnodes, missing_identity, pipelined, read_acl,
 };
 
-/// Returns the znodes in the order of the writes, so an undo goes through them backwards. Deleted ephemeral znodes are only named.
+/// Returns the znodes to save, in the order of the writes, so an undo goes through them backwards. For a deleted ephemeral znode, only the name is saved.
 pub(super) async fn snapshots(
     session: &SessionHandle,
     plan: &Plan,
@@ -60,7 +60,7 @@ pub(super) async fn snapshots(
 
         let acl = match payloads.old_acls.get(path) {
             Some((acl, version)) if *version == znode.stat.aversion => acl.clone(),
-            // The undo was checked with another ACL.
+            // The ACL has changed since the plan checked that an undo is possible.
             Some(_) => {
                 let refusal = ExecutionRefusal::AclOutdated { path: path.into() };
                 return Err(Failure::refused(refusal).with_path(path));
@@ -89,15 +89,14 @@ pub(super) async fn snapshots(
     let parents = emptied_parents(session, plan, &snapshots).await;
     snapshots.extend(parents);
 
-    // The release of a lock has nothing to undo.
+    // If only ephemeral znodes are deleted, as in the release of a lock, there is nothing to undo and nothing is saved.
     if !snapshots.is_empty() {
         snapshots.append(&mut ephemerals);
     }
     Ok(snapshots)
 }
 
-/// The ancestors that ZooKeeper deletes after the transaction if they are containers, the innermost first. Curator creates the parents
-/// of its locks and queues in this way. Those that cannot be read are left out.
+/// Returns the ancestors that the transaction leaves empty, the innermost first. ZooKeeper deletes them if they are containers, which is how Curator creates the parents of its locks and queues. Ancestors that cannot be read are left out.
 async fn emptied_parents(
     session: &SessionHandle,
     plan: &Plan,

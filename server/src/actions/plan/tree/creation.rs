@@ -1,4 +1,4 @@
-//! What the undo of a `create` needs beyond that of an import: the name of a sequential znode, and proof that it deletes its own znodes.
+//! The extra steps for undoing a `create`, compared with undoing an import: finding the name of a sequential znode, and proving that the undo deletes only znodes that this `create` made.
 
 use zooscope_changes::{SavedTransaction, TreeDraft, marker_directory};
 use zooscope_model::{Revision, application_warning, check_change, plan};
@@ -13,7 +13,7 @@ use crate::actions::caller::Caller;
 /// How far the leader's clock may be ahead of the console's.
 const MAX_CLOCK_SKEW_MS: u64 = 5_000;
 
-/// A sequential znode was saved before it got its number, which only the outcome has. If the reply was lost, it is left out.
+/// Gives a saved sequential znode its real path. The znode was saved before ZooKeeper numbered it, so only the outcome in the audit log has that path. If the reply was lost, the znode is left out of the undo.
 pub(super) async fn add_sequence_number(
     caller: &Caller,
     create: &Create,
@@ -38,7 +38,7 @@ pub(super) async fn add_sequence_number(
     Ok(())
 }
 
-/// Adds the warnings about the place of the znodes. Does nothing unless `lines` are those of a creation.
+/// Checks the undo of a `create`, and adds the warnings that apply at the paths of its znodes. Does nothing unless `lines` are the audit entries of a successful `create`.
 ///
 /// Fails if a znode was created again or has another ACL, or if it belongs to a lock or a queue by now.
 pub(super) fn check_undo_of_creation(
@@ -69,7 +69,7 @@ pub(super) fn check_undo_of_creation(
     Ok(())
 }
 
-/// A transaction gives one czxid to its znodes and its marker. Without the marker, only the time can tell.
+/// Whether a znode was created by the action with this outcome. A transaction gives the same czxid to all of its znodes, including its commit marker. If the marker is missing, only the creation time can be compared.
 fn is_created_by(revision: &Revision, outcome: &AuditEntry, stat: &Stat) -> bool {
     let marker = marker_directory().child(&outcome.audit_id).ok();
 
@@ -79,8 +79,9 @@ fn is_created_by(revision: &Revision, outcome: &AuditEntry, stat: &Stat) -> bool
     }
 }
 
-/// The undo has the rules that the creation would have now. One numbered znode can look like a queue, so locks and queues are judged
-/// without the `deleted` znodes, of which the innermost comes first.
+/// Returns the warnings for undoing a creation, by planning the same creation again on the current tree.
+///
+/// The `deleted` znodes are removed from that tree first, because one numbered znode can make its directory look like a queue. They must be ordered with the innermost first.
 fn warnings_of_place(revision: &Revision, deleted: &[&ZnodePath]) -> Result<Vec<Warning>, Refusal> {
     let Some(&innermost) = deleted.first() else {
         return Ok(Vec::new());
@@ -108,7 +109,7 @@ fn warnings_of_place(revision: &Revision, deleted: &[&ZnodePath]) -> Result<Vec<
             .filter_map(Statement::fact)
             .cloned()
             .collect()),
-        // This refusal speaks of an existing znode.
+        // Prefer the refusal of `check_change`, because its text is about a znode that exists, as this one does.
         Err(refusal) => check_change(revision, innermost).and(Err(refusal)),
     }
 }

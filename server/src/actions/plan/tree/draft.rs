@@ -36,7 +36,7 @@ pub(super) fn finish_job(
     }
 
     let count = draft.job.item_paths().count();
-    // The scope of a selection is not deleted, so its name would mislead.
+    // Deleting a selection does not delete its scope, so asking the user to type the name of the scope would be misleading.
     let is_selection = draft.action == (JobAction::Delete {})
         && draft.job.item_paths().last() != Some(&draft.scope);
     let confirm = match draft.scope.is_root() || is_selection {
@@ -53,7 +53,7 @@ pub(super) fn finish_job(
         draft.effects.extend(marker_effect(caller, &draft.job));
     }
 
-    // A review or an approval with the promise does not cover a job without it.
+    // The digest depends on whether the job can be undone, so that a review or an approval of a job with an undo does not cover one without.
     let has_undo = !draft.rules_out_undo();
     let salt = format!("{}/{}/{has_undo}", caller.digest_salt(), principal.subject);
 
@@ -84,7 +84,7 @@ pub(super) fn finish_job(
     Ok(PlannedJob::new(plan, work, needs, requirements, regions))
 }
 
-/// A move writes in two clusters. ACLs are replaced without a marker, also by an undo.
+/// Returns an effect if the job will create the directory of the commit markers. A move may do that in either of two clusters. Replacing ACLs needs no marker, even in an undo.
 fn marker_effect(caller: &Caller, job: &TreeJob) -> Option<Effect> {
     let needs_marker = |change: &Change| change.permission() != Permission::SetAcl;
     let parts = job.parts.iter();
@@ -97,7 +97,7 @@ fn marker_effect(caller: &Caller, job: &TreeJob) -> Option<Effect> {
         })
 }
 
-/// The permissions for the changes. An undo needs `restore` for all of them.
+/// Returns the permissions that the changes need. An undo needs `restore` for all of them.
 fn needs_of(job: &TreeJob) -> Vec<Need> {
     let mut paths = BTreeMap::<(&str, Permission), Vec<ZnodePath>>::new();
     for part in &job.parts {
@@ -109,7 +109,7 @@ fn needs_of(job: &TreeJob) -> Vec<Need> {
 
         let mut last_parent = None;
         for change in &part.changes {
-            // The transaction checks the copy, even if the job does not write it.
+            // A move needs the permission for the copy even if the job does not write the copy, because the transaction checks it.
             if let Some(copy) = change.moved_to()
                 && part.is_within_cluster()
             {

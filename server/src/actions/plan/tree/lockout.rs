@@ -8,7 +8,7 @@ use zooscope_protocol::{AclEntry, Refusal, ZnodePath};
 use crate::actions::plan::passwords::digest_id;
 use crate::config::Cluster;
 
-/// `None` if the console keeps its access to a znode at `path` with this ACL.
+/// Returns a warning if the console would or might lose its access to the znode at `path` with this ACL.
 pub(super) async fn lockout_warning(
     probe: &mut impl Probe,
     config: &Cluster,
@@ -33,7 +33,7 @@ pub(super) async fn lockout_warning(
         let mirror_reads = mirror_can_read(probe, config, acl).await?;
         is_certain &= mirror_reads;
 
-        // The mirror may still read what actions cannot.
+        // The mirror has its own login, and may still be able to read the znode when the session for actions cannot.
         if permissions == READ || mirror_reads && permissions & READ != 0 {
             permissions &= !READ;
             is_certain = false;
@@ -46,7 +46,9 @@ pub(super) async fn lockout_warning(
     })
 }
 
-/// The mirror never writes, so it cannot try an ACL. `false` proves nothing: it may be a super user, or have a mapped Kerberos name.
+/// Whether the mirror's session is known to keep READ permission under this ACL.
+///
+/// The mirror never writes, so it cannot test the ACL with a trial transaction. `false` therefore proves nothing: the mirror may be a super user, or have a mapped Kerberos name.
 async fn mirror_can_read(
     probe: &mut impl Probe,
     config: &Cluster,
@@ -60,11 +62,11 @@ async fn mirror_can_read(
         return Ok(true);
     }
 
-    // Both sessions come from one host, and may have one certificate.
+    // The session for actions can stand in for the mirror's in a trial, because both have the same IP address and may have the same certificate.
     let has_same_certificate = config.mirror_access.tls == config.action_access.tls;
     readers.retain(|entry| entry.scheme == "ip" || entry.scheme == "x509" && has_same_certificate);
 
-    // A super user passes every trial, even one without entries.
+    // A super user passes every trial, so the result counts only if a trial with no entries fails.
     Ok(!readers.is_empty()
         && probe.grants(&readers, READ).await? == Some(true)
         && probe.grants(&[], READ).await? == Some(false))

@@ -1,8 +1,6 @@
-//! Answers the questions of the planners from ZooKeeper: it reads znodes and ACLs, and finds out what they allow the console.
+//! Answers the questions of the planners by asking ZooKeeper: it reads znodes and ACLs, and finds out what the ACLs allow the console to do.
 //!
-//! Only the server knows all identities of a session: its address, its certificate, a mapped Kerberos name, a super user. So if an ACL
-//! is not open, the console sends a transaction that cannot succeed, because it creates the same znode twice. The first write that
-//! ZooKeeper refuses shows which permission is missing. Nothing is changed, and no watch fires.
+//! Only the server knows all identities of a session: its address, its certificate, a mapped Kerberos name, a super user. So if an ACL is not open, the console runs a *trial*: a transaction that cannot succeed, because it creates the same znode twice. The first write that ZooKeeper refuses shows which permission is missing. Nothing is changed, and no watch fires.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -22,25 +20,24 @@ use crate::actions::plan::passwords::digest_id;
 use crate::actions::session::{ZnodeRead, open_session, read_in_chunks, request_refusal};
 use crate::config::Cluster;
 
-/// Each trial is an entry in ZooKeeper's transaction log.
+/// The limit on trial transactions for one plan. Each of them adds an entry to ZooKeeper's transaction log.
 const MAX_TRIALS: usize = 2_000;
-/// Requests that are sent together share their system calls. A server throttles all clients above 1,000 outstanding requests
-/// (`globalOutstandingLimit`).
+/// The number of ACL requests that are sent together, so that they share system calls. It stays below the 1,000 outstanding requests at which a server throttles all clients (`globalOutstandingLimit`).
 const ACL_BURST: usize = 400;
 const TRIAL_NAME: &str = "zooscope-trial";
 
-/// Serves one plan in one cluster, on a session with the permissions for actions. It caches its answers.
+/// The probe for one plan in one cluster. It uses a session with the permissions for actions, and caches its answers.
 #[derive(Debug)]
 pub(super) struct ZooKeeperProbe {
     session: SessionHandle,
-    /// The id of the console's own password in the scheme `digest`.
+    /// The ID that the console's own user and password have in the ACL scheme `digest`.
     own_digest: Option<String>,
     acls: HashMap<ZnodePath, AclAnswer>,
-    /// Most znodes share a few ACLs.
+    /// One shared copy of each ACL that was read, because most znodes have one of a few ACLs.
     distinct_acls: HashSet<Acl>,
-    /// By the entries that have the permission.
+    /// The cached results of trials, keyed by the ACL entries that grant the permission in question.
     trials: HashMap<Vec<AclEntry>, Option<bool>>,
-    /// Whether the server accepts ACLs with a scheme.
+    /// For each ACL scheme that was tried, whether the server accepts it.
     schemes: HashMap<String, bool>,
     directories: HashMap<ZnodePath, DirectoryRights>,
     /// A directory in which the console may create the znodes of a trial.
@@ -149,7 +146,7 @@ impl Probe for ZooKeeperProbe {
             return Ok(Some(true));
         }
 
-        // ZooKeeper matches identities in the same way for all permissions, so the trial can use one that transactions check.
+        // ZooKeeper matches identities in the same way for all permissions. The trial can therefore test CREATE, which a transaction checks, in place of `permission`.
         let granting = acl
             .iter()
             .filter(|entry| entry.permissions & permission != 0);
@@ -228,7 +225,7 @@ impl ZooKeeperProbe {
         acl
     }
 
-    /// A scheme that cannot be tried counts as known. The execution will show whether it is.
+    /// Whether the server knows the scheme of an ACL entry. If no trial is possible, this assumes that it does, and leaves the answer to the execution.
     async fn try_scheme(&mut self, entry: &AclEntry) -> Result<bool, Refusal> {
         let Some(path) = self.trial_path().await? else {
             return Ok(true);
@@ -241,7 +238,7 @@ impl ZooKeeperProbe {
         Ok(self.first_refusal(&writes).await? != (0, Error::InvalidAcl))
     }
 
-    /// A znode that the console may create.
+    /// Returns a path at which the console may create the znode of a trial, if it finds one.
     async fn trial_path(&mut self) -> Result<Option<ZnodePath>, Refusal> {
         for fallback in [marker_directory(), ZnodePath::root()] {
             if self.trial_parent.is_none() {
@@ -278,7 +275,7 @@ impl ZooKeeperProbe {
         let (index, error) = self.first_refusal(&writes).await?;
 
         Ok(DirectoryRights {
-            // ZooKeeper checks the ACL before the quota (`PrepRequestProcessor`).
+            // A quota error also proves the permission, because ZooKeeper checks the ACL before the quota (`PrepRequestProcessor`).
             create: index > 0 || matches!(error, Error::QuotaExceeded | Error::NodeExists),
             delete: index > 1,
         })

@@ -1,4 +1,4 @@
-//! Adds to the plan of one transaction whether it can be undone, and whether its ACL locks the console out.
+//! Adds two facts to the plan of a single transaction: whether it can be undone, and whether its new ACL locks the console out.
 
 use zooscope_changes::saved_content;
 use zooscope_model::Revision;
@@ -11,7 +11,7 @@ use super::probe::ZooKeeperProbe;
 use crate::actions::caller::Caller;
 use crate::actions::digest_key::without_undo;
 
-/// Does nothing unless the plan is a creation, a deletion, an edit or an ACL change.
+/// Adds the warnings and effects that say whether a plan can be undone. Does nothing unless the plan is a creation, a deletion, an edit or an ACL change.
 pub(in crate::actions) async fn add_promise(
     caller: &Caller,
     revision: &Revision,
@@ -20,7 +20,7 @@ pub(in crate::actions) async fn add_promise(
     let Some(saved) = saved_content(plan) else {
         return Ok(());
     };
-    // The check needs a session, and changes neither the digest nor the warnings of a creation.
+    // A dry run of a creation skips the check, which needs a session and would change neither the digest nor the warnings.
     if caller.is_dry_run && saved == SavedContent::Creation {
         return Ok(());
     }
@@ -38,14 +38,14 @@ pub(in crate::actions) async fn add_promise(
     plan.effects.extend(Statement::all(effects));
     plan.warnings.splice(0..0, Statement::all(warnings));
 
-    // A review or an approval with the promise does not cover an execution without it.
+    // A plan that cannot be undone gets another digest, so that a review or an approval of the plan with an undo does not cover it.
     if plan.rules_out_undo() {
         plan.digest = without_undo(&plan.digest);
     }
     Ok(())
 }
 
-/// The warnings and effects that tell whether these steps can be undone.
+/// Returns the warnings and effects that say whether these steps can be undone.
 pub(in crate::actions) async fn promise_steps(
     caller: &Caller,
     revision: &Revision,

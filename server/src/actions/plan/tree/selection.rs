@@ -1,4 +1,4 @@
-//! Finds the subtrees that the caller may delete, of a selection or of the directories of unused locks.
+//! Plans the deletion of several subtrees: either those that the user has selected, or the directories of unused locks.
 
 use std::collections::BTreeSet;
 
@@ -26,10 +26,10 @@ pub(in crate::actions) async fn plan_selected_trees(
     paths: &[ZnodePath],
 ) -> Result<PlannedJob, Refusal> {
     let mut tops = SelectedTrees::tops(paths)?;
-    // Siblings can share a transaction.
+    // Sort by parent, because siblings can share a transaction.
     tops.sort_by_cached_key(ZnodePath::parent);
 
-    // Read only the permitted subtrees. Otherwise the time that it takes would show whether a hidden znode exists.
+    // Read only the permitted subtrees. Otherwise the response time would reveal whether a hidden znode exists.
     let mut permitted = tops.clone();
     permitted.retain(|top| check_deletion(caller, top).is_ok());
     if let (Some(first), []) = (tops.first(), permitted.as_slice()) {
@@ -64,7 +64,7 @@ pub(in crate::actions) async fn plan_left_over(
     finish_job(caller, draft, Vec::new(), regions)
 }
 
-/// Leaves out the subtrees that cannot be deleted. Fails if none is left.
+/// Plans the deletion of each subtree, and leaves out those that cannot be deleted. Fails if none is left.
 async fn draft_deletions(
     caller: &Caller,
     cluster: &PlannedCluster,
@@ -76,7 +76,7 @@ async fn draft_deletions(
     let mut protected = Vec::new();
     let mut count = 0;
 
-    // Hidden znodes are not even mentioned.
+    // A znode that is hidden from the caller is not even listed as left out.
     for top in tops.iter().filter(|top| cluster.can_see(top)) {
         let checked = checked_tree(caller, cluster, top).and_then(|tree| {
             let znodes = ProtectedZnodes::in_tree(caller.name(), Permission::Delete, &tree);
@@ -103,7 +103,7 @@ async fn draft_deletions(
     }
 
     if trees.is_empty() {
-        // This refusal names the rules for all subtrees.
+        // Prefer the refusal for protected znodes, because it names the missing rules for all subtrees at once.
         cluster.check_protected(&protected)?;
 
         let refusal = excluded.into_iter().next().map(|znode| znode.refusal);

@@ -1,4 +1,4 @@
-//! Gives the planners of `zooscope-changes` a cluster: one revision, a probe, and the caller's rules.
+//! Presents a cluster to the planners of `zooscope-changes`, as one revision, a probe, and the caller's rules.
 
 use std::sync::Arc;
 
@@ -13,7 +13,7 @@ use crate::actions::caller::Caller;
 use crate::actions::plan::passwords::count_guesses;
 use crate::actions::plan::protection::check_protection;
 
-/// A cluster as one plan sees it.
+/// The state of a cluster on which one plan is made.
 #[derive(Debug)]
 pub(super) struct PlannedCluster {
     caller: Caller,
@@ -30,7 +30,7 @@ impl PlannedCluster {
         }
     }
 
-    /// With the newest revision.
+    /// Returns the caller's cluster at its newest revision.
     pub(super) fn current(caller: &Caller) -> Self {
         Self::new(caller, caller.mirror.current())
     }
@@ -39,7 +39,7 @@ impl PlannedCluster {
         self.caller.name()
     }
 
-    /// Opens a session for the probe.
+    /// Returns the cluster in the form that the planners take. This opens a ZooKeeper session for the probe.
     pub(super) async fn open_side(&self) -> Result<Side<'_, ZooKeeperProbe>, Refusal> {
         Ok(Side {
             cluster: self.name(),

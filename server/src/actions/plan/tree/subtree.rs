@@ -21,7 +21,7 @@ pub(in crate::actions) fn needs_job(caller: &Caller, revision: &Revision, top: &
     session.is_some_and(|session| zooscope_changes::needs_job(&revision.tree, top, session.limit()))
 }
 
-/// `action` is `delete` or `set_acl`.
+/// Plans a job that deletes a subtree or replaces its ACLs. `action` must be `delete` or `set_acl`.
 pub(in crate::actions) async fn plan_subtree(
     caller: &Caller,
     revision: &Arc<Revision>,

@@ -32,7 +32,7 @@ struct PolicyMasks {
     with_secrets: Exposure,
 }
 
-/// `action` is `import`, `copy` or `move`. Fails if there is nothing to write.
+/// Plans an `import`, a `copy` or a `move` as a job. Fails if there is nothing to write.
 pub(in crate::actions) async fn plan_transfer(
     caller: &Caller,
     action: &Action,
@@ -69,7 +69,7 @@ pub(in crate::actions) async fn plan_transfer(
     Ok(job)
 }
 
-/// Checks what needs no znodes, so that a refusal reveals nothing about paths that the caller cannot see.
+/// Runs the checks that need no znodes. They come first, so that a refusal reveals nothing about paths that the caller cannot see.
 fn check_request(
     caller: &Caller,
     action: &Action,
@@ -95,7 +95,7 @@ fn check_request(
     Err(refusal.into())
 }
 
-/// The target, and the source unless it is a file.
+/// Returns the subtrees that the job works on: the target, and the source unless it is a file.
 fn regions(caller: &Caller, kind: TransferKind, request: &Transfer) -> Vec<Region> {
     let mut regions = vec![Region::written(caller.name(), &request.to)];
     if let TreeSource::Subtree { cluster, path } = &request.from {
@@ -149,7 +149,7 @@ async fn draft_transfer(
 async fn live_source(source: &Caller, kind: TransferKind) -> Result<PlannedCluster, Refusal> {
     let revision = source.mirror.outwait_lapse().await;
 
-    // A copy only reads its source, so that may be ClickHouse Keeper.
+    // A copy only reads its source, so the source may be a ClickHouse Keeper.
     let is_readable_copy = kind == TransferKind::Copy && revision.info.status.allows_actions();
     if !is_readable_copy {
         check_live(&revision)?;
@@ -169,7 +169,7 @@ fn imported_file(file: &TreeFile) -> ImportedFile<'_> {
     }
 }
 
-/// The plan shows names that come from the source, so only approvers who see them there may read it. `None` for a file.
+/// Returns the permission to view the source znodes that the plan names, so that only approvers who may see them can read the plan. Returns `None` if the source is a file.
 fn source_need(request: &Transfer, compared: &Compared, draft: &TreeDraft) -> Option<Need> {
     let source = &compared.source;
     let (Some(cluster), None) = (&source.cluster, &source.file) else {
@@ -189,7 +189,7 @@ fn source_need(request: &Transfer, compared: &Compared, draft: &TreeDraft) -> Op
     })
 }
 
-/// Even without paths it names the target's cluster, whose rules then apply to each reader of the job.
+/// Returns the permission to set the ACLs at these paths. Even without paths, the result names the target's cluster, so that the rules of that cluster apply to each reader of the job.
 fn acl_need(cluster: &str, own_acls: BTreeSet<ZnodePath>) -> Need {
     let permission = (!own_acls.is_empty()).then_some(Permission::SetAcl);
 
@@ -204,7 +204,7 @@ impl PolicyMasks {
     /// `origin` is the cluster from which the znodes come.
     fn new(caller: &Caller, origin: Option<&str>) -> Self {
         let (app, target) = (&caller.app, caller.name());
-        // A file can name any cluster.
+        // An export file can name any cluster as its origin, including one that this console does not know.
         let origin = origin.filter(|name| app.cluster(name).is_some());
 
         let configured = app.authorizer.configured_policy();

@@ -39,12 +39,12 @@ pub(in crate::actions) enum PlannedUndo {
 /// An undo before its permissions are checked.
 struct UndoDraft {
     draft: TreeDraft,
-    /// By cluster, the subtree that a reader of the job must see.
+    /// For each cluster, the subtree that a user must be able to see in order to read the job.
     scopes: BTreeMap<String, ZnodePath>,
     regions: Vec<Region>,
 }
 
-/// A copy or a move of the audit log.
+/// A copy or a move, as the audit log has recorded it.
 struct RecordedTransfer<'a> {
     is_move: bool,
     source_cluster: &'a str,
@@ -52,7 +52,7 @@ struct RecordedTransfer<'a> {
     to: &'a ZnodePath,
 }
 
-/// Fails if nothing was saved, or if nothing is left to undo.
+/// Plans the undo of one action. Fails if nothing was saved, or if nothing is left to undo.
 pub(in crate::actions) async fn plan_undo(
     caller: &Caller,
     restore: &Restore,
@@ -80,7 +80,7 @@ pub(in crate::actions) async fn plan_undo(
     Ok(PlannedUndo::Transaction(Box::new(plan), Box::new(payloads)))
 }
 
-/// Undoes the transactions of a job, the last one first. Those of a move can be in two clusters.
+/// Plans the undo of all transactions of a job, the last one first. The transactions of a move can be in two clusters.
 pub(in crate::actions) async fn plan_job_undo(
     caller: &Caller,
     job: &str,
@@ -93,7 +93,7 @@ pub(in crate::actions) async fn plan_job_undo(
     let first = entries.first().ok_or(OperationRefusal::JobNotLogged)?;
 
     if !entries.iter().any(|entry| entry.cluster == caller.name()) {
-        // A move is listed in the cluster of its target, even if it has only deleted its source.
+        // The audit log lists a move under the cluster of its target, even if the move has only deleted its source.
         let action = recorded_action(caller, &first.audit_id).await?;
         if !matches!(
             action,
@@ -143,7 +143,7 @@ fn finish_undo_job(caller: &Caller, mut undo: UndoDraft) -> Result<PlannedJob, R
     finish_job(caller, undo.draft, needs, undo.regions)
 }
 
-/// `logged` are audit IDs with their clusters.
+/// Loads the saved znodes of the `logged` transactions, and drafts their undo. Each transaction is given by its audit ID and its cluster.
 async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<UndoDraft, Refusal> {
     let action = match logged.first() {
         Some((audit_id, _)) => recorded_action(caller, audit_id).await?,
@@ -191,7 +191,7 @@ async fn draft_undo(caller: &Caller, logged: Vec<(String, String)>) -> Result<Un
     })
 }
 
-/// `changed` has the scope in each cluster with saved znodes.
+/// Plans the changes that undo the transactions. `changed` maps each cluster with saved znodes to the subtree that contains them.
 async fn plan_changes(
     caller: &Caller,
     transactions: Vec<SavedTransaction>,
@@ -213,7 +213,7 @@ async fn plan_changes(
         sides.push((cluster.open_side().await?, *scope));
     }
 
-    // The source of a copy only decides a warning, so its cluster may be gone.
+    // The source of a copy is needed only for a warning, so it is no error if its cluster is gone.
     let source = match transfer {
         Some(moved) if moved.is_move => Some((current(moved.source_cluster)?, moved)),
         Some(copied) => current(copied.source_cluster).ok().zip(Some(copied)),
@@ -237,7 +237,7 @@ async fn plan_changes(
     zooscope_changes::plan_undo(input, sides).await
 }
 
-/// The common ancestor of both sides of a move may be the root, which would keep all other jobs from running.
+/// Returns the subtrees that an undo reserves. For a move within one cluster, these are its source and its target. Their common ancestor may be the root, and reserving that would keep all other jobs from running.
 fn undo_regions(
     caller: &Caller,
     scopes: &BTreeMap<String, ZnodePath>,
@@ -302,7 +302,7 @@ async fn saved_transaction(
         match outcome {
             Some(AuditOutcome::Done) => undone.extend(written_paths(recorded_plan(&intent))),
             Some(AuditOutcome::Refused | AuditOutcome::Denied) => {}
-            // The znodes show how far it came. Only consumed items would come back twice.
+            // The outcome of an undo without a marker may stay unknown, but the znodes show how far it got. The only risk is that items which were consumed since are restored twice.
             Some(AuditOutcome::Unknown) if intent.has_marker != Some(true) => {}
             _ => return Err(RestoreRefusal::RestoreRunning.into()),
         }
@@ -318,7 +318,7 @@ async fn saved_transaction(
     })
 }
 
-/// The plan of a draft that has one batch.
+/// Turns a draft that fits into one batch into the plan of a single transaction.
 async fn single_plan(caller: &Caller, draft: TreeDraft) -> Result<(Plan, Payloads), Refusal> {
     let part = draft
         .job

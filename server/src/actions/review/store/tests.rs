@@ -35,7 +35,7 @@ fn store_with(plan: ReviewedPlan) -> Arc<Store> {
     store
 }
 
-/// An action and a job, both with the digest `1`.
+/// Returns one store with an action and one with a job. Both plans have the digest `1`.
 fn both_kinds() -> [Arc<Store>; 2] {
     [action("1"), job_of("1", 3)].map(store_with)
 }
@@ -67,7 +67,7 @@ fn started(store: &Arc<Store>, digest: &str, key: &str) -> Reservation {
     reservation
 }
 
-/// Returns the ID of the request.
+/// Requests approval for a plan, and returns the ID of the request.
 fn ask(store: &Arc<Store>, digest: &str) -> Result<String, RefusalCode> {
     let request = request("ask");
     match reservation(store, digest, &request).ask((&request).into()) {
@@ -217,7 +217,7 @@ fn approval_is_bound_to_request_and_used_once() {
             );
         }
 
-        // A failed check does not use it up.
+        // A failed check does not use up the approval.
         assert_eq!(
             reservation(&store, "1", &request("k")).approver(),
             Some("bob")
@@ -318,7 +318,7 @@ fn plan_does_not_expire_during_its_checks() {
         checking.start().unwrap();
     }
 
-    // A failed check gives it no more time.
+    // A failed check does not extend the lifetime of the operation.
     for store in both_kinds() {
         let checking = reservation(&store, "1", &request("k"));
         let deadline = checking.operation.lifetime.deadline;

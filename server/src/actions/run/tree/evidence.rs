@@ -1,4 +1,4 @@
-//! Reads what a batch depends on: before its transaction the sources and the copies, and after a refusal its own znodes.
+//! Reads the znodes that a batch depends on. Before its transaction, these are the sources and the copies of moved znodes. After a refusal, they are the znodes that the batch changes.
 
 use std::collections::{HashMap, HashSet};
 use std::sync::Arc;
@@ -12,7 +12,7 @@ use crate::actions::plan::conflict::conflict;
 use crate::actions::run::transaction::COUNTER_CHILD;
 use crate::actions::session::{ZnodeRead, read_in_chunks};
 
-/// The znodes on the other side of a transfer, as they are now.
+/// The current state of the znodes that a batch depends on, mainly those on the other side of a copy or a move.
 pub(super) struct Evidence {
     /// The sources of new data, and the copies of moved znodes.
     others: HashMap<ZnodePath, ZnodeRead>,
@@ -25,7 +25,7 @@ pub(super) struct Evidence {
 pub(super) type Skipped = Vec<(usize, Refusal)>;
 
 impl Evidence {
-    /// `own` is the session of the batch's cluster. A copy that the batch itself writes needs no evidence.
+    /// Reads the evidence for a batch. `own` is the session for the batch's cluster. A copy that the batch itself writes is not read.
     pub(super) async fn read(
         batch: &[&Change],
         own: &SessionHandle,
@@ -64,7 +64,7 @@ impl Evidence {
         })
     }
 
-    /// The changes that must not be made.
+    /// Returns the changes that must be skipped according to the evidence.
     pub(super) fn objections(&self, batch: &[&Change]) -> Skipped {
         let objection = |change: &Change| match change.source.as_deref() {
             Some(source) => self.check_source(source),
@@ -89,7 +89,7 @@ impl Evidence {
         }
     }
 
-    /// A transaction cannot check for children that came and went. It does fail if there is one now.
+    /// Refuses to delete a directory in which children were created since the plan. The transaction itself only notices children that still exist, not those that came and went.
     fn check_unused(&self, deletion: &Change) -> Option<Refusal> {
         let (_, stat) = self.own.get(&deletion.path)?.as_ref().ok()?;
         let is_used = stat.children_created() != deletion.expected()?.children_created();
@@ -101,7 +101,7 @@ impl Evidence {
     fn check_copy(&self, deletion: &Change, copy: &MovedTo) -> Option<Refusal> {
         let read = self.own.get(&deletion.path)?;
 
-        // The transaction finds out whether it has other children.
+        // The children of the znode are not checked here, because the transaction fails if there are others than those it deletes.
         let stat = read.as_ref().map(|(_, stat)| stat);
         if let Some(refusal) = conflict(deletion, stat) {
             return Some(refusal);
@@ -117,7 +117,7 @@ impl Evidence {
         (!has_copy).then(|| TreeRefusal::CopyChanged { path }.into())
     }
 
-    /// The steps of changes without an objection. Within a cluster, they check that each copy is still as it was read.
+    /// Returns the steps for a batch that has no [objections](Self::objections). For a move within one cluster, the steps also check that each copy is still as it was read.
     pub(super) fn steps(&self, batch: &[&Change]) -> Steps {
         let other = |path| self.others.get(path)?.as_ref().ok();
 
@@ -147,7 +147,7 @@ impl Evidence {
     }
 }
 
-/// Syncs first, so that a follower answers with all confirmed writes. The numbers are the expected sizes of the data.
+/// Reads znodes after a sync, so that even a follower answers with all confirmed writes. Each path comes with the expected size of its data.
 async fn read_current(
     session: &SessionHandle,
     znodes: &[(ZnodePath, i32)],
@@ -163,7 +163,7 @@ async fn read_current(
     Ok(reads)
 }
 
-/// Finds all changes of a refused batch that cannot succeed, so that it is not repeated for each of them.
+/// Finds all changes of a refused batch that cannot succeed, so that the batch does not have to be retried once for each of them.
 pub(super) async fn refused_changes(
     session: &SessionHandle,
     batch: &[&Change],

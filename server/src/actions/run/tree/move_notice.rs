@@ -1,8 +1,6 @@
-//! Keeps two consoles from moving the same znodes in opposite directions. No transaction spans two clusters, so each would see a
-//! copy, and both would delete.
+//! Keeps two consoles from moving the same znodes in opposite directions. No transaction spans two clusters, so each console would see a copy on the other side, and both would delete their source.
 //!
-//! Before a job deletes moved znodes, it creates an ephemeral notice below `/zooscope/moves` with the session that will delete them.
-//! Then it looks for notices in the cluster of the copies. Of two opposite jobs, at least the later one finds the other's notice.
+//! Before a job deletes moved znodes, it creates an ephemeral notice below `/zooscope/moves` with the session that will delete them. Then it looks for notices in the cluster of the copies. Of two opposite jobs, at least the later one finds the other's notice.
 
 use std::iter::successors;
 
@@ -32,11 +30,11 @@ pub(super) struct CrossMove {
 #[derive(Debug, Serialize, Deserialize)]
 struct Notice {
     console: String,
-    /// It includes the chroot.
+    /// The top of the znodes that will be deleted, including the chroot.
     path: ZnodePath,
 }
 
-/// A notice that exists.
+/// A notice that this console has created in ZooKeeper.
 #[derive(Debug)]
 pub(super) struct PostedNotice {
     pub(super) session: SessionHandle,
@@ -44,7 +42,7 @@ pub(super) struct PostedNotice {
 }
 
 impl CrossMove {
-    /// A move or the undo of one has at most one such direction.
+    /// Returns the part of a job that moves znodes between clusters, if there is one. A move, or its undo, goes in only one direction.
     pub(super) fn of(job: &TreeJob, app: &App) -> Option<Self> {
         let mut clusters = None;
         let mut deleted = Vec::new();
@@ -60,7 +58,7 @@ impl CrossMove {
             }
         }
 
-        // After a crash, the notices of this console stay until their sessions expire. They must not delay its undo.
+        // Each notice names its console, which ignores its own notices. After a crash they stay until their sessions expire, and must not delay an undo.
         let console = format!("{} {}", app.digest_key.expose(), app.public_url);
         let (source, target) = clusters?;
         Some(Self {
@@ -72,7 +70,7 @@ impl CrossMove {
         })
     }
 
-    /// Fails if another console is moving the copies away.
+    /// Posts the notice for this move. Fails if another console is moving the copies away.
     pub(super) async fn announce(
         &self,
         source: &SessionHandle,
@@ -117,7 +115,7 @@ impl CrossMove {
         })
     }
 
-    /// The other console may have any chroot at or above the copies.
+    /// Whether another console has announced that it will delete the copies. That console may use any chroot at or above the copies, so each of those is searched for notices.
     async fn has_opposite(&self, session: &SessionHandle) -> Result<bool, Error> {
         session.sync().await?;
         let copies = absolute(&self.copies, session);
@@ -141,13 +139,13 @@ impl CrossMove {
 }
 
 impl PostedNotice {
-    /// If this fails, the notice ends with its session.
+    /// Deletes the notice. If that fails, the notice disappears when its session ends.
     pub(super) async fn remove(self) {
         self.session.delete(&self.path, -1).await.ok();
     }
 }
 
-/// Consoles let everyone read their notices.
+/// Reads the notices in a directory. Unreadable znodes are skipped, because consoles let everyone read their notices.
 async fn read_notices(
     session: &SessionHandle,
     directory: &ZnodePath,
