@@ -34,15 +34,15 @@ pub use authorizer::{Authorizer, Justification, Need, Permit};
 pub use permission::Permission;
 pub use visibility::Visibility;
 
-/// The subject of the callers who need neither a sign-in nor a key.
+/// The subject that identifies callers who need neither a sign-in nor a key.
 pub const LOOPBACK_SUBJECT: &str = "loopback";
-/// The name of such a caller whose account is unknown.
+/// The display name of a loopback caller whose system account is unknown.
 pub const LOCAL_USER: &str = "local user";
 
 /// An authenticated caller. Handlers take it from the request.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Principal {
-    /// Never changes and is never reused: `loopback`, `link`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
+    /// The caller's identifier, which never changes and is never reused: `loopback`, `link`, `local:NAME`, `proxy:NAME`, `oidc:ISSUER#SUBJECT`, `key:ID` or `token:NAME`.
     pub subject: String,
     /// The display name.
     pub name: String,
@@ -50,13 +50,13 @@ pub struct Principal {
     /// The client's address, as a trusted proxy reports it.
     pub address: IpAddr,
     pub mode: AuthMode,
-    /// May approve actions regardless of the role.
+    /// Whether the caller may approve actions regardless of their role.
     pub approver: bool,
     /// When the user last proved their identity. `None` if they never do, for example behind a proxy.
     pub authenticated_at: Option<Instant>,
     /// When the role was taken from the configuration.
     pub role_checked_at: Instant,
-    /// `None` if each request carries its own credentials.
+    /// The caller's session, or `None` if each request carries its own credentials.
     pub session: Option<SessionKey>,
     /// The hash of the API token. `None` for people.
     pub token: Option<[u8; 32]>,
@@ -66,7 +66,7 @@ pub struct Principal {
 pub type SessionKey = [u8; 32];
 
 impl Principal {
-    /// The caller while authentication is off, which is only possible on loopback.
+    /// Returns the principal that is used while authentication is off, which is only possible on loopback.
     pub fn loopback(address: IpAddr, role: Role) -> Self {
         Self::new(
             AuthMode::None,
@@ -77,7 +77,7 @@ impl Principal {
         )
     }
 
-    /// Another user of the machine, who has the access key.
+    /// Returns the principal for another user of the machine who has presented the access key.
     fn with_access_key(address: IpAddr, role: Role) -> Self {
         Self::new(
             AuthMode::None,
@@ -88,7 +88,7 @@ impl Principal {
         )
     }
 
-    /// A caller without a session, who is not an approver.
+    /// Returns a principal that has no session and is not an approver.
     fn new(mode: AuthMode, subject: String, name: &str, role: Role, address: IpAddr) -> Self {
         Self {
             subject,
@@ -104,7 +104,7 @@ impl Principal {
         }
     }
 
-    /// For changes that no rule of the policy can grant.
+    /// Fails unless the caller is an administrator. Use it for changes that no policy rule can allow.
     pub fn check_administrator(&self) -> Result<(), Refusal> {
         if self.role < Role::Admin {
             return Err(SignInRefusal::AdministratorRequired.into());
@@ -136,7 +136,7 @@ pub(crate) mod tests {
 
     pub(crate) const LOCALHOST: IpAddr = IpAddr::V4(std::net::Ipv4Addr::LOCALHOST);
 
-    /// A user who has just signed in.
+    /// Returns the principal of a user who has just signed in.
     pub(crate) fn principal(subject: &str, role: Role) -> Principal {
         let principal =
             Principal::new(AuthMode::None, subject.to_owned(), subject, role, LOCALHOST);

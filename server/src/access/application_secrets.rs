@@ -1,4 +1,4 @@
-//! Masks for the keys and passwords that known applications keep in ZooKeeper. They follow the roots that the mirrors recognise.
+//! Masks for the keys and passwords that known applications keep in ZooKeeper. The masks are derived from the application roots that the mirrors recognise.
 
 use std::collections::{BTreeMap, HashSet};
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use zooscope_protocol::{ClusterStatus, PathPattern, Role};
 
 use super::policy::Mask;
 
-/// More masks of applications that are gone would slow down each request.
+/// The maximum number of masks that are kept for deleted applications. More masks would slow down each request.
 const MAX_REMEMBERED: usize = 200;
 
 #[derive(Debug, Default)]
@@ -18,9 +18,9 @@ pub(super) struct ApplicationSecrets(Mutex<BTreeMap<String, ClusterSecrets>>);
 
 #[derive(Debug, Default)]
 struct ClusterSecrets {
-    /// `None` after the cluster was removed.
+    /// The cluster's mirror, or `None` after the cluster was removed.
     mirror: Option<Mirror>,
-    /// The oldest first. Also those of deleted applications, whose data may still be in events and in the audit log.
+    /// The paths of the secrets, oldest first. They include the paths of deleted applications, whose data may still be in events and in the audit log.
     remembered: Vec<PathPattern>,
 }
 
@@ -37,7 +37,7 @@ impl ApplicationSecrets {
         }
     }
 
-    /// `None` for a cluster that does not run.
+    /// Returns the newest revision of a cluster, or `None` if the cluster is not running.
     pub(super) fn revision(&self, cluster: &str) -> Option<Arc<Revision>> {
         Some(self.0.lock().get(cluster)?.mirror.as_ref()?.current())
     }
@@ -66,14 +66,13 @@ impl ApplicationSecrets {
 }
 
 impl ClusterSecrets {
-    /// The order is stable, because callers with equal masks share their revisions.
+    /// Returns the paths to mask. Their order is stable, because callers share cached revisions only if their masks are equal.
     fn paths(&mut self) -> Vec<PathPattern> {
         let Some(mirror) = self.mirror.clone() else {
             return self.remembered.clone();
         };
 
-        // A znode can be read from ZooKeeper before the scan has found its application, and from files before they are all replayed.
-        // A tree that is too large stays unknown, while the audit log has data from it.
+        // All possible secrets are masked while the applications are unknown. A znode can be read from ZooKeeper before the scan has found its application, and from files before they are all replayed. In a tree that is too large the applications stay unknown, although the audit log has data from that tree.
         let info = &mirror.current().info;
         let is_unknown = matches!(
             info.status,

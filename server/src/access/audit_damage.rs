@@ -1,4 +1,4 @@
-//! Whether the audit log is damaged. The log reports that here, and the authorizer then refuses all changes.
+//! A shared flag that says whether the audit log is damaged. The log sets it, and the authorizer then refuses all changes.
 
 use std::sync::atomic::{AtomicU64, Ordering};
 
@@ -12,7 +12,7 @@ pub struct AuditDamage {
 }
 
 impl AuditDamage {
-    /// `None` while no damage is known.
+    /// Returns the refusal for a change, or `None` while no damage is known.
     pub fn refusal(&self) -> Option<Refusal> {
         self.refusal.lock().clone()
     }

@@ -1,4 +1,4 @@
-//! Authenticates callers: from a request's headers and its peer address to a [`Principal`].
+//! Authenticates callers: turns the headers and the peer address of a request into a [`Principal`].
 
 use std::net::IpAddr;
 use std::path::Path;
@@ -36,24 +36,24 @@ pub struct Authenticator {
     pub cookies: Cookies,
     pub sessions: Sessions,
     pub keys: OneTimeKeys,
-    /// For the mode `none`, unless all users of the machine are trusted.
+    /// The key that other users of the machine need in the mode `none`. It is `None` if all of them are trusted.
     pub access_key: Option<Secret>,
-    /// For the mode `oidc`.
+    /// The OpenID provider, in the mode `oidc`.
     pub provider: Option<Provider>,
     config: RwLock<LoadedConfig>,
     trusted_proxies: Vec<IpNet>,
     throttle: LoginThrottle,
-    /// For the mode `static`.
+    /// The password verifier, in the mode `static`.
     verifier: Option<Verifier>,
 }
 
 /// The names and the scope of the console's cookies.
 #[derive(Debug, Default)]
 pub struct Cookies {
-    /// Whether browsers reach the console by TLS, its own or a trusted proxy's.
+    /// Whether browsers reach the console over TLS, which the console or a trusted proxy terminates.
     secure: bool,
     base_path: String,
-    /// Differs between consoles. Browsers share cookies between the ports of a host, for example between two SSH tunnels.
+    /// An id that keeps the cookies of different consoles apart. Browsers share cookies between the ports of a host, for example between two SSH tunnels.
     console_id: String,
 }
 
@@ -99,7 +99,7 @@ impl Cookies {
         format!("{prefix}zooscope-{}", self.console_id)
     }
 
-    /// The cookie that ties a login at the provider to the browser that started it.
+    /// Returns the name of the cookie that ties an OpenID login to the browser that started it.
     pub fn oidc_name(&self) -> String {
         self.session_name() + "-oidc"
     }
@@ -112,7 +112,7 @@ impl Cookies {
         self.header(&self.oidc_name(), value, "Lax", Some(max_age))
     }
 
-    /// The value of `Set-Cookie`.
+    /// Builds the value of a `Set-Cookie` header.
     fn header(
         &self,
         name: &str,
@@ -151,7 +151,7 @@ struct LoadedConfig {
 pub struct Error(String);
 
 impl Authenticator {
-    /// Streams end after this time, so that the proxy authenticates the user again.
+    /// Behind an authenticating proxy, streams end after this time, so that the proxy authenticates the user again.
     const PROXY_STREAM_LIFETIME: Duration = Duration::from_secs(900);
 
     pub fn new(
@@ -226,7 +226,7 @@ impl Authenticator {
             AuthMode::Static => {
                 auth.users.get(&principal.name) != before.users.get(&principal.name)
             }
-            // The groups of a user are only known during the login.
+            // A user's groups are only known during the login, so a change of the OpenID roles ends all OpenID sessions.
             AuthMode::Oidc => oidc_changed,
             _ => false,
         };
@@ -276,14 +276,14 @@ impl Authenticator {
             _ => None,
         };
         let idle = match principal.mode {
-            // A guest cannot sign in again.
+            // A guest cannot sign in again, so a guest's session does not expire when it is idle.
             AuthMode::Invitation => Some(auth.absolute),
             _ => user.and_then(|user| user.idle),
         };
         let guest = (principal.mode == AuthMode::Invitation).then(|| principal.subject.clone());
         let id = self.sessions.start(principal, agent, idle);
 
-        // Compare after the session exists: a later reload or revocation ends it.
+        // This check runs after the session was created, so that no reload or revocation is missed: a later one finds the session and ends it.
         let loaded_at = self.config.read().loaded_at;
         if loaded_at <= role_checked_at && guest.is_none_or(|guest| self.is_invited(&guest)) {
             return Some(id);
@@ -292,7 +292,7 @@ impl Authenticator {
         None
     }
 
-    /// Checks the key of a link. A one-time key is used up.
+    /// Checks the key in a sign-in link, and returns its principal. A one-time key cannot be used again afterwards.
     pub fn redeem_key(&self, key: &str, address: IpAddr) -> Option<Principal> {
         let mode = match self.mode {
             AuthMode::None => return self.check_access_key(key, address),
@@ -308,7 +308,7 @@ impl Authenticator {
             return Some(guest(&guest_id(), "guest"));
         }
 
-        // The suffix keeps a guest from passing for a user in the audit log.
+        // A guest's name gets a suffix, so that the guest cannot be mistaken for a user in the audit log.
         let invitation = self.keys.redeem(key, self.auth().absolute)?;
         Some(guest(
             &invitation.id,
@@ -328,13 +328,13 @@ impl Authenticator {
             .any(|invitation| guest_subject(&invitation.id) == subject)
     }
 
-    /// Also signs out the guest. `None` if there is no such invitation.
+    /// Revokes an invitation, and signs out its guest. Returns `None` if there is no such invitation.
     pub fn revoke_invitation(&self, id: &str) -> Option<Invitation> {
         self.revoke_invitations(|invitation, _| invitation.id == id)
             .pop()
     }
 
-    /// An invitation ends with its author's right to invite.
+    /// Revokes the invitations whose authors no longer have the right to invite.
     fn revoke_orphaned_invitations(&self) {
         let auth = self.auth();
         self.revoke_invitations(|_, author| !may_invite(&auth, author));
@@ -371,7 +371,7 @@ impl Authenticator {
         address
     }
 
-    /// Whether [`Self::authenticate`] uses `is_own_user`, to admit the caller or to name them.
+    /// Returns whether [`Self::authenticate`] needs to know if the peer is the console's own user (`is_own_user`), either to admit the caller or to name them.
     pub fn needs_peer_user(&self) -> bool {
         self.access_key.is_some() || self.auth().trust_local_users
     }
@@ -461,8 +461,7 @@ impl Authenticator {
         }
     }
 
-    /// Whether the configuration still gives a user their role, signed in or not. Running jobs of a user continue after they sign out, but
-    /// not after they lose the role.
+    /// Returns whether the configuration still gives a user their role, even if they have signed out. A user's running jobs continue after a sign-out, but stop when the user loses the role.
     pub fn has_current_role(&self, principal: &Principal) -> bool {
         let config = self.config.read();
         match principal.mode {
@@ -485,7 +484,7 @@ impl Authenticator {
         }
     }
 
-    /// Checks a password.
+    /// Signs in a local user by name and password.
     pub async fn sign_in(
         &self,
         name: &str,
@@ -516,7 +515,7 @@ impl Authenticator {
         let auth = self.auth();
         let user = auth.users.get(name);
 
-        // Count the failure first, so that parallel attempts count, too.
+        // The attempt is counted as a failure before the password is verified, so that parallel attempts are throttled too.
         self.throttle.record_failure(name, address);
 
         let is_correct = verifier

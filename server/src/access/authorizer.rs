@@ -25,14 +25,14 @@ use super::{AuditDamage, Principal};
 pub struct Authorizer {
     policy: RwLock<Arc<Policy>>,
     application_secrets: ApplicationSecrets,
-    /// How often the policy or the rules of a cluster were replaced.
+    /// The number of times that the policy or the rules of a cluster were replaced.
     change_count: AtomicU64,
     read_only: bool,
-    /// Without an audit log, nothing can be muted or frozen.
+    /// Whether the console has an audit log. Without one, nothing can be muted or frozen.
     has_audit_log: bool,
     audit_damage: Arc<AuditDamage>,
     cluster_rules: RwLock<HashMap<String, ClusterRules>>,
-    /// Applies to each user in addition to the limits of the policy.
+    /// The rate limit that applies to each user, in addition to the limits of the policy.
     action_rate: RateLimit,
     pub freeze: FreezeSwitch,
     pub password_guesses: PasswordGuesses,
@@ -42,7 +42,7 @@ pub struct Authorizer {
 /// The settings of a cluster that restrict actions.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ClusterRules {
-    /// Actions need a reason.
+    /// Whether this is a production cluster, in which each action needs a reason.
     pub production: bool,
     pub read_only: bool,
 }
@@ -56,7 +56,7 @@ pub struct Need {
 }
 
 impl Need {
-    /// The permission to delete these znodes, which their parents must grant too. `None` if there are none.
+    /// Returns the need for the permission `delete` at these znodes and at their parents. Returns `None` if there are no znodes.
     pub fn to_delete<'a>(
         cluster: &str,
         znodes: impl IntoIterator<Item = &'a ZnodePath>,
@@ -191,14 +191,14 @@ impl Authorizer {
         }
     }
 
-    /// Applies the rules of a cluster, and masks the secrets of the applications that its mirror recognises.
+    /// Registers a cluster: applies its rules, and masks the secrets of the applications that its mirror recognises.
     pub fn add_cluster(&self, cluster: &str, rules: ClusterRules, mirror: Mirror) {
         self.cluster_rules.write().insert(cluster.to_owned(), rules);
         self.application_secrets.follow(cluster, mirror);
         self.change_count.fetch_add(1, Ordering::Relaxed);
     }
 
-    /// Frees its mirror. Its masks stay, because the audit log may have its data.
+    /// Releases the mirror of a cluster. The cluster's masks stay, because the audit log may still contain its data.
     pub fn remove_cluster(&self, cluster: &str) {
         self.application_secrets.unfollow(cluster);
         self.change_count.fetch_add(1, Ordering::Relaxed);
@@ -212,7 +212,7 @@ impl Authorizer {
             .unwrap_or_default()
     }
 
-    /// Keeps the masks of applications that come and go between two requests.
+    /// Regularly notes which applications exist, so that an application's secrets are masked even if it appears and disappears between two requests.
     pub async fn follow_application_secrets(self: Arc<Self>, stop: CancellationToken) {
         let mut seconds = tokio::time::interval(Duration::from_secs(1));
         while stop.run_until_cancelled(seconds.tick()).await.is_some() {
@@ -220,7 +220,7 @@ impl Authorizer {
         }
     }
 
-    /// Without the masks for the secrets of known applications.
+    /// Returns the policy as configured, without the masks for the secrets of known applications.
     pub fn configured_policy(&self) -> Arc<Policy> {
         self.policy.read().clone()
     }
@@ -236,7 +236,7 @@ impl Authorizer {
         policy
     }
 
-    /// Replaces the policy. Open streams follow within a second. Rate limits keep their counts.
+    /// Replaces the policy. Open streams apply the new one within a second. Rate limits keep their counts.
     pub fn replace_policy(&self, policy: Policy) {
         *self.policy.write() = Arc::new(policy);
         self.change_count.fetch_add(1, Ordering::Relaxed);
@@ -265,7 +265,7 @@ impl Authorizer {
         for permission in permissions.iter().copied() {
             self.check_actions_enabled(permission, cluster)?;
             if permission == Permission::Approve && principal.can_approve() {
-                // Approvers need no role, but rules can deny it.
+                // An approver needs no particular role, but a rule can still deny the permission to approve.
                 let denial = paths
                     .iter()
                     .find_map(|path| policy.denial_reason(role, permission, cluster, path));
@@ -281,7 +281,7 @@ impl Authorizer {
 
             for path in paths {
                 if permission.writes() && !visibility.can_see(path) {
-                    // Without the role, the answer must be the same for hidden and for missing paths.
+                    // The role is checked first, so that a user who lacks it gets the same answer for a hidden path as for a missing one.
                     check_role(permission, role)?;
                     return Err(AccessRefusal::PathsHidden { role }.into());
                 }
@@ -300,7 +300,7 @@ impl Authorizer {
         Ok(requirements)
     }
 
-    /// Fails if the user has started too many exports lately. Each adds an entry to the audit log, and a full disk stops all actions.
+    /// Counts an export, and fails if the user has started too many lately. Each export adds an entry to the audit log, and a full disk would stop all actions.
     pub fn count_export(&self, principal: &Principal) -> Result<(), Refusal> {
         let limit = RateLimit {
             max_actions: 120,
@@ -314,7 +314,7 @@ impl Authorizer {
         counted.map_err(|_| RequestRefusal::TooManyExports.into())
     }
 
-    /// Fails if the user has tested or saved too many clusters lately. Each makes the console connect to addresses of their choice.
+    /// Counts a connection test, and fails if the user has tested or saved too many clusters lately. Each test makes the console connect to addresses of the user's choice.
     pub fn count_connection_test(&self, principal: &Principal) -> Result<(), Refusal> {
         let limit = RateLimit {
             max_actions: 15,
@@ -359,7 +359,7 @@ impl Authorizer {
             .map(drop)
     }
 
-    /// Refuses plans that need more than the permissions at their paths.
+    /// Applies the checks that go beyond permissions at paths: a plan must not expose a dead letter or masked data, and only administrators may act on an unreadable znode.
     pub fn check_safeguards(
         &self,
         principal: &Principal,
@@ -398,7 +398,7 @@ impl Authorizer {
         })
     }
 
-    /// Whether a rule of `policy` lifts the protection of a znode.
+    /// Returns whether a rule of `policy` explicitly allows the permission at this path, which lifts the protection of the znode.
     pub fn allows_by_name(
         &self,
         policy: &Policy,
@@ -412,8 +412,7 @@ impl Authorizer {
         policy.allows_by_name(role, permission, cluster, path, application_top.as_ref())
     }
 
-    /// Refuses to move an item to a dead letter directory in which more roles could see it. Rules for a queue cover its default directory,
-    /// but not one from `[[dead_letter]]`.
+    /// Refuses to move an item to a dead letter directory in which more roles could see it. The rules for a queue also cover its default dead letter directory, but not a directory that `[[dead_letter]]` configures.
     fn check_dead_letter_exposure(&self, plan: &Plan, cluster: &str) -> Result<(), Refusal> {
         let policy = self.policy();
         let exposed = plan.work.steps.iter().find_map(|step| match step {
@@ -434,7 +433,7 @@ impl Authorizer {
         .into())
     }
 
-    /// Checks whether a user has all permissions at some path of a cluster. Without them, the user gets no details about an action.
+    /// Checks that a user has all these permissions at some path of a cluster. A user who lacks them gets no details about an action.
     pub fn check_anywhere(
         &self,
         principal: &Principal,
@@ -596,7 +595,7 @@ struct RateLimiter {
 
 impl RateLimiter {
     const MAX_ENTRIES: usize = 20_000;
-    /// The longest period of a limit.
+    /// The longest period that a rate limit can have.
     const MAX_AGE: Duration = Duration::from_secs(86_400);
 
     /// Counts an action under all of these limits, or under none if one of them is reached.

@@ -26,11 +26,11 @@ pub struct FreezeSwitch {
 
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct FreezeRecord {
-    /// The name of the user.
+    /// The name of the user who froze the actions.
     pub by: String,
     pub at: Timestamp,
     pub reason: String,
-    /// The file could not be written, so a restart may lift the freeze.
+    /// Whether the freeze could not be saved, in which case a restart may lift it.
     #[serde(skip)]
     pub unsaved: bool,
 }
@@ -49,7 +49,7 @@ impl FreezeRecord {
 }
 
 impl FreezeSwitch {
-    /// An invalid file counts as a freeze.
+    /// Loads the switch from the data folder. An invalid file counts as a freeze.
     pub fn open(folder: &Path) -> Result<Self, FileError> {
         let path = folder.join(FILE);
         std::fs::create_dir_all(folder)
@@ -81,8 +81,7 @@ impl FreezeSwitch {
         self.change_count.load(Ordering::Relaxed)
     }
 
-    /// Freezes all actions, or lifts the freeze if `by` is `None`. A freeze is in force even if the file cannot be written. It is not lifted if
-    /// the file cannot be deleted.
+    /// Freezes all actions, or lifts the freeze if `by` is `None`. A freeze takes effect even if its file cannot be written, but it is lifted only if the file can be deleted.
     pub fn set(&self, by: Option<String>, reason: &str) -> Result<(), FileError> {
         let mut frozen = self.frozen.lock();
         *frozen = if let Some(by) = by {

@@ -30,7 +30,7 @@ use super::Principal;
 use super::settings::{Oidc, Roles};
 use crate::{clock, http_client};
 
-/// The accepted signatures. Symmetric keys are not supported.
+/// The accepted signature algorithms. Symmetric keys are not supported.
 const ALGORITHMS: [CoreJwsSigningAlgorithm; 6] = [
     CoreJwsSigningAlgorithm::RsaSsaPkcs1V15Sha256,
     CoreJwsSigningAlgorithm::RsaSsaPssSha256,
@@ -94,7 +94,7 @@ pub struct Provider {
     logout_tokens: Mutex<logout::LogoutTokens>,
 }
 
-/// A login between the redirect to the provider and its callback, found by the hash of its state.
+/// A login that was redirected to the provider and waits for the callback. It is looked up by the hash of its `state` parameter.
 #[derive(Debug)]
 struct PendingLogin {
     nonce: Nonce,
@@ -123,7 +123,7 @@ pub struct Callback {
     error: Option<String>,
 }
 
-/// Why a login failed. The texts are for the log, the login page says less.
+/// Why a login failed. These messages are for the log; the login page shows less detail.
 #[derive(Debug, thiserror::Error)]
 pub enum Error {
     #[error("request to the OpenID provider failed: {0}")]
@@ -148,7 +148,7 @@ impl Provider {
     const METADATA_MIN_AGE: Duration = Duration::from_secs(60);
     const MAX_CLOCK_SKEW_SECONDS: i64 = 60;
 
-    /// Doesn't connect to the provider yet.
+    /// Creates the provider from its settings, without connecting to it yet.
     pub fn new(config: Oidc) -> Result<Self, String> {
         Ok(Self {
             roles: RwLock::new(config.roles.clone()),
@@ -165,7 +165,7 @@ impl Provider {
         *self.roles.write() = roles;
     }
 
-    /// Starts a login, or a step-up if there is a `step_up_subject`: the provider then asks for the credentials again.
+    /// Starts a login. With a `step_up_subject` it starts a step-up instead, in which the provider asks for the user's credentials again.
     pub async fn start_login(
         &self,
         return_to: String,
@@ -204,7 +204,7 @@ impl Provider {
         let mut pending = self.pending_logins.lock();
         pending.retain(|_, login| login.started_at.elapsed() < Self::LOGIN_LIFETIME);
 
-        // A client with too many logins loses its own oldest one, not those of others.
+        // If a client has too many pending logins, its own oldest login is dropped, not a login of another client.
         let own = pending.iter().filter(|(_, login)| login.address == address);
         if own.clone().count() >= Self::MAX_PENDING_LOGINS_PER_ADDRESS {
             let oldest = own
@@ -224,7 +224,7 @@ impl Provider {
         })
     }
 
-    /// Returns the principal and the path to return to.
+    /// Completes a login from the provider's callback. Returns the principal, and the path to which the browser should return.
     pub async fn finish_login(
         &self,
         callback: Callback,
@@ -240,7 +240,7 @@ impl Provider {
             .filter(|login| login.started_at.elapsed() < Self::LOGIN_LIFETIME)
             .ok_or(Error::Mismatch("unknown state"))?;
 
-        // Otherwise an attacker could sign a victim's browser in to the attacker's account.
+        // The callback must come from the browser that started the login. Otherwise an attacker could sign a victim's browser in to the attacker's account.
         if cookie.map(|cookie| sha256(cookie.as_bytes())) != Some(login.cookie_hash) {
             return Err(Error::Mismatch("another browser started the login"));
         }
@@ -281,7 +281,7 @@ impl Provider {
         Ok((principal, login.return_to))
     }
 
-    /// Verifies a token. If that fails, it is tried again with new keys of the provider, which are fetched at most once a minute.
+    /// Verifies a token. After a failure, it retries with fresh keys from the provider, which are fetched at most once a minute.
     async fn verify_token<'a>(
         &self,
         token: &'a Token,
@@ -368,7 +368,7 @@ impl Provider {
         })
     }
 
-    /// The subject of a principal. Subjects of different providers never collide.
+    /// Turns the provider's subject into the subject of a principal. The result includes the issuer, so subjects of different providers never collide.
     fn subject(&self, subject: &str) -> Result<String, Error> {
         if subject.is_empty() || subject.len() > 255 {
             return Err(Error::Token("the subject is empty or too long".to_owned()));
@@ -376,7 +376,7 @@ impl Provider {
         Ok(format!("oidc:{}#{subject}", self.config.issuer))
     }
 
-    /// A client with the provider's endpoints and keys, from the cache if they are not older than `max_age`.
+    /// Returns a client with the provider's endpoints and keys. Cached ones are used unless they are older than `max_age`.
     async fn client(&self, max_age: Duration) -> Result<Arc<ConfiguredClient>, Error> {
         let mut cache = self.client_cache.lock().await;
         if let Some((client, _)) = cache
@@ -413,7 +413,7 @@ fn provider_error(error: impl std::error::Error + 'static) -> Error {
     Error::Provider(error_chain(&error))
 }
 
-/// Owns the client, because the future must not borrow.
+/// Sends a request to the provider. It takes the client by value, because the returned future must not borrow anything.
 async fn send_request(
     client: reqwest::Client,
     request: HttpRequest,
@@ -483,7 +483,7 @@ mod tests {
                 .await
                 .unwrap_err()
             {
-                // A known login continues with a request to the provider, which isn't there.
+                // For a known login, the console goes on to contact the provider, which does not exist in this test.
                 Error::Provider(_) => assert!(is_known),
                 error => assert!(
                     !is_known && matches!(error, Error::Mismatch("unknown state")),

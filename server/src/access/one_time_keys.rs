@@ -1,4 +1,4 @@
-//! The keys that sign in one viewer: those of invitations, whose hashes are in `invitations.json`, and the one that the console prints.
+//! One-time keys, each of which signs in one viewer. There are two kinds: the keys of invitations, whose hashes are in `invitations.json`, and the key that the console prints.
 
 use std::io::ErrorKind;
 use std::path::{Path, PathBuf};
@@ -34,12 +34,12 @@ pub struct OneTimeKeys {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct SavedInvitation {
     invitation: Invitation,
-    /// The subject of the user who has invited.
+    /// The subject of the user who created the invitation.
     author: String,
     key_hash: String,
 }
 
-/// Checks a request. The invitation has no key until [`OneTimeKeys::add`].
+/// Validates a request for an invitation, and builds the invitation. It gets its key only in [`OneTimeKeys::add`].
 pub fn draft_invitation(
     request: &NewInvitation,
     author: &Principal,
@@ -69,7 +69,7 @@ fn from_now(duration: Duration) -> Timestamp {
 }
 
 impl OneTimeKeys {
-    /// A damaged file counts as empty.
+    /// Loads the saved invitations. A damaged file counts as empty.
     pub(super) fn open(data_dir: &Path) -> Self {
         let path = data_dir.join(FILE);
         let invitations = SCHEMA.read_or_default(&path);
@@ -81,12 +81,12 @@ impl OneTimeKeys {
         }
     }
 
-    /// The key that the console prints in the mode `key`, and each later one.
+    /// Subscribes to the key that the console prints in the mode `key`. A new key replaces it each time it is used.
     pub fn printed(&self) -> watch::Receiver<Secret> {
         self.printed.subscribe()
     }
 
-    /// Replaces the printed key if it is this one.
+    /// Returns whether `key` is the printed key. If it is, a new key replaces it.
     pub(super) fn redeem_printed(&self, key: &str) -> bool {
         self.printed.send_if_modified(|valid| {
             let is_valid = valid.matches(key);
@@ -97,7 +97,7 @@ impl OneTimeKeys {
         })
     }
 
-    /// The oldest first.
+    /// Returns the invitations, oldest first.
     pub fn invitations(&self) -> Vec<Invitation> {
         self.with(|all| all.iter().map(|saved| saved.invitation.clone()).collect())
     }
@@ -129,7 +129,7 @@ impl OneTimeKeys {
         })
     }
 
-    /// Uses up an invitation. It stays listed for `session_lifetime`, so that it can still be revoked.
+    /// Marks the invitation with this key as used. The invitation stays listed for `session_lifetime`, so that it can still be revoked.
     pub(super) fn redeem(&self, key: &str, session_lifetime: Duration) -> Option<Invitation> {
         let hash = sha256_hex(key.as_bytes());
 
@@ -146,7 +146,7 @@ impl OneTimeKeys {
         })
     }
 
-    /// `matches` also gets the subject of the author.
+    /// Removes and returns the matching invitations. `matches` gets each invitation and the subject of its author.
     pub(super) fn remove(&self, matches: impl Fn(&Invitation, &str) -> bool) -> Vec<Invitation> {
         self.with(|all| {
             let removed = all.extract_if(.., |saved| matches(&saved.invitation, &saved.author));
@@ -169,7 +169,7 @@ impl OneTimeKeys {
         write_atomic(&self.path, &SCHEMA.encode(&all))
     }
 
-    /// A spent key must not return after a restart. Deleting the file also works on a full disk.
+    /// Saves the invitations, or deletes their file if that fails, because a used key must not become valid again after a restart. Deleting works even on a full disk.
     fn save_or_delete(&self, all: &[SavedInvitation]) {
         if self.save(all).is_err()
             && let Err(error) = std::fs::remove_file(&self.path)

@@ -1,4 +1,4 @@
-//! Argon2id password hashes. Few are computed at the same time, because each takes 19 MiB or more.
+//! Argon2id password hashes. Only a few hashes are computed at the same time, because each takes 19 MiB or more.
 
 use std::sync::Arc;
 
@@ -16,7 +16,7 @@ const MIN_PASSWORD_CHARS: usize = 8;
 const MEMORY_KIB: u32 = 19_456;
 const PASSES: u32 = 2;
 const LANES: u32 = 1;
-// The limits for stored hashes. A higher cost would make signing in a denial of service.
+// These are the limits for stored hashes. With a higher cost, sign-in attempts could be used for a denial of service.
 const MAX_MEMORY_KIB: u32 = 131_072;
 const MAX_PASSES: u32 = 16;
 
@@ -95,7 +95,7 @@ impl Phc {
         &self.text
     }
 
-    /// `memory` is a buffer that callers reuse.
+    /// Returns whether the password matches this hash. `memory` is a buffer that callers reuse.
     fn verify(&self, password: &str, memory: &mut Vec<Block>) -> bool {
         let Ok(hash) = PasswordHash::new(&self.text) else {
             return false;
@@ -124,14 +124,14 @@ impl Phc {
     }
 }
 
-/// Verifies as many passwords at the same time as there are cores. Others wait, up to a limit.
+/// Verifies passwords, as many at a time as there are cores. A limited number of further requests can wait.
 #[derive(Debug)]
 pub struct Verifier {
     running: Arc<Semaphore>,
-    /// Reused, because the allocator keeps freed buffers for each thread that ever verified a password.
+    /// Buffers for hashing that are not in use. They are reused, because the allocator would keep a freed buffer for each thread that ever verified a password.
     idle_buffers: Arc<Mutex<Vec<Vec<Block>>>>,
     waiting: Semaphore,
-    /// Verified for unknown users, so that the response time doesn't reveal which names exist.
+    /// The hash against which the passwords of unknown users are verified, so that the response time doesn't reveal which names exist.
     dummy_hash: Phc,
 }
 
@@ -142,7 +142,7 @@ pub struct Busy;
 impl Verifier {
     const MAX_WAITING: usize = 64;
 
-    /// The dummy hash is as expensive as the most expensive of these.
+    /// Creates a verifier whose dummy hash costs as much to verify as the most expensive hash in `known`.
     pub fn new<'a>(known: impl Iterator<Item = &'a Phc>) -> Result<Self, String> {
         let (memory, passes) = known.fold((MEMORY_KIB, PASSES), |(memory, passes), phc| {
             (memory.max(phc.memory), passes.max(phc.passes))
@@ -158,7 +158,7 @@ impl Verifier {
         })
     }
 
-    /// `phc` is `None` for an unknown user.
+    /// Verifies a password against a hash. `phc` is `None` for an unknown user.
     pub async fn verify(
         &self,
         phc: Option<&Phc>,
@@ -274,7 +274,7 @@ mod tests {
         }
 
         assert_eq!(futures::poll!(verify()), std::task::Poll::Ready(Err(Busy)));
-        // A dropped request makes room for another.
+        // Dropping a waiting request makes room for another request.
         waiting.pop();
         assert!(futures::poll!(verify()).is_pending());
 

@@ -1,5 +1,4 @@
-//! Limits the guesses of the console's ZooKeeper password. A plan tells whether a new ACL lets the console in, and so whether a password
-//! in that ACL is the console's.
+//! Limits how often a user can guess the console's ZooKeeper password. A plan shows whether a new ACL admits the console, and so reveals whether a password in that ACL is the console's password.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -8,11 +7,11 @@ use parking_lot::Mutex;
 use sha2::{Digest as _, Sha256};
 use zooscope_protocol::action::refusal::AccessRefusal;
 
-/// The ACL editor plans while the user types, so one password can take many guesses.
+/// The limit is generous, because the ACL editor requests plans while the user types, so entering one password can count as many guesses.
 const MAX_GUESSES: usize = 50;
 const GUESS_LIFETIME: Duration = Duration::from_secs(600);
 
-/// When each ID was first tried. IDs can be long, so the keys are their hashes.
+/// The time at which each digest ID was first tried. IDs can be long, so the keys are their hashes.
 type Guesses = HashMap<[u8; 32], Instant>;
 
 /// The recent guesses, by subject.
@@ -20,8 +19,9 @@ type Guesses = HashMap<[u8; 32], Instant>;
 pub struct PasswordGuesses(Mutex<HashMap<String, Guesses>>);
 
 impl PasswordGuesses {
-    /// A repeated ID counts once, so that a script can set one ACL on many znodes. At the limit it is refused too: a copy can have
-    /// brought in the right ID, which must not be the only one that passes.
+    /// Counts a guess of a digest ID. A repeated ID counts once, so that a script can set one ACL on many znodes.
+    ///
+    /// At the limit, even a repeated ID is refused. A copy may have added the correct ID to the guesses, and the user would recognise it if it were the only one that passes.
     pub fn count(&self, subject: &str, digest_id: &str) -> Result<(), AccessRefusal> {
         let mut by_subject = self.0.lock();
         let now = Instant::now();

@@ -48,7 +48,7 @@ pub fn written_paths(plan: &Plan) -> impl Iterator<Item = &ZnodePath> {
     })
 }
 
-// The next two functions name every field, so that a new one is not forgotten here.
+// The next two functions name every field, so that they stop compiling when a field is added.
 
 fn action_paths(action: &Action) -> Vec<&ZnodePath> {
     match action {
@@ -90,7 +90,7 @@ fn action_paths(action: &Action) -> Vec<&ZnodePath> {
             data: _,
             mode: _,
         }) => vec![path],
-        // The paths of a transfer can be in two clusters, so only its steps name them.
+        // The paths of an import, copy or move can be in two clusters, so they are taken from the steps of its plan instead.
         Action::Import(_)
         | Action::Copy(_)
         | Action::Move(_)
@@ -143,14 +143,13 @@ fn step_paths(step: &Step) -> Vec<&ZnodePath> {
     }
 }
 
-/// Adds the parent of each path, because creating or deleting a znode changes its parent. This does not apply to a directory that is named
-/// together with znodes in it, because only these are created or deleted.
+/// Adds the parent of each path, because creating or deleting a znode changes its parent. A directory that is listed together with znodes below it does not get its parent added, because only those znodes are created or deleted.
 fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<ZnodePath> {
     let mut paths: BTreeSet<ZnodePath> = paths.into_iter().cloned().collect();
     let mut containers = BTreeSet::new();
     for parent in parents_of(paths.iter()) {
         let mut ancestor = Some(parent);
-        // Above a known container, all are known.
+        // The loop stops at an ancestor that is already in the set, because its own ancestors are then in the set too.
         while let Some(container) = ancestor.filter(|path| containers.insert(path.clone())) {
             ancestor = container.parent();
         }
@@ -161,7 +160,7 @@ fn with_parents<'a>(paths: impl IntoIterator<Item = &'a ZnodePath>) -> BTreeSet<
     paths
 }
 
-/// Consecutive siblings give their parent once.
+/// Returns the parent of each path. For consecutive siblings, the parent is returned only once.
 fn parents_of<'a>(paths: impl Iterator<Item = &'a ZnodePath>) -> Vec<ZnodePath> {
     let mut last = None;
     let is_new = |path: &&'a ZnodePath| {

@@ -1,8 +1,6 @@
 //! The `[[policy]]` rules: permissions and requirements by role and path.
 //!
-//! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the default roles, and the most specific
-//! rule with `require` sets the requirements. The most specific rule has the longest literal path; then one that names the cluster wins,
-//! then the first.
+//! Any rule that denies wins. Otherwise the most specific rule with `allow` decides instead of the default roles, and the most specific rule with `require` sets the requirements. The most specific rule is the one with the longest literal path. In a tie, a rule that names the cluster wins, and then the earlier rule.
 
 use std::collections::BTreeSet;
 use std::time::Duration;
@@ -20,10 +18,10 @@ use super::visibility::Visibility;
 
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Policy {
-    /// In the order of the configuration.
+    /// The rules, in the order of the configuration.
     pub rules: Vec<Rule>,
     pub masks: Vec<Mask>,
-    /// Whether the keys and passwords of known applications get no masks of their own.
+    /// Whether the automatic masks for the keys and passwords of known applications are turned off.
     pub shows_application_secrets: bool,
 }
 
@@ -32,24 +30,24 @@ pub struct Rule {
     /// A pattern for the names of the clusters.
     pub cluster: String,
     pub path: PathPattern,
-    /// If set, other writes are not allowed.
+    /// The permissions that the rule grants to each role. If this is set, all other writes are refused.
     pub allow: Option<Vec<(Role, BTreeSet<Permission>)>>,
-    /// A denial also applies to lower roles.
+    /// The permissions that the rule denies to each role. A denial also applies to all lower roles.
     pub deny: Vec<(Role, BTreeSet<Permission>)>,
     pub require: Option<Requirements>,
     /// The permissions that `require` applies to. Default: all.
     pub applies_to: BTreeSet<Permission>,
 }
 
-/// The conditions for an action in addition to its permission.
+/// The conditions that an action must meet, besides the user having the permission.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Requirements {
     pub reason: bool,
     /// The ticket must match all of these patterns.
     pub tickets: BTreeSet<String>,
-    /// 0 or 1.
+    /// The number of approvals that the action needs: 0 or 1.
     pub approvals: u8,
-    /// The operator types the name of the target.
+    /// Whether the operator must confirm by typing the name of the target.
     pub typed_confirmation: bool,
     /// The user must have authenticated within this time.
     pub step_up: Option<Duration>,
@@ -61,7 +59,7 @@ pub struct Requirements {
 pub struct RateLimit {
     pub max_actions: u32,
     pub period: Duration,
-    /// The path of the rule, or `limits`.
+    /// The origin of the limit: the path of its rule, or `limits`.
     pub rule: String,
 }
 
@@ -77,7 +75,7 @@ pub struct Mask {
 /// Detects copies that would expose hidden or masked znodes.
 #[derive(Debug)]
 pub struct Exposure {
-    /// For each reader who is restricted at the source: the visibility there, and at the target.
+    /// One pair for each reader who is restricted at the source: what the reader may see at the source, and what they may see at the target.
     readers: Vec<(Visibility, Visibility)>,
 }
 
@@ -91,7 +89,7 @@ impl Exposure {
 }
 
 impl Requirements {
-    /// Adds the requirements of another path.
+    /// Merges in the requirements that apply at another path.
     pub fn merge(&mut self, other: &Self) {
         self.reason |= other.reason;
         self.tickets.extend(other.tickets.iter().cloned());
@@ -143,8 +141,9 @@ impl Policy {
         requirements.any(|required| required.approvals > 0)
     }
 
-    /// Whether what a znode at or below `top` is taken for can decide whether its removal needs a second person. A holder is released,
-    /// but a plain znode is deleted. Also true if a rule wants a second person for settings, which have no approval.
+    /// Returns whether reclassifying a znode at or below `top` could change whether its removal needs a second person. That is possible because permissions depend on the kind of znode: a holder is released, but a plain znode is deleted.
+    ///
+    /// Also returns true if a rule requires a second person for changes of settings, because such changes cannot be approved.
     pub fn kind_decides_approval(&self, cluster: Option<&str>, top: &ZnodePath) -> bool {
         use Permission::{DeadLetter, Delete, Evict, Fix, GiveBack, Release, Replay, Requeue};
         let removals = BTreeSet::from([
@@ -169,7 +168,7 @@ impl Policy {
                 .any(|rule| needs_approval(rule) && is_for_settings(rule))
     }
 
-    /// Masks each path at which a known application could keep secrets. For readers of files that don't see where the applications were.
+    /// Masks each path at which a known application could keep secrets. This is for code that reads files without finding out where the applications were.
     pub fn mask_possible_secrets(&mut self, cluster: &str) {
         if self.shows_application_secrets {
             return;
@@ -182,7 +181,7 @@ impl Policy {
             }));
     }
 
-    /// Returns the requirements, or why the role doesn't have the permission at this path.
+    /// Checks that a role has a permission at a path. Returns the requirements that apply there, or the reason for the refusal.
     pub fn check(
         &self,
         role: Role,
@@ -218,9 +217,9 @@ impl Policy {
             .unwrap_or_default())
     }
 
-    /// Whether a rule for this path names the permission. `*` allows all permissions, but names none. `application_top` is
-    /// set if the path belongs to a known application: a rule that also covers the parent of that was written for other znodes.
-    /// Elsewhere, that holds for a rule that a more specific one overrides.
+    /// Returns whether a rule for this path allows the permission explicitly. `*` allows all permissions, but does not count as explicit.
+    ///
+    /// A rule that was evidently written for other znodes does not count either. If the path belongs to a known application, whose root is `application_top`, that is any rule that also covers the parent of this root. Elsewhere, it is any rule that a more specific one overrides.
     pub fn allows_by_name(
         &self,
         role: Role,
@@ -235,7 +234,7 @@ impl Policy {
             Some(outside) => rule.path.covers(outside),
             None => deciding.is_some_and(|deciding| rule.specificity() < deciding.specificity()),
         };
-        // `view` is in `allow` only through `*`.
+        // A rule can allow `view` only through `*`, so that permission identifies the rules that use `*`.
         let names =
             |rule: &Rule| rule.allows(role, permission) && !rule.allows(role, Permission::View);
 
@@ -243,7 +242,7 @@ impl Policy {
         rules.any(|rule| names(rule) && rule.matches(cluster, path) && !is_broad(rule))
     }
 
-    /// Of equally specific rules, the first wins.
+    /// Returns the most specific matching rule. If several are equally specific, the first one wins.
     fn most_specific(
         &self,
         cluster: &str,
@@ -258,7 +257,7 @@ impl Policy {
         rules.max_by_key(|rule| rule.specificity())
     }
 
-    /// One path for each set of rules that may apply to the siblings which a pattern such as `/locks/order-*` matches, now or later.
+    /// Returns sample paths for a family pattern such as `/locks/order-*`. There is one path for each set of rules that may apply to a member of the family, including members that don't exist yet.
     pub fn examples_of(&self, family: &ZnodePath) -> Vec<ZnodePath> {
         fn ends(glob: &str) -> Option<(&str, &str)> {
             Some((glob.split_once('*')?.0, glob.rsplit_once('*')?.1))
@@ -301,7 +300,7 @@ impl Policy {
         })
     }
 
-    /// Whether a rule allows this at some path of a cluster.
+    /// Returns whether a rule gives the role this permission at any path of a cluster.
     pub fn allows_anywhere(&self, role: Role, permission: Permission, cluster: &str) -> bool {
         self.rules
             .iter()
@@ -325,7 +324,7 @@ impl Policy {
             .iter()
             .filter(|mask| role < mask.min_role && matches_cluster(&mask.cluster));
 
-        // The quota of a subtree has its path, its number of znodes and its size.
+        // The quota znodes of a hidden subtree are hidden too, because they reveal its path, its number of znodes and its size.
         let quota = |pattern: PathPattern| {
             PathPattern::parse(format!("/zookeeper/quota{pattern}").trim_end_matches('/')).ok()
         };
@@ -340,7 +339,7 @@ impl Policy {
         }
     }
 
-    /// Whether a role that may not see an item could see it as a dead letter, or read its path from the `origin` znode of the dead letter.
+    /// Returns whether moving an item to the dead letters would expose it to a role that may not see it. The role could either see the dead letter, or read the item's path in the dead letter's `origin` znode.
     pub fn exposes_dead_letter(&self, cluster: &str, item: &ZnodePath, origin: &ZnodePath) -> bool {
         let dead_letter = origin.parent().unwrap_or_else(ZnodePath::root);
         Role::iter()
@@ -353,8 +352,7 @@ impl Policy {
             })
     }
 
-    /// For copies between two clusters. Readers are all roles, and the audit log with its own masks. If the cluster of the source is
-    /// not known, the rules of the target's cluster apply to it.
+    /// Returns the check for copies from the cluster `from` to the cluster `to`. It considers each role as a reader, and also the audit log with its own masks. If the source cluster is unknown, the rules of the target cluster apply to the source too.
     pub fn exposure(&self, from: Option<&str>, to: &str, audit_masks: &[PathPattern]) -> Exposure {
         let from = from.unwrap_or(to);
         let audit = Visibility {
@@ -381,7 +379,7 @@ impl Policy {
     }
 }
 
-/// Compares with the default role. The refusal is always the same, so it doesn't reveal whether a rule for a hidden path exists.
+/// Checks that the role has the permission by default, ignoring all rules. The refusal is always the same, so it doesn't reveal whether a rule for a hidden path exists.
 pub(super) fn check_role(permission: Permission, role: Role) -> Result<(), AccessRefusal> {
     let needed = permission.min_role();
     if role >= needed {

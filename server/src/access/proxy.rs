@@ -101,7 +101,7 @@ pub(super) mod tests {
         check(&toml).unwrap().proxy.unwrap()
     }
 
-    /// The peer, its headers, and the role that it gets.
+    /// A test case: the peer's address, its headers, and the expected role.
     type Case<'a> = (&'a str, &'a [(&'a str, &'a str)], Option<Role>);
 
     #[test]

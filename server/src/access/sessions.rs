@@ -26,7 +26,7 @@ pub struct Sessions {
     idle: Duration,
     absolute: Duration,
     sessions: Mutex<HashMap<SessionKey, UserSession>>,
-    /// Locked while the file is written or deleted.
+    /// The path of the file with the sessions. The mutex is held while the file is written or deleted.
     file: Mutex<PathBuf>,
     unsaved: AtomicBool,
 }
@@ -34,10 +34,10 @@ pub struct Sessions {
 #[derive(Debug)]
 struct UserSession {
     principal: Principal,
-    /// Identifies the session in the API. It is not a credential.
+    /// The id that identifies the session in the API. It is not a credential.
     public_id: String,
     agent: String,
-    /// The address of the last request.
+    /// The client address from which the last request came.
     address: IpAddr,
     idle: Duration,
     started_at: Instant,
@@ -55,7 +55,7 @@ struct SavedSession {
     role: Role,
     mode: AuthMode,
     approver: bool,
-    /// The public id.
+    /// The session's public id.
     name: String,
     agent: String,
     address: IpAddr,
@@ -96,7 +96,7 @@ impl SavedSession {
         }
     }
 
-    /// `None` if the settings of the user have changed, or if the clock was set back.
+    /// Restores a saved session. Returns `None` if the user's settings have changed since it was saved, or if the clock was set back.
     fn restore(self, settings: impl Fn(&Principal) -> String) -> Option<(SessionKey, UserSession)> {
         let instant = |at: Timestamp| {
             let age = u64::try_from(clock::now().0.saturating_sub(at.0)).ok()?;
@@ -138,8 +138,7 @@ impl Sessions {
     const MAX_SESSIONS: usize = 10_000;
     const MAX_SESSIONS_PER_PERSON: usize = 20;
 
-    /// Sessions end when they are idle for too long, and always after the absolute time.
-    /// Saved sessions continue if the `settings` of their user are the same as before.
+    /// Loads the saved sessions, and keeps those whose user still has the same `settings`. A session ends when it is idle for too long, and always when it reaches its maximum lifetime.
     pub(super) fn open(
         idle: Duration,
         absolute: Duration,
@@ -170,7 +169,7 @@ impl Sessions {
         self.unsaved.load(Ordering::Relaxed)
     }
 
-    /// Blocks.
+    /// Writes all sessions to their file. This call blocks.
     pub(super) fn save(&self, settings: impl Fn(&Principal) -> String) -> Result<(), FileError> {
         let file = self.file.lock();
         self.unsaved.store(false, Ordering::Relaxed);
@@ -189,7 +188,7 @@ impl Sessions {
             .extract_if(|key, session| matches(key, session))
             .count();
 
-        // An ended session must not return after a crash. Deleting the file also works on a full disk.
+        // An ended session must not return after a crash, so the file is deleted now. Unlike writing, that works even on a full disk.
         if ended > 0 {
             let file = self.file.lock();
             let removed = std::fs::remove_file(&*file)
@@ -278,7 +277,7 @@ impl Sessions {
         self.remove(|_, session| matches(&session.principal))
     }
 
-    /// The sessions of a user, the last used first.
+    /// Returns the sessions of a user, the most recently used first.
     pub fn list_for(&self, principal: &Principal) -> Vec<SignInSession> {
         let now = Instant::now();
         let millis = |time: Duration| u64::try_from(time.as_millis()).unwrap_or(u64::MAX);
@@ -314,7 +313,7 @@ impl Sessions {
         own
     }
 
-    /// Ends matching sessions of a user, by their key and public id, and returns how many.
+    /// Ends those sessions of a user that `matches` selects by their key and public id. Returns how many ended.
     pub fn end_for(&self, subject: &str, matches: impl Fn(&SessionKey, &str) -> bool) -> usize {
         self.remove(|key, session| {
             session.principal.subject == subject && matches(key, &session.public_id)

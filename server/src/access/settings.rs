@@ -1,4 +1,4 @@
-//! The settings of `[auth]`, which `config` reads.
+//! The settings of the table `[auth]`. The module `config` parses them.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::net::{IpAddr, Ipv6Addr};
@@ -14,7 +14,7 @@ use super::password::Phc;
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Auth {
     pub mode: AuthMode,
-    /// The role in the mode `none`.
+    /// The role that callers get in the authentication mode `none`.
     pub loopback_role: Role,
     /// Whether the other users of the machine need no key in the mode `none`.
     pub trust_local_users: bool,
@@ -26,7 +26,7 @@ pub struct Auth {
     pub tokens: BTreeMap<[u8; 32], Token>,
     pub proxy: Option<Proxy>,
     pub oidc: Option<Oidc>,
-    /// Sessions without a request for this long end, unless the user has another limit.
+    /// The idle time after which a session ends, unless its user has a limit of their own.
     pub idle: Duration,
     /// The maximum lifetime of a session.
     pub absolute: Duration,
@@ -53,7 +53,7 @@ pub struct Token {
 pub struct Proxy {
     /// The networks of the proxy.
     pub from: Vec<IpNet>,
-    /// Headers are in lower case.
+    /// The name of the header with the user's name. All header names here are in lower case.
     pub user_header: String,
     /// The header with the groups, separated by commas.
     pub groups_header: Option<String>,
@@ -66,12 +66,12 @@ pub struct Proxy {
 pub struct Oidc {
     pub issuer: String,
     pub client_id: String,
-    /// `None` for a public client.
+    /// The client secret, or `None` for a public client.
     pub client_secret: Option<Secret>,
     /// The address of this console's `/oidc/callback`.
     pub redirect_url: String,
     pub groups_claim: String,
-    /// In addition to `openid`.
+    /// The scopes to request in addition to `openid`.
     pub scopes: Vec<String>,
     pub roles: Roles,
 }
@@ -82,7 +82,7 @@ impl Auth {
         self.mode == AuthMode::None && !self.trust_local_users
     }
 
-    /// The part that cannot be reloaded.
+    /// Returns a copy without users, tokens and roles. What remains are the settings that cannot be reloaded.
     pub fn without_roles(&self) -> Self {
         let mut fixed = Self {
             users: BTreeMap::new(),
@@ -107,7 +107,7 @@ impl Roles {
     /// The highest role of a user, and whether the user is an approver. `None` if the user has no role.
     pub fn highest_role(&self, user: &str, groups: &BTreeSet<String>) -> Option<(Role, bool)> {
         let user = format!("user:{user}");
-        // A group must not impersonate a user by its name.
+        // Groups whose name starts with `user:` are ignored, so that a group cannot impersonate a user.
         let is_group = |group: &&String| !group.starts_with("user:");
 
         let matches = |names: &BTreeSet<String>| {
@@ -128,13 +128,13 @@ impl Roles {
     }
 }
 
-/// Whether one of the networks contains an address. IPv4 addresses can be mapped to IPv6.
+/// Returns whether one of the networks contains an address. An IPv4 address may be given in its IPv6-mapped form.
 pub fn contains_address(networks: &[IpNet], address: IpAddr) -> bool {
     let address = address.to_canonical();
     networks.iter().any(|network| network.contains(&address))
 }
 
-/// The address of an IPv4 client or the /64 of an IPv6 client, which can choose any address in it.
+/// Returns the address of an IPv4 client, or the /64 network of an IPv6 client, because such a client can choose any address in that network.
 pub fn client_network(address: IpAddr) -> IpAddr {
     match address.to_canonical() {
         IpAddr::V4(address) => address.into(),

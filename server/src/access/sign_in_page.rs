@@ -7,7 +7,7 @@ use zooscope_host::storage::{FileError, write_atomic_unsynced};
 
 const FILE: &str = "sign-in.html";
 
-/// Returns the absolute path of the page. `link` must be safe in HTML, as the console's own address and its keys are.
+/// Writes the page, and returns its absolute path. `link` is not escaped, so it must be safe in HTML, as the console's own address and keys are.
 ///
 /// # Errors
 /// If the folder is not writable.
@@ -22,7 +22,7 @@ pub fn write(data_dir: &Path, link: &str) -> Result<PathBuf, FileError> {
     std::path::absolute(&path).map_err(|source| FileError::new("find", &path, source))
 }
 
-/// The page stays until the console stops, because a browser may take any time to start.
+/// Deletes the page. Call it only when the console stops, because a browser may take arbitrarily long to start.
 pub fn remove(data_dir: &Path) {
     std::fs::remove_file(data_dir.join(FILE)).ok();
 }

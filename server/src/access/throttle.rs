@@ -51,9 +51,9 @@ struct SavedFailures {
 #[derive(Debug)]
 struct FailureTables {
     accounts: HashMap<String, Failures>,
-    /// For unknown names.
+    /// The counters that unknown names share.
     others: Vec<Failures>,
-    /// For each account and address.
+    /// The counters for each combination of account and address.
     pairs: Vec<Failures>,
     addresses: Vec<Failures>,
     all: Failures,
@@ -70,7 +70,7 @@ enum Level {
 }
 
 impl Level {
-    /// The number of failures without a wait, and the maximum wait. The first wait takes five seconds, each further failure doubles it.
+    /// Returns the number of failures that cause no wait, and the maximum wait. The first wait is five seconds, and each further failure doubles it.
     fn limit(self) -> (u32, Duration) {
         let (free_failures, max_wait) = match self {
             Self::AccountAndAddress => (5, 900),
@@ -92,10 +92,10 @@ struct Failures {
 impl LoginThrottle {
     const TABLE_SIZE: usize = 16_384;
     const MAX_KNOWN_ADDRESSES: usize = 8;
-    /// Failures expire if none follows within this time.
+    /// A counter is reset if no further failure happens within this time.
     const FORGET_AFTER: Duration = Duration::from_secs(1_800);
 
-    /// Three times the size of a file with full tables.
+    /// The size limit for the file, which is three times its size when all tables are full.
     const MAX_FILE_BYTES: u64 = 6 * 1024 * 1024;
 
     /// Loads the saved failures from the data folder.
@@ -143,7 +143,7 @@ impl LoginThrottle {
         }
     }
 
-    /// Removed accounts keep their counters.
+    /// Adds a counter for each new account. The counters of removed accounts are kept.
     pub(super) fn add_accounts<'a>(&self, accounts: impl Iterator<Item = &'a String>) {
         let mut failures = self.failures.lock();
         for name in accounts {
@@ -155,7 +155,7 @@ impl LoginThrottle {
         self.unsaved.load(Ordering::Relaxed)
     }
 
-    /// Writes the file. An error is logged, and the next failed login leads to another attempt.
+    /// Writes the counters to their file. An error is logged, and the write is retried after the next failed login.
     pub(super) fn save(&self) {
         self.unsaved.store(false, Ordering::Relaxed);
         let tables = self.failures.lock();
@@ -180,7 +180,7 @@ impl LoginThrottle {
         }
     }
 
-    /// Fails with the remaining wait.
+    /// Checks whether a login attempt is allowed now. The error is the time that the client still has to wait.
     pub(super) fn check(&self, name: &str, address: IpAddr) -> Result<(), Duration> {
         let mut wait = Duration::ZERO;
         self.for_each_level(name, address, |level, failures| {
@@ -201,8 +201,7 @@ impl LoginThrottle {
         self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Undoes the failure that was recorded before the password was verified, and forgets the account's other failures at this address.
-    /// Those at other addresses may be an attacker's.
+    /// Undoes the failure that was recorded before the password was verified, and forgets the account's other failures at this address. Failures at other addresses are kept, because they may come from an attacker.
     pub(super) fn record_success(&self, name: &str, address: IpAddr) {
         self.for_each_level(name, address, |level, failures| match level {
             Level::AccountAndAddress => *failures = Failures::default(),
@@ -219,7 +218,7 @@ impl LoginThrottle {
         self.unsaved.store(true, Ordering::Relaxed);
     }
 
-    /// Undoes a recorded failure whose password was not verified.
+    /// Undoes the failure that was recorded for an attempt whose password was never verified.
     pub(super) fn undo_failure(&self, name: &str, address: IpAddr) {
         self.for_each_level(name, address, |_, failures| failures.undo_last());
         self.unsaved.store(true, Ordering::Relaxed);
@@ -259,7 +258,7 @@ impl LoginThrottle {
         update(Level::Address, &mut tables.addresses[index(address_hash)]);
     }
 
-    /// The key keeps attackers from finding names that share a counter.
+    /// Hashes a text with a secret key, so that attackers cannot find names that share a counter.
     fn keyed_hash(&self, kind: &str, text: &str) -> u64 {
         let hash = sha256(format!("{}/{kind}/{text}", self.key).as_bytes());
         hash.iter()
@@ -274,7 +273,7 @@ fn saved_entries<'a, K>(table: impl Iterator<Item = (K, &'a Failures)>) -> Vec<(
         .collect()
 }
 
-/// An unreadable file counts as empty.
+/// Loads the saved failures. An unreadable file counts as empty.
 fn load(file: &Path) -> SavedFailures {
     match std::fs::metadata(file) {
         Ok(metadata) if metadata.len() <= LoginThrottle::MAX_FILE_BYTES => {
@@ -285,7 +284,7 @@ fn load(file: &Path) -> SavedFailures {
 }
 
 impl Failures {
-    /// A time in the future counts as now, because the clock may have been set back.
+    /// Restores a saved counter. A time in the future counts as now, because the clock may have been set back.
     fn from_saved(count: u32, last: i64) -> Self {
         let ago = Duration::from_millis(u64::try_from(clock::now().0 - last).unwrap_or_default());
         let last = Instant::now().checked_sub(ago).unwrap_or_else(Instant::now);
@@ -362,7 +361,7 @@ mod tests {
         let after = throttle.check("ann", address(1)).unwrap_err();
         assert!(after + Duration::from_secs(60) > before);
 
-        // The file has a limited size and contains the failures, too.
+        // The saved file stays small, and the failures survive a restart.
         throttle.save();
         let file = folder.path().join(FILE);
         assert!(std::fs::metadata(&file).unwrap().len() < LoginThrottle::MAX_FILE_BYTES / 3);

@@ -14,14 +14,14 @@ use zooscope_protocol::tree::recipe::Declaration;
 use zooscope_protocol::zookeeper::path_pattern::PatternProgress;
 use zooscope_protocol::{AclEntry, Node, PathPattern, Refusal, RevisionId, Role, ZnodePath};
 
-/// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share revisions.
+/// The znodes of a cluster that are hidden or masked for a caller. Callers with equal rules share their cached revisions.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Hash)]
 pub struct Visibility {
     pub(super) hidden: Vec<PathPattern>,
     pub(super) masked: Vec<PathPattern>,
 }
 
-/// How far each pattern matches the path to a znode.
+/// The state of the rules at one znode: for each pattern, how much of it the znode's path has matched.
 struct RulesAt<'a> {
     visibility: &'a Visibility,
     hidden: Vec<PatternProgress>,
@@ -30,8 +30,7 @@ struct RulesAt<'a> {
 
 /// A revision as a caller may see it. HTTP handlers and the stream read it only with [`Self::get`], which redacts each answer.
 ///
-/// Znodes, searches and counts come from a restricted revision. Other answers need the full revision, because hidden and masked znodes
-/// decide who holds a lock.
+/// Znodes, searches and counts come from a restricted copy of the revision. Other answers are computed from the full revision, because hidden and masked znodes also determine who holds a lock.
 #[derive(Debug)]
 pub struct VisibleRevision {
     revision: Arc<Revision>,
@@ -66,7 +65,7 @@ impl Visibility {
         self.can_see(path) && !self.masked.iter().any(|pattern| pattern.covers(path))
     }
 
-    /// Whether a znode and all its possible children are visible. Only then may the caller know their recorded number.
+    /// Returns whether a znode and all its possible children are visible. Only then may the caller learn the recorded number of its children.
     pub fn can_see_children(&self, path: &ZnodePath) -> bool {
         let mut names = path.as_str().split('/').filter(|name| !name.is_empty());
         let rules = names.try_fold(self.rules(), |rules, name| rules.of_child(name));
@@ -79,7 +78,7 @@ impl Visibility {
         self.masked.extend(other.masked);
     }
 
-    /// Fails for a masked znode, because a new ACL could let the caller read it with any ZooKeeper client.
+    /// Refuses to change the ACL of a masked znode, because a new ACL could let the caller read the znode with any ZooKeeper client.
     pub fn check_acl_change(&self, path: &ZnodePath) -> Result<(), Refusal> {
         if self.can_see_data(path) {
             return Ok(());
@@ -172,8 +171,7 @@ fn accepts_any(patterns: &[PathPattern], progress: &[PatternProgress]) -> bool {
 }
 
 impl VisibleRevisions {
-    /// Unused revisions are freed, because they keep old subtrees in memory. They are kept for a while, because computing one from scratch
-    /// takes time.
+    /// How long an unused revision stays in the cache. It cannot stay for ever, because it keeps old subtrees in memory, but computing it again from scratch takes time.
     const UNUSED_LIFETIME: Duration = Duration::from_secs(600);
 
     /// The part of the newest revision that a caller may see. Only changes since the last call with the same rules are processed.
@@ -182,7 +180,7 @@ impl VisibleRevisions {
             return Arc::new(VisibleRevision::new(newest, Arc::default()));
         }
 
-        // Locked during the computation, so that other callers with the same rules wait for the result.
+        // The cache stays locked during the computation, so that other callers with the same rules wait for the result.
         let mut revisions = self.0.lock();
         let cached = revisions.get(visibility).map(|(cached, _)| cached.clone());
         let visible = match cached {
@@ -239,7 +237,7 @@ impl VisibleRevision {
         answer
     }
 
-    /// `None` if the caller may see everything.
+    /// Returns the caller's restrictions, or `None` if the caller may see everything.
     fn restriction(&self) -> Option<&Visibility> {
         Some(&*self.visibility).filter(|visibility| !visibility.is_unrestricted())
     }
@@ -248,7 +246,7 @@ impl VisibleRevision {
     pub fn redact_node(&self, node: &mut Node, role: Role) {
         node.redact(&*self.visibility);
 
-        // These count hidden children, too.
+        // ZooKeeper's `num_children`, `cversion` and `pzxid` reflect hidden children too, so they are taken from the restricted tree.
         if !self.visibility.is_unrestricted()
             && let Some(visible) = self.get(&NodeQuery(&node.path))
         {
@@ -331,8 +329,7 @@ mod tests {
         );
     }
 
-    /// A member of a lock, an item of a queue or any other znode, with its session and its data. Hidden names and data contain
-    /// `xyzzy` or `canary`.
+    /// Generates a member of a lock, an item of a queue or any other znode, with its session and its data. Hidden names and data contain `xyzzy` or `canary`.
     fn znode() -> impl Strategy<Value = (String, i64, Vec<u8>)> {
         let directory = prop_oneof![
             Just("/xyzzy/a"),

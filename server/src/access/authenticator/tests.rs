@@ -121,7 +121,7 @@ async fn login_time_does_not_reveal_user_names() {
     let authenticator = new_authenticator(auth);
     let mut times = [Vec::new(), Vec::new()];
 
-    // Alternate, so that other load on the machine affects both equally.
+    // Known and unknown names alternate, so that other load on the machine affects both equally.
     for number in 0..TRIALS {
         for (times, kind) in times.iter_mut().zip(["known", "unknown"]) {
             let start = Instant::now();
@@ -134,7 +134,7 @@ async fn login_time_does_not_reveal_user_names() {
         }
     }
 
-    // Load only adds time, so the fastest trials are the closest to the work itself.
+    // Other load can only slow a trial down, so the fastest trial is the best measure of the work itself.
     let [known, unknown] = times.map(|times| times.into_iter().fold(f64::INFINITY, f64::min));
     assert!(
         (0.6..1.67).contains(&(known / unknown)),

@@ -15,7 +15,7 @@ use crate::clock;
 const LOGOUT_EVENT: &str = "http://schemas.openid.net/event/backchannel-logout";
 const MAX_TOKEN_BYTES: usize = 4 * 1024;
 const MAX_AGE_SECONDS: i64 = 300;
-/// Anybody can send tokens, and verifying their signatures is expensive.
+/// The rate limit for logout tokens. Anyone can send tokens, and verifying their signatures is expensive.
 const MAX_TOKENS_PER_SECOND: u32 = 20;
 const MAX_REMEMBERED_TOKENS: usize = 10_000;
 
@@ -28,7 +28,7 @@ pub(super) struct LogoutTokens {
 }
 
 impl Provider {
-    /// Returns the subject to sign out, as in [`crate::access::Principal`].
+    /// Verifies a logout token. Returns the subject to sign out, in the form that [`crate::access::Principal`] uses.
     pub async fn verify_logout_token(&self, token: &str) -> Result<String, Error> {
         if token.len() > MAX_TOKEN_BYTES {
             return Err(Error::Token("too long".to_owned()));
@@ -80,7 +80,7 @@ impl Provider {
     }
 }
 
-/// Logout tokens have no nonce, unlike ID tokens.
+/// Fails if the token has a nonce. ID tokens have one, but logout tokens do not.
 fn reject_nonce(nonce: Option<&Nonce>) -> Result<(), String> {
     if nonce.is_some() {
         Err("it has a nonce".to_owned())
@@ -89,7 +89,7 @@ fn reject_nonce(nonce: Option<&Nonce>) -> Result<(), String> {
     }
 }
 
-/// Returns the id of the token.
+/// Checks the claims of a logout token, and returns the token's id.
 fn check_claims(claims: &TokenClaims) -> Result<&str, Error> {
     let invalid = |why: &str| Error::Token(why.to_owned());
     let additional = &claims.additional_claims().all;

@@ -1,4 +1,4 @@
-//! Masks change only the masked values in what the console says.
+//! Tests that masks change nothing in the console's messages except the masked values.
 
 use std::sync::Arc;
 
@@ -27,7 +27,7 @@ const MASKS: [&str; 6] = [
     "/app/*/*1",
     "/app/jobs/**",
 ];
-/// Text that also occurs in sentences, or that looks like their quotes and paths.
+/// Values that also occur as words in the console's messages, or that look like the quotes and paths in them.
 const WORDS: [&str; 9] = [
     "client",
     "the",
@@ -40,7 +40,7 @@ const WORDS: [&str; 9] = [
     "session",
 ];
 
-/// A request for a kazoo lock.
+/// A client that holds or waits for a kazoo lock.
 #[derive(Debug, Clone)]
 struct Contender {
     lock: &'static str,
@@ -48,7 +48,7 @@ struct Contender {
     identifier: String,
 }
 
-/// Locks, a queue and a dead letter.
+/// The contents of a test tree: locks, a queue and a dead letter.
 #[derive(Debug, Clone)]
 struct Scene {
     contenders: Vec<Contender>,
@@ -87,7 +87,7 @@ fn at(path: &str) -> ZnodePath {
 }
 
 impl Scene {
-    /// `rewrite` gets each text that sentences may quote, with its znode.
+    /// Builds the revision of this scene. `rewrite` can replace each text that messages may quote, and also gets the path of its znode.
     fn revision(&self, rewrite: impl Fn(&ZnodePath, &str) -> String) -> Arc<Revision> {
         let mut tree = Tree::default();
         for (number, contender) in self.contenders.iter().enumerate() {
@@ -125,7 +125,7 @@ impl Scene {
             ..ClusterInfo::default()
         };
         let first = Revision::first(info.clone(), time).next(tree.clone(), info.clone(), time);
-        // Long enough for findings about holders and waiters.
+        // An hour passes, which is long enough to cause findings about holders and waiters.
         Arc::new(first.next(tree, info, Timestamp(3_600_000)))
     }
 }
@@ -154,7 +154,7 @@ fn put(tree: &mut Tree, path: &ZnodePath, session: i64, data: &str) {
     );
 }
 
-/// Actions of several kinds on each znode. Most are refused.
+/// Returns actions of several kinds for each znode. Most of them will be refused.
 fn actions(revision: &Revision) -> Vec<Action> {
     let evict = |session| {
         Action::Evict(SessionTarget {
@@ -191,7 +191,7 @@ fn answers(revision: &Arc<Revision>, reader: &Visibility) -> Value {
     let answer = |action: &Action| match plan(revision, "test", action) {
         Ok(mut plan) => {
             plan.redact(reader);
-            // The server's secret makes it useless for guessing.
+            // The digest is left out: it includes the server's secret, so it cannot be used to guess masked values.
             plan.digest.clear();
             json!(plan)
         }
@@ -249,7 +249,7 @@ fn eviction_does_not_reveal_hidden_znodes() {
         reason: "poison".to_owned(),
     };
 
-    // A holder with a child is not released.
+    // The console refuses to release a holder that has a child.
     let revision = scene.revision(|_, text| text.to_owned());
     let mut tree = revision.tree.clone();
     put(
@@ -284,7 +284,7 @@ fn eviction_does_not_reveal_hidden_znodes() {
     );
 }
 
-/// A finding adds the session to a masked name, which no longer tells clients apart.
+/// Removes the session id after each masked name. Findings add that id, because masked names cannot tell clients apart.
 fn without_masked_sessions(sentence: &str) -> String {
     let mut parts = sentence.split("(masked) (session ");
     let mut result = parts.next().unwrap_or_default().to_owned();
@@ -299,10 +299,10 @@ fn without_masked_sessions(sentence: &str) -> String {
 proptest! {
     #![proptest_config(ProptestConfig { cases: 64, ..ProptestConfig::default() })]
 
-    /// The administrator looks at a tree in which the masked values are the placeholder itself.
+    /// Compares the messages for a restricted reader with those that an unrestricted reader gets for a tree in which each masked value is literally `(masked)`.
     #[test]
     fn masks_change_only_the_masked_values(scene in scene(), reader in masks()) {
-        // With more znodes, a session gets another name in place of one that all contenders share, as they do the placeholder.
+        // If a session has more znodes than this, the console replaces a name that all contenders share, such as `(masked)`, with another name.
         let count = |session| scene.contenders.iter().filter(|contender| contender.session == session).count();
         prop_assume!((1..=SESSIONS).all(|session| count(session) <= 4));
 
@@ -321,7 +321,7 @@ proptest! {
         }
     }
 
-    /// Searching the JSON would not do, because a masked value can be an ordinary word.
+    /// Compares the answers for two trees that differ only in masked values. Searching the JSON for these values would not work, because a masked value can be an ordinary word.
     #[test]
     fn answers_do_not_depend_on_masked_values(scene in scene(), reader in masks()) {
         let original = scene.revision(|_, text| text.to_owned());
