@@ -57,7 +57,7 @@ impl Streams {
     }
 }
 
-/// Returns `None` if the user has too many streams. Without authentication there is no limit.
+/// Counts a new stream against the user's limit. Returns `None` if the user has too many streams. Without authentication there is no limit.
 fn acquire_stream(
     open: &Quota<String>,
     principal: &Principal,

@@ -23,7 +23,7 @@ pub(super) struct UserViews<'a> {
     pub(super) principal: &'a Principal,
     /// How old a cached view may be.
     pub(super) max_age: Duration,
-    /// Whether a returned view was not the newest one.
+    /// Whether the cache has returned a view that was older than the newest revision.
     pub(super) stale: Cell<bool>,
 }
 
@@ -44,7 +44,7 @@ impl ViewSource for UserViews<'_> {
         let mirrored = self.app.cluster(cluster)?;
         let visible = self.app.visible(&mirrored, self.principal);
 
-        // Restricting a revision takes time, and the journal and the operations do without it.
+        // The revision is redacted lazily, because that takes time and the journal and the operations do not need it.
         let revision = LazyCell::new(|| visible.revision());
 
         let cached = |newest: RevisionId, content: &dyn Fn() -> Content| {
@@ -96,7 +96,7 @@ impl ViewSource for UserViews<'_> {
     }
 }
 
-/// Problems are not refused for a moment without a recording, because their incidents are still known.
+/// Returns the content of a view at a moment in the past. Views of problems work even for a moment that was not recorded, because their incidents are still known.
 pub(super) async fn past_content(
     cluster: VisibleCluster,
     view: &View,
