@@ -1,4 +1,4 @@
-//! The state of the server. Only its modules [`read`] and `visible` can reach the unredacted clusters.
+//! The state of the server. Only the submodules [`read`] and `visible` can reach the unredacted clusters.
 
 pub mod read;
 mod setting_rights;
@@ -39,23 +39,23 @@ pub type App = Arc<AppState>;
 #[derive(Debug)]
 pub struct AppState {
     pub config: Config,
-    /// The address of the console in links.
+    /// The console's address as it appears in links.
     pub public_url: String,
-    /// Only the cluster manager changes them.
+    /// The running clusters. Only the cluster manager changes this list.
     pub clusters: watch::Sender<Arc<[MirroredCluster]>>,
     pub audit: AuditLog,
     pub authenticator: Arc<Authenticator>,
     pub authorizer: Arc<Authorizer>,
     pub recipes: Recipes,
     pub alerts: Arc<Alerts>,
-    /// Part of the digest of each plan.
+    /// A secret that goes into the digest of each plan.
     pub digest_key: Secret,
-    /// The running exports of znodes.
+    /// The quota for running exports of znodes.
     pub exports: SharedQuota,
     pub comparisons: SharedQuota,
     pub running_uploads: SharedQuota,
     pub uploads: Uploads,
-    /// The running searches by user. The key `""` counts all users.
+    /// The quota for running searches, in total and for each user.
     pub searches: SharedQuota,
     pub memory: Arc<MemoryBudget>,
     pub metrics: Metrics,
@@ -68,7 +68,7 @@ pub struct AppState {
 }
 
 impl AppState {
-    /// First those of the configuration, then the saved ones.
+    /// Returns the running clusters: first the configured ones, then the saved ones.
     pub fn clusters(&self) -> Arc<[MirroredCluster]> {
         self.clusters.borrow().clone()
     }
@@ -80,7 +80,7 @@ impl AppState {
             .cloned()
     }
 
-    /// Whether the console shows a data directory. That is its only cluster then.
+    /// Returns whether the console shows a data directory. If it does, that directory is its only cluster.
     pub fn shows_files(&self) -> bool {
         self.clusters()
             .iter()
@@ -96,7 +96,7 @@ impl AppState {
         stalls.max().unwrap_or_default()
     }
 
-    /// The time that browsers take for the present: the wall clock, or the end of the files.
+    /// Returns the time that browsers treat as the present: the wall clock or, for a data directory, the end of its files.
     pub fn now(&self) -> Timestamp {
         self.clusters()
             .first()
@@ -160,15 +160,15 @@ impl AppState {
 #[derive(Debug, Clone)]
 pub struct MirroredCluster {
     pub config: Arc<config::Cluster>,
-    /// Differs after each change of its settings, when its revisions start again.
+    /// Identifies one run of the cluster. It changes whenever the cluster's settings change, because its revisions then start again.
     pub instance: u64,
-    /// Private, because it is not redacted.
+    /// The cluster itself. The field is private, because its contents are not redacted.
     unredacted: Cluster,
     /// The newest revision as restricted users see it.
     visible: Arc<VisibleRevisions>,
 }
 
-/// The cluster that a request names, and its caller.
+/// The cluster that a request names, together with the caller of the request.
 #[derive(Debug, Clone)]
 pub struct ClusterContext {
     pub app: App,
@@ -192,7 +192,7 @@ impl MirroredCluster {
         self.unredacted.capabilities()
     }
 
-    /// Frees the restricted revisions of a tree that the mirror has dropped.
+    /// Frees the cached restricted revisions if the mirror has dropped its tree.
     pub fn free_dropped_tree(&self) {
         if self
             .unredacted
@@ -206,52 +206,52 @@ impl MirroredCluster {
         }
     }
 
-    /// Requests session details from ZooKeeper's servers.
+    /// Returns the handle with which session details are requested from ZooKeeper's servers.
     pub fn demand(&self) -> &Demand {
         self.unredacted.demand()
     }
 
-    /// Stops the alerts of an incident until a time; `None` allows them again.
+    /// Mutes the alerts of an incident until the given time. `None` unmutes them.
     pub fn mute_incident(&self, incident: u64, until: Option<Timestamp>) {
         self.unredacted.monitor().mute(incident, until);
     }
 
-    /// Forgets the durations of an incident that has ended, so that they raise no limit.
+    /// Marks an ended incident as a fault. The console forgets the durations seen during it, so that they do not raise any learned limit.
     pub async fn mark_as_fault(&self, incident: u64) {
         let cluster = self.unredacted.clone();
         run_blocking(move || cluster.monitor().mark_as_fault(incident)).await;
     }
 
-    /// Notes an action in the open incidents of its znode. Call it after the outcome is in the audit log.
+    /// Records an action in the open incidents of its znode. Call this after the action's outcome is in the audit log.
     pub fn add_action_to_incidents(&self, path: &ZnodePath) {
         self.unredacted.monitor().record_action(path);
     }
 
-    /// Notes that an action has ended these holds, claims or items, so that their durations do not become ordinary.
+    /// Records that an action has ended these holds, claims or items, so that the console does not learn their durations as normal.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
         self.unredacted.mirror().record_forced_ends(czxids);
     }
 
-    /// Notes for the recording that an action has deleted a znode.
+    /// Tells the recording that an action has deleted a znode.
     pub fn record_removal(&self, znode: &ExpectedZnode, action: ItemAction) {
         self.unredacted
             .recorder()
             .record_removal(&znode.path, znode.czxid, action);
     }
 
-    /// Notes who has deleted a znode, in case it is that of a problem's blocker. `user` is `None` without authentication.
+    /// Records who has deleted a znode, in case the znode belongs to the blocker of a problem. `user` is `None` if there is no authentication.
     pub fn add_release_to_incidents(&self, znode: &ExpectedZnode, user: Option<&str>) {
         self.unredacted
             .monitor()
             .record_release(&znode.path, znode.czxid, user);
     }
 
-    /// Grows whenever the problems may have changed without a new revision.
+    /// Returns a counter that grows whenever the problems may have changed without a new revision.
     pub fn problems_version(&self) -> u64 {
         self.unredacted.monitor().version()
     }
 
-    /// Grows with each sample of the servers.
+    /// Returns a counter that grows each time the servers are sampled.
     pub fn ensemble_version(&self) -> u64 {
         self.unredacted.ensemble().version()
     }
@@ -278,13 +278,13 @@ impl MirroredCluster {
     pub fn stats(&self) -> MirrorStats {
         let mut stats = self.unredacted.mirror().stats();
         if !self.capabilities().events {
-            // No change can be missed.
+            // A source without events cannot miss a change, so its mirror is never stale.
             stats.stale_ms = Some(0);
         }
         stats
     }
 
-    /// How many of the last holds of a lock the console has seen from start to end: at most 15. Not redacted.
+    /// Returns how many of the latest holds of a lock the console has seen from start to end, at most 15. The result is not redacted.
     pub fn observed_holds(&self, lock: &ZnodePath) -> usize {
         self.unredacted.mirror().current().lessons().count(lock)
     }
@@ -293,7 +293,7 @@ impl MirroredCluster {
         self.unredacted.mirror().changes()
     }
 
-    /// Waits for the first tree, and returns since when the name of the cluster has stood for that ensemble.
+    /// Waits for the first tree, and returns the time since which the cluster's name has referred to the same ensemble.
     pub async fn same_ensemble_since(&self) -> Timestamp {
         self.unredacted.same_ensemble_since().await
     }

@@ -1,4 +1,4 @@
-//! Answers the [requests](zooscope_protocol::api::request) of the API, one file for each topic. Each answer is redacted before it leaves.
+//! Answers the [requests](zooscope_protocol::api::request) of the API, with one file for each topic. Each answer is redacted before it leaves this module.
 
 mod applications;
 pub mod audit;
@@ -34,12 +34,11 @@ use crate::access::visibility::VisibleRevision;
 
 /// A request about one cluster.
 pub trait Read: Request<Answer: Redact> {
-    /// The answer before its redaction. Hidden rows must be left out here if they would change a total or a page, and a hidden znode
-    /// must get the refusal of a missing one.
+    /// Computes the answer, which is redacted afterwards. Hidden rows must already be left out here if they would affect a total or the paging. A hidden znode must get the same refusal as a missing one.
     fn answer(self, source: Source) -> impl Future<Output = Result<Self::Answer, Refusal>> + Send;
 }
 
-/// The cluster of a request. Only [`ClusterContext::read`] creates one, so nothing else can call [`Read::answer`].
+/// The cluster that a request reads. Only [`ClusterContext::read`] creates a `Source`, so no other code can call [`Read::answer`].
 #[derive(Debug)]
 pub struct Source {
     unredacted: Cluster,
@@ -49,7 +48,7 @@ pub struct Source {
 
 /// A request about the whole console. Its answer may name znodes of several clusters, each with rules of its own.
 pub trait ConsoleRead: Request {
-    /// The answer before its redaction.
+    /// Computes the answer, which is redacted afterwards.
     fn answer(
         self,
         caller: &Caller<'_>,
@@ -58,7 +57,7 @@ pub trait ConsoleRead: Request {
     fn redact(answer: &mut Self::Answer, caller: &Caller<'_>);
 }
 
-/// Only [`read_console`] creates one, so nothing else can call [`ConsoleRead::answer`].
+/// The caller of a request about the whole console. Only [`read_console`] creates a `Caller`, so no other code can call [`ConsoleRead::answer`].
 #[derive(Debug)]
 pub struct Caller<'a> {
     app: &'a App,
@@ -98,18 +97,18 @@ impl ClusterContext {
 }
 
 impl Source {
-    /// For reads in other modules. It gives no access to unredacted data.
+    /// Returns the context of the request, for reads that other modules implement. The context gives no access to unredacted data.
     pub fn context(&self) -> &ClusterContext {
         &self.context
     }
 
-    /// The source at a time in the past. Fails unless it has the whole tree of that time.
+    /// Returns the source as it was at a time in the past. Fails unless the whole tree of that time is available.
     async fn at(self, at: Option<Timestamp>) -> Result<Self, Refusal> {
         let visible = self.visible.at(at, None).await?;
         Ok(Self { visible, ..self })
     }
 
-    /// The revision at a time in the past, or the newest one after a short wait for the details of sessions.
+    /// Returns the revision at a time in the past. Without a time, it waits briefly for the details of sessions and returns the newest revision.
     async fn revision_with_sessions(
         &self,
         at: Option<Timestamp>,
@@ -120,21 +119,21 @@ impl Source {
         self.visible.revision_at(at).await
     }
 
-    /// Whether an ACL, and not a mask, keeps the caller from the data of a znode.
+    /// Returns whether the caller cannot read the data of a znode because of its ACL, as opposed to a mask.
     fn is_unreadable(&self, path: &ZnodePath) -> bool {
         let znode = self.visible.revision().get(&StoredQuery(path));
         let lacks_data = znode.is_some_and(|znode| !znode.record.readable);
         lacks_data && self.visible.visibility.can_see_data(path)
     }
 
-    /// Tells whether the caller may see a znode, also on another thread.
+    /// Returns a predicate for whether the caller may see a znode. The predicate can be sent to another thread.
     fn path_filter(&self) -> impl Fn(&ZnodePath) -> bool + Send + Sync + use<> {
         let visibility = self.visible.visibility.clone();
         move |path| visibility.can_see(path)
     }
 }
 
-/// The parameter `limit`, or its default. Fails unless it is between 1 and [`View::MAX_ROWS`].
+/// Returns the parameter `limit`, or its default. Fails unless it is between 1 and [`View::MAX_ROWS`].
 pub fn check_limit(given: Option<u32>, default: u32) -> Result<usize, RequestRefusal> {
     let max = View::MAX_ROWS;
     match given.unwrap_or(default) {
@@ -148,7 +147,7 @@ pub fn invalid_path(error: PathError) -> RequestRefusal {
     RequestRefusal::InvalidPath { error }
 }
 
-/// `body` adds the ages to a row.
+/// Converts a page of rows into the page of the API. `body` converts each row, and adds its ages.
 fn page_body<T, B>(revision: RevisionId, page: ListPage<T>, body: impl Fn(T) -> B) -> Page<B> {
     Page {
         revision,
@@ -158,7 +157,7 @@ fn page_body<T, B>(revision: RevisionId, page: ListPage<T>, body: impl Fn(T) -> 
     }
 }
 
-/// Runs slow work without delaying other requests.
+/// Runs slow work on another thread, so that it does not delay other requests.
 async fn in_background<T: Send + 'static>(
     work: impl FnOnce() -> Result<T, Refusal> + Send + 'static,
 ) -> Result<T, Refusal> {
@@ -166,7 +165,7 @@ async fn in_background<T: Send + 'static>(
     result.map_err(|error| internal_error("a read crashed", &error))?
 }
 
-/// Logs a failure of the server. The refusal does not reveal its cause.
+/// Logs a failure of the server, and returns a refusal that does not reveal the cause.
 pub fn internal_error(message: &str, error: &dyn std::error::Error) -> Refusal {
     tracing::error!(error = %error_chain(error), "{message}");
     RequestRefusal::InternalError.into()

@@ -1,4 +1,4 @@
-//! Who may see and change the setting of a path.
+//! Decides who may see and change the setting of a path.
 
 use zooscope_protocol::action::refusal::{AccessRefusal, RequestRefusal};
 use zooscope_protocol::api::settings::ActivityQuery;
@@ -12,7 +12,7 @@ use crate::access::{Permission, Principal};
 use crate::audit::ALL_CLUSTERS;
 
 impl AppState {
-    /// False if its path is hidden in any of its clusters.
+    /// Returns whether the caller may see a setting. That is not the case if its path is hidden in any cluster to which it applies.
     pub fn shows_setting(&self, principal: &Principal, setting: &Declaration) -> bool {
         let is_shown = |cluster: &String| {
             self.authorizer
@@ -29,7 +29,7 @@ impl AppState {
         }
     }
 
-    /// Whether the caller may change all its fields.
+    /// Returns whether the caller may change all fields of a setting.
     pub fn may_declare(&self, principal: &Principal, setting: &Declaration) -> bool {
         let cluster = setting.cluster.as_deref().unwrap_or(ALL_CLUSTERS);
         let path = ZnodePath::parse(&setting.path).ok();
@@ -40,7 +40,7 @@ impl AppState {
         checked.is_ok() && self.shows_setting(principal, setting)
     }
 
-    /// Fails unless it is for one lock, queue or family on which the caller may act. A hidden path gets the answer of a missing one.
+    /// Checks that the caller may change the limits of a setting. The setting must be for exactly one lock, queue or family on which the caller may act. A hidden path gets the same answer as a missing one.
     pub fn check_limit_change(
         &self,
         principal: &Principal,
@@ -57,7 +57,7 @@ impl AppState {
         let name = &cluster.config.name;
         let visible = self.visible(&cluster, principal);
 
-        // A setting may outlast its lock, and must then still be removable.
+        // A setting can outlive its lock, and it must still be possible to remove it then.
         let activity = visible.revision().get(&ActivityQuery {
             pattern: &pattern,
             now: visible.now(),
@@ -94,7 +94,7 @@ impl AppState {
         Ok(())
     }
 
-    /// What is saved if the caller asks for a change. An empty setting stands for none, on both sides.
+    /// Authorizes the change of a setting from `earlier` to `wanted`, and returns the setting to save. For both arguments, an empty setting means that there is no setting.
     pub fn authorize_setting(
         &self,
         principal: &Principal,
@@ -110,7 +110,7 @@ impl AppState {
         Ok(with_limits_of(earlier, &wanted)?)
     }
 
-    /// One person must not lift the need for a second one by changing what a path is taken for.
+    /// Refuses a change of a path's recipe that could affect approvals. Otherwise one person could avoid the need for a second person by reclassifying the znodes.
     fn check_keeps_approvals(
         &self,
         earlier: &Declaration,
@@ -130,7 +130,7 @@ impl AppState {
     }
 }
 
-/// The part of a setting that says what its path is. `None` if it has only limits and notes.
+/// Returns the part of a setting that declares which recipe its path follows. Returns `None` if the setting has only limits and notes.
 fn recipe_of(setting: &Declaration) -> Option<Declaration> {
     let mut recipe = Declaration {
         name: String::new(),
@@ -145,7 +145,7 @@ fn recipe_of(setting: &Declaration) -> Option<Declaration> {
     Some(recipe).filter(|recipe| !recipe.is_empty())
 }
 
-/// The tops of the subtrees in which a recipe can give znodes a role: that of its own path, and that of its claims.
+/// Returns the roots of the subtrees whose znodes a recipe can classify: the root for its own path, and the root for its claims.
 fn affected_tops(recipe: &Declaration) -> impl Iterator<Item = ZnodePath> {
     let parent = recipe.path.rsplit_once('/').unwrap_or_default().0;
     let claims = recipe.claims.as_ref();
@@ -156,7 +156,7 @@ fn affected_tops(recipe: &Declaration) -> impl Iterator<Item = ZnodePath> {
         .map(|text| PathPattern::parse(&text).map_or(ZnodePath::root(), |it| it.literal_prefix()))
 }
 
-/// Takes over the limits and the note. Each other field of `wanted` must be unchanged or left out.
+/// Returns `earlier` with the limits and the note of `wanted`. Fails unless each other field of `wanted` is unchanged or left out.
 fn with_limits_of(
     earlier: &Declaration,
     wanted: &Declaration,
@@ -171,7 +171,7 @@ fn with_limits_of(
             return Err(RequestRefusal::TimeNeedsAdministrator);
         }
 
-        // A family consists of locks, but its pattern may later match a queue.
+        // A family consists of locks, but its pattern may later match a queue, so only the limits of locks can be set for a pattern.
         if earlier.path.contains('*') && !limit.is_of_lock() && value != earlier.limit(limit) {
             match value {
                 Some(_) => return Err(RequestRefusal::PathNeedsAdministrator),
@@ -181,7 +181,7 @@ fn with_limits_of(
         merged.set_limit(limit, value);
     }
 
-    // All fields are named, so that a new one is not forgotten here.
+    // All fields are named, so that this stops compiling when a field is added.
     let Declaration {
         cluster,
         path,

@@ -1,4 +1,4 @@
-//! A cluster as one caller may see it, now or at a moment of a data directory. Everything that it returns outside `app` is redacted.
+//! A cluster as one caller may see it, either now or at a chosen moment of a data directory. Everything that this module returns to code outside `app` is redacted.
 
 use std::sync::Arc;
 
@@ -27,13 +27,13 @@ use crate::access::Visibility;
 use crate::access::visibility::{VisibleRevision, VisibleRevisions, redact_acl};
 use crate::alerts;
 
-/// A cluster as a caller may see it. It has what several reads, the stream, exports and metrics share.
+/// A cluster as a caller may see it. Its methods are shared by several reads, the stream, exports and metrics.
 #[derive(Debug)]
 pub struct VisibleCluster {
     cluster: MirroredCluster,
     pub(super) visibility: Visibility,
     role: Role,
-    /// Set by [`Self::at`].
+    /// The past moment that is shown, if [`Self::at`] has chosen one.
     pinned: Option<PinnedMoment>,
 }
 
@@ -45,11 +45,11 @@ struct PinnedMoment {
     revision: Arc<VisibleRevision>,
 }
 
-/// How far one subscription has followed the events.
+/// The position of one subscription in the list of events.
 #[derive(Debug, Default)]
 pub struct EventCursor {
     feed: EventFeed,
-    /// The instance of the cluster, and the rules of the caller.
+    /// The cluster instance and the caller's rules for which `feed` was built.
     owner: Option<(u64, Visibility)>,
 }
 
@@ -99,7 +99,7 @@ impl VisibleCluster {
             .await
     }
 
-    /// Like [`Self::current_revision`], for several subtrees. It reads all their leaves again, however long that takes.
+    /// Like [`Self::current_revision`], for several subtrees. It reads all their leaves from ZooKeeper again, however long that takes.
     pub async fn revision_for_export(
         &self,
         subtrees: &[ZnodePath],
@@ -113,7 +113,7 @@ impl VisibleCluster {
         subtrees: &[ZnodePath],
         reread: fn(&[ZnodePath]) -> Reread<'_>,
     ) -> Result<Arc<VisibleRevision>, ReadRefusal> {
-        // Otherwise the time that it takes would show whether a hidden znode exists.
+        // Hidden subtrees are not refreshed, because the time that this takes would reveal whether they exist.
         let mut visible = subtrees.to_vec();
         visible.retain(|top| self.visibility.can_see(top));
 
@@ -129,7 +129,7 @@ impl VisibleCluster {
         }
     }
 
-    /// How certain the moment of [`Self::revision`] is. `None` unless the cluster shows a data directory.
+    /// Returns how certain it is that [`Self::revision`] shows the true tree of its moment. Returns `None` unless the cluster shows a data directory.
     pub fn certainty(&self) -> Option<Certainty> {
         let (files, position) = self.files()?;
         Some(files.directory().certainty(position))
@@ -172,7 +172,7 @@ impl VisibleCluster {
         self.cluster.unredacted.recorder().gap_at(at)
     }
 
-    /// Whether the recording of this time lacks short holds.
+    /// Returns whether the recording was thinned out at this time, so that it lacks short holds.
     pub fn is_thinned_at(&self, at: Timestamp) -> bool {
         self.cluster.unredacted.recorder().kept_at(at).is_some()
     }
@@ -184,7 +184,7 @@ impl VisibleCluster {
         ))
     }
 
-    /// The same at a time in the past, or now.
+    /// Returns the health of the ZooKeeper servers at a time in the past, or now if `at` is `None`.
     pub async fn ensemble_at(&self, at: Option<Timestamp>) -> Result<Ensemble, Refusal> {
         let Some(at) = at else {
             return Ok(self.ensemble());
@@ -206,20 +206,20 @@ impl VisibleCluster {
     fn redact_ensemble(&self, mut ensemble: Ensemble) -> Ensemble {
         ensemble.redact(&self.visibility);
 
-        // The difference to the visible count would be the number of hidden znodes.
+        // The servers' znode counts are removed, because subtracting the visible count would reveal the number of hidden znodes.
         if self.visibility.hides_znodes() {
             for server in &mut ensemble.servers {
                 server.znodes = None;
             }
 
-            // Both grow with the size of the whole tree.
+            // The console's traffic and memory are removed too, because they grow with the size of the whole tree.
             ensemble.console.traffic = None;
             ensemble.console.memory = None;
         }
         ensemble
     }
 
-    /// Without the sums that may include a hidden lock or contender.
+    /// Returns the contention counters, without the sums that may include a hidden lock or contender.
     pub fn contention_counters(&self) -> ContentionCounters {
         let mut counters = self.cluster.unredacted.recorder().counters();
         counters.total.take_if(|_| self.visibility.hides_znodes());
@@ -233,13 +233,13 @@ impl VisibleCluster {
         self.cluster.stats()
     }
 
-    /// The newest events with their version, unless they are the same as at the last call with this cursor.
+    /// Returns the newest events with their version, or `None` if they have not changed since the last call with this cursor.
     pub fn latest_events(
         &self,
         filter: &EventFilter,
         cursor: &mut EventCursor,
     ) -> Option<(RevisionId, Journal)> {
-        // The rows so far were chosen and redacted by other rules, or belong to an earlier start of the cluster.
+        // The cursor starts again if its rows were selected and redacted by other rules, or come from an earlier run of the cluster.
         let owner = Some((self.cluster.instance, self.visibility.clone()));
         if cursor.owner != owner {
             let feed = EventFeed::default();
@@ -279,13 +279,13 @@ impl VisibleCluster {
         Problems::present(causes, is_complete, caveats, self.incidents(), self.now())
     }
 
-    /// The problems at a time in the past, or the current ones. Of the ensemble, the past has only the incidents.
+    /// Returns the problems at a time in the past, or the current ones. For the past, problems of the ensemble are known only from their incidents.
     pub async fn problems_at(&self, at: Option<Timestamp>) -> Problems {
         let Some(at) = at else {
             return self.problems();
         };
 
-        // Incidents outlive the recording, and an outage is a gap in it.
+        // The revision may be missing while incidents exist: incidents are kept longer than the recording, and an outage leaves a gap in the recording.
         let revision = self.revision_at(Some(at)).await.ok();
         let is_recorded =
             revision.is_some() && self.gap_at(at).is_none() && !self.is_thinned_at(at);
@@ -317,13 +317,13 @@ impl VisibleCluster {
         alerts::series(&self.cluster.config.name, &all, &self.visibility)
     }
 
-    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, it comes from the mirror, without its ACL.
+    /// Reads a znode from ZooKeeper, with its whole data and its ACL. If ZooKeeper doesn't answer, the znode is taken from the mirror, without its ACL.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, ReadRefusal> {
         if !self.visibility.can_see(path) {
             return Err(self.missing_znode(path));
         }
 
-        // Masks can rest on znodes that are left out, so nothing below a top is read.
+        // Nothing inside a left-out subtree is read, because masks can depend on znodes that the mirror has left out.
         let revision = self.revision();
         let left_out = revision.get(&LeftOutQuery(path));
         if let Some(top) = left_out.as_ref().filter(|top| top.path != *path) {
@@ -347,7 +347,7 @@ impl VisibleCluster {
         Ok(node)
     }
 
-    /// The refusal for a znode that the caller's tree lacks. In a left-out subtree, a hidden znode looks like all others.
+    /// Returns the refusal for a znode that is not in the caller's tree. Inside a left-out subtree, a hidden znode gets the same refusal as any other.
     pub fn missing_znode(&self, path: &ZnodePath) -> ReadRefusal {
         self.left_out(path).unwrap_or_else(|| missing_znode(path))
     }
@@ -358,7 +358,7 @@ impl VisibleCluster {
         Some(left_out_refusal(&top))
     }
 
-    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow. `None` is `null`.
+    /// Reads the whole data of a znode from ZooKeeper, no faster than the limits of the mirror allow. The data is `None` if it is `null` in ZooKeeper.
     pub async fn read_data(
         &self,
         path: &ZnodePath,
@@ -385,7 +385,7 @@ impl VisibleCluster {
         }
 
         let (mut acl, stat) = if self.shows_files() {
-            // A fuzzy snapshot can lack an ACL.
+            // The ACL may be unknown, because a fuzzy snapshot can lack it.
             let node = self.read_unredacted(path).await?;
             (node.acl.ok_or(zookeeper::Error::NoAuth)?, node.stat)
         } else {
@@ -397,10 +397,10 @@ impl VisibleCluster {
         Ok((acl, stat))
     }
 
-    /// The cluster at a time or after a transaction. Without either, it stays in the present.
+    /// Returns the cluster as it was at a time, or after a transaction. If neither is given, the result shows the present.
     ///
     /// # Errors
-    /// For a running cluster, whose tree is not recorded, and for a moment outside the files.
+    /// If the cluster is a running one, because its tree is not recorded, or if the moment is outside the files.
     pub async fn at(self, at: Option<Timestamp>, zxid: Option<Zxid>) -> Result<Self, Refusal> {
         if at.is_none() && zxid.is_none() {
             return Ok(self);
@@ -432,7 +432,7 @@ impl VisibleCluster {
         self.reader().is_some()
     }
 
-    /// The last transaction at a moment, and how sure the tree is then. `None` for a running cluster, and outside the files.
+    /// Returns the last transaction at a moment, and how certain the tree of that moment is. Returns `None` for a running cluster, and for a moment outside the files.
     pub fn log_moment(
         &self,
         at: Option<Timestamp>,
@@ -456,7 +456,7 @@ impl VisibleCluster {
         Some((files, pinned.unwrap_or_else(|| files.until())))
     }
 
-    /// `refusal` is that for a running cluster.
+    /// Returns the reader of the data directory. Fails with `refusal` for a running cluster.
     pub(super) fn files_or(&self, refusal: ReadRefusal) -> Result<&Arc<FilesReader>, ReadRefusal> {
         self.reader().ok_or(if self.cluster.capabilities().changes {
             ReadRefusal::FilesNotReadYet
@@ -493,13 +493,13 @@ impl VisibleCluster {
     }
 }
 
-/// Also the refusal for a hidden znode.
+/// Returns the refusal for a missing znode. A hidden znode gets the same refusal.
 pub fn missing_znode(path: &ZnodePath) -> ReadRefusal {
     let path = Verbatim::new(path.as_str());
     ReadRefusal::NoSuchZnode { path }
 }
 
-/// The refusal for a read below the top of a left-out subtree.
+/// Returns the refusal for a read inside a left-out subtree.
 pub fn left_out_refusal(top: &LeftOut) -> ReadRefusal {
     let path = Verbatim::new(top.path.as_str());
     ReadRefusal::LeftOut { path }

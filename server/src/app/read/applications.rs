@@ -1,4 +1,4 @@
-//! The applications that use a cluster.
+//! Answers requests about the applications that use a cluster.
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;

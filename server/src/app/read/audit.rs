@@ -1,4 +1,4 @@
-//! The audit log.
+//! Answers requests for the audit log.
 
 use zooscope_host::error_chain;
 use zooscope_protocol::access::redact::Redact as _;
@@ -69,14 +69,14 @@ impl ConsoleRead for AuditActionRequest {
     }
 }
 
-/// Removes hidden paths and masked names from the detail. Only unrestricted users get the plan, which is stored as plain JSON.
+/// Removes hidden paths and masked names from the detail of an entry. The plan is stored as plain JSON and cannot be redacted, so only unrestricted users get it.
 pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     let policy = app.authorizer.policy();
     if policy.is_unrestricted(principal.role) {
         return;
     }
 
-    // The masks of applications are not the administrator's choice, so they take away only the plans that touch their znodes.
+    // The automatic masks for application secrets were not chosen by the administrator, so they remove the plan only if it concerns the masked znodes.
     let path = entry
         .path
         .as_deref()
@@ -110,7 +110,7 @@ pub fn redact_entry(app: &App, principal: &Principal, entry: &mut AuditEntry) {
     }
 }
 
-/// The subject whose entries the caller may read; `None` for all.
+/// Returns the subject whose entries the caller may read, or `None` if the caller may read all entries.
 fn own_subject(app: &App, principal: &Principal) -> Option<String> {
     let all = app
         .authorizer
@@ -173,7 +173,7 @@ pub fn parse_filter(
     })
 }
 
-/// Logs the error. The refusal does not reveal it.
+/// Logs an error of the audit log, and returns a refusal that does not reveal it.
 pub fn read_error(error: &AuditError) -> Refusal {
     if let AuditError::Damaged(refusal) = error {
         return refusal.clone();

@@ -1,4 +1,4 @@
-//! The clusters, the recipes and the invitations of the console, and the explanations of findings.
+//! Answers requests for the console's clusters, recipes and invitations, and for the explanations of findings.
 
 use zooscope_model::built_in_recipes;
 use zooscope_protocol::Refusal;
@@ -24,7 +24,7 @@ impl ConsoleRead for ClustersRequest {
         Ok(clusters.map(body).collect())
     }
 
-    /// The revision of each cluster has redacted its status.
+    /// Nothing is left to redact, because the status of each cluster comes from its redacted revision.
     fn redact(_: &mut Vec<ClusterBody>, _: &Caller<'_>) {}
 }
 
@@ -49,7 +49,7 @@ impl ConsoleRead for ExplanationRequest {
         Ok(self.code.explanation())
     }
 
-    /// It names no znode.
+    /// An explanation names no znode, so there is nothing to redact.
     fn redact(_: &mut Explanation, _: &Caller<'_>) {}
 }
 
@@ -59,6 +59,6 @@ impl ConsoleRead for InvitationsRequest {
         Ok(caller.app.authenticator.keys.invitations())
     }
 
-    /// It names no znode.
+    /// An invitation names no znode, so there is nothing to redact.
     fn redact(_: &mut Vec<Invitation>, _: &Caller<'_>) {}
 }

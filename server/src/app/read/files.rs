@@ -1,4 +1,4 @@
-//! What only a data directory knows: its period and gaps, each change with its session, and their totals.
+//! Answers the requests that only a data directory can answer: the period and the gaps of its files, each change with its session, and totals of the changes.
 
 use std::collections::HashMap;
 use std::time::{Duration, Instant};
@@ -25,12 +25,12 @@ use crate::access::visibility::VisibleRevision;
 use crate::app::VisibleCluster;
 
 const DEFAULT_DEPTH: u8 = 2;
-/// The name of an ended session needs a revision of the past. After this time, a page leaves out further names.
+/// How long one page may spend looking up the names of ended sessions. Each lookup needs a past revision. After this time, the remaining names are left out.
 const MAX_NAMING_TIME: Duration = Duration::from_millis(500);
-/// How many transactions around a change are searched for the name of its session.
+/// How many transactions before and after a change are searched for the name of the session that made it.
 const MAX_NAMING_DISTANCE: usize = 250_000;
 
-/// Finds the names that sessions have written into locks.
+/// Finds the client names that sessions have written into their lock znodes.
 struct ClientNames<'a> {
     cluster: &'a VisibleCluster,
     files: &'a FilesReader,
@@ -117,7 +117,7 @@ impl Read for TotalsRequest {
     }
 }
 
-/// Runs a query that may read all changes. Only a few run at once.
+/// Runs a query that may read all changes. Only a few such queries run at once.
 async fn scan<T: Send + 'static>(
     source: Source,
     query: impl FnOnce(&Source, &FilesReader) -> T + Send + 'static,
@@ -126,7 +126,7 @@ async fn scan<T: Send + 'static>(
 
     let permit = SCANS.acquire().await;
     in_background(move || {
-        // The query continues after its caller is cancelled, so it owns the permit.
+        // The task owns the permit, because the query continues even if its caller is cancelled.
         let _permit = permit;
         let files = source.visible.files_or(ReadRefusal::NotDataDirectory)?;
 
@@ -156,7 +156,7 @@ fn activity(source: &Source, files: &FilesReader) -> FilesActivity {
     activity
 }
 
-/// At least `limit` changes if there are so many, the newest first.
+/// Returns a page of changes, newest first. The page can have more than `limit` changes, because it never splits a transaction.
 fn logged_changes(
     source: &Source,
     files: &FilesReader,
@@ -204,7 +204,7 @@ fn logged_changes(
     page
 }
 
-/// The sums of all changes, the largest first. Paths are cut after `depth` names.
+/// Sums up all changes, and returns the largest total first. Paths are cut off after `depth` segments.
 fn totals(source: &Source, files: &FilesReader, by: TotalsBy, depth: usize) -> Vec<Total> {
     let directory = files.directory();
     let filter = ChangeFilter::default();
@@ -273,7 +273,7 @@ impl<'a> ClientNames<'a> {
         name
     }
 
-    /// The name of a session when it last created an ephemeral znode.
+    /// Returns the name that a session had when it created an ephemeral znode near the transaction `near`.
     fn earlier_name(&self, session: SessionId, near: Zxid) -> Option<String> {
         let Self { cluster, files, .. } = self;
         let near = files.directory().at_zxid(near)?.0;

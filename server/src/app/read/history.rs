@@ -1,4 +1,4 @@
-//! The recorded past: its period, the changes of locks, their timelines and statistics, the charts and items of queues, and the contention map.
+//! Answers requests about the recorded past: its period, the changes of locks, their timelines and statistics, the charts and items of queues, and the contention map.
 
 use std::sync::Arc;
 
@@ -89,7 +89,7 @@ impl Read for HistoryStepRequest {
     async fn answer(self, source: Source) -> Result<HistoryStep, Refusal> {
         let recorder = source.unredacted.recorder();
 
-        // The depth of a queue would show when hidden items came and went.
+        // A queue that may have hidden items is skipped, because the changes of its depth would reveal when those items came and went.
         let with_hidden_items = self
             .path
             .clone()
@@ -132,7 +132,7 @@ impl Read for LockTimelineRequest {
         let (from, to) = time_range(&source, self.from, self.to)?;
         let lock = self.path;
 
-        // Otherwise a refusal because of too many clients would reveal a hidden lock.
+        // Visibility is checked first, because the refusal for a lock with too many clients would reveal that a hidden lock exists.
         let recorder = source.unredacted.recorder();
         if !source.visible.visibility.can_see(&lock) {
             return Err(not_recorded(&source, &lock, from, to));
@@ -141,7 +141,7 @@ impl Read for LockTimelineRequest {
         let (cluster, path) = (source.unredacted.clone(), lock.clone());
         let reader = Visibility::clone(&source.visible.visibility);
         let sums = in_background(move || {
-            // The timeline of a narrow range needs no sums, so it does not fail with them.
+            // An error in the sums is ignored, because the timeline of a narrow range can be shown without them.
             let sums = cluster.summary().summed_range(&path, (from, to), &reader);
             Ok(sums.ok())
         });
@@ -163,13 +163,13 @@ impl Read for LockTimelineRequest {
         let is_queue =
             records.has_claims() || records.is_empty() && present_queue(&source, &lock).is_some();
 
-        // Claims have the names of their items.
+        // Claims are named after their items, so the timeline of a queue would reveal hidden items.
         let sees_children = source.visible.visibility.can_see_children(&lock);
         if is_queue && !sees_children {
             return Err(not_recorded(&source, &lock, from, to));
         }
 
-        // The recording is up to a second behind the mirror, so a new lock is not in it yet.
+        // The recording lags up to a second behind the mirror, so a new lock may not be in it yet.
         if records.is_empty() && (is_queue || source.visible.revision().get(&IsLockQuery(&lock))) {
             let now = source.visible.now();
             recorder.wait_until_written(to.min(now)).await;
@@ -236,7 +236,7 @@ impl Read for QueueHistoryRequest {
     async fn answer(self, source: Source) -> Result<QueueHistory, Refusal> {
         let (from, to) = time_range(&source, self.from, self.to)?;
 
-        // Samples count all items, so there are no values if some items may be hidden.
+        // The samples count all items, so no values are returned if some items may be hidden.
         let visibility = &source.visible.visibility;
         let queue = Some(self.path).filter(|queue| visibility.can_see_children(queue));
 
@@ -357,7 +357,7 @@ fn present_queue(source: &Source, path: &ZnodePath) -> Option<Box<Queue>> {
     source.visible.revision().get(&query).queue
 }
 
-/// False for the queue of a known application. Counts include all items, so it is also false if some may be hidden.
+/// Returns whether the items of a queue may be shown. They are not shown for the queue of a known application, nor if some may be hidden, because the counts include all items.
 fn shows_items(source: &Source, queue: &ZnodePath) -> bool {
     source.visible.visibility.can_see_children(queue)
         && present_queue(source, queue).is_none_or(|queue| queue.application.is_none())
@@ -378,7 +378,7 @@ fn time_range(
     }
 }
 
-/// A hidden lock gets the same refusal as a missing one, and a hidden top is not named.
+/// Returns the refusal for a lock that is not in the recording. A hidden lock gets the same refusal as a missing one, and a left-out subtree is named only if the caller may see it.
 fn not_recorded(source: &Source, lock: &ZnodePath, from: Timestamp, to: Timestamp) -> Refusal {
     let recorder = source.unredacted.recorder();
     let top = recorder.left_out_top_between(lock, from, to);

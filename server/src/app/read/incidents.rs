@@ -1,4 +1,4 @@
-//! Incidents and the related actions.
+//! Answers requests about incidents and the actions related to them.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::audit::{
 
 /// The maximum number of entries of the audit log that are read for a page.
 const MAX_ACTIONS: usize = 1_000;
-/// An action may be recorded shortly after the problem has ended.
+/// The tolerance for matching actions to an incident. An action may be recorded shortly after the problem has ended.
 const ACTION_DELAY_MS: i64 = 10_000;
 
 impl Read for IncidentsRequest {
@@ -66,7 +66,7 @@ pub fn find(context: &ClusterContext, id: &str) -> Option<Arc<IncidentRecord>> {
     records.into_iter().find(|record| record.id == id)
 }
 
-/// Adds the actions at the znodes of each incident while it was open.
+/// Adds to each incident the actions that were taken at its znodes while it was open.
 pub async fn with_actions(
     context: &ClusterContext,
     records: Vec<Arc<IncidentRecord>>,
@@ -92,7 +92,7 @@ pub async fn with_actions(
         .collect()
 }
 
-/// Excludes exports and denied requests, with which any viewer could displace the actions.
+/// Returns the filter for the audit entries of these incidents. It excludes exports and denied requests, because any viewer could create enough of them to push out the actions.
 fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
     let records = || records.iter().map(Arc::as_ref);
     let paths: BTreeSet<&ZnodePath> = records().flat_map(paths).collect();
@@ -117,7 +117,7 @@ fn action_filter(cluster: &str, records: &[Arc<IncidentRecord>]) -> Filter {
     }
 }
 
-/// The events for the entries of the audit log, the oldest first, and whether older ones are left out.
+/// Reads the matching entries of the audit log as events, oldest first. Also returns whether older entries were left out.
 async fn read_actions(audit: &AuditLog, filter: Filter) -> Result<(Vec<Event>, bool), AuditError> {
     let page = audit.page(filter, MAX_ACTIONS).await?;
 
@@ -145,7 +145,7 @@ fn paths(record: &IncidentRecord) -> impl Iterator<Item = &ZnodePath> {
     record.findings().flat_map(Finding::paths)
 }
 
-/// The start of an incident, or of the release that has caused it.
+/// Returns the earliest time at which an action can belong to an incident: the start of the incident, or the forced release that caused it.
 fn first_action_at(record: &IncidentRecord) -> Timestamp {
     let starts = record.findings().filter_map(|finding| {
         let FindingFact::ReleasedHolderAlive(holder) = finding.statement.fact()? else {

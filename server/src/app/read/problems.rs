@@ -1,4 +1,4 @@
-//! The list of problems, one problem with its incidents, and the findings.
+//! Answers requests for the list of problems, for one problem with its incidents, and for the findings.
 
 use zooscope_protocol::Refusal;
 use zooscope_protocol::action::refusal::ReadRefusal;
@@ -33,7 +33,7 @@ impl Read for ProblemRequest {
         let newest = history.records.first().cloned();
         let incidents = with_actions(&source.context, history.records).await;
 
-        // A problem that has just returned has no incident yet.
+        // A problem that has just recurred has no incident yet.
         let current = newest.zip(incidents.first());
         let mut steps = match current {
             Some((record, incident)) if history.row.since.is_some() => {
@@ -60,7 +60,7 @@ impl Read for FindingsRequest {
         };
         let mut list = source.visible.revision_at(self.at).await?.get(&query);
 
-        // The servers may have no record of this moment, as in a data directory.
+        // An error is ignored, because the state of the servers may not be recorded for this moment, for example in a data directory.
         let ensemble = source
             .visible
             .ensemble_at(self.at)

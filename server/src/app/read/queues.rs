@@ -1,4 +1,4 @@
-//! Queues and their items.
+//! Answers requests about queues and their items.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::request::{QueueItemsRequest, QueueRequest, QueuesRequest};

@@ -1,4 +1,4 @@
-//! ZooKeeper sessions and the wait graph.
+//! Answers requests about ZooKeeper sessions and the wait graph.
 
 use zooscope_protocol::action::refusal::ReadRefusal;
 use zooscope_protocol::api::request::{

@@ -1,4 +1,4 @@
-//! The receivers, the settings of paths and the mutes of a cluster.
+//! Answers requests for a cluster's alert receivers, path settings and mutes.
 
 use std::collections::HashSet;
 use std::sync::Arc;
@@ -160,7 +160,7 @@ fn activity(visible: &VisibleCluster, pattern: &PathPattern) -> PathActivity {
         now: visible.now(),
     });
 
-    // A family shares its past, and the console does not remember which holder or item a duration belonged to.
+    // Earlier durations are removed if any znode here may be hidden. The locks of a family share their history, and the console does not remember which holder or item a duration came from.
     let top = activity
         .family
         .as_ref()
@@ -186,7 +186,7 @@ fn past_incident(record: &IncidentRecord) -> Option<PastIncident> {
     Some(PastIncident { limit, lasted_ms })
 }
 
-/// `incidents` has the newest first.
+/// Lists the mutes that are in force. `incidents` must be sorted newest first.
 async fn mutes(source: &Source, incidents: &[Arc<IncidentRecord>]) -> Vec<ListedMute> {
     let mut keys = HashSet::new();
     let mute = |record: &Arc<IncidentRecord>| {
@@ -219,7 +219,7 @@ async fn mutes(source: &Source, incidents: &[Arc<IncidentRecord>]) -> Vec<Listed
         .await;
     let entries = page.map(|page| page.items).unwrap_or_default();
 
-    // A later incident inherits the mute, so only its end tells which entry it has.
+    // A mute is matched to its audit entry by its end time, not by its incident, because a later incident inherits the mute.
     for mute in &mut mutes {
         let is_its = |entry: &&AuditEntry| matches!(entry.detail.as_ref().and_then(Statement::fact), Some(AuditDetail::Muted { until, .. }) if *until == mute.until);
         mute.author = entries.iter().find(is_its).map(|entry| Author {
