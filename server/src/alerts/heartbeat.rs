@@ -12,10 +12,10 @@ use super::{SendError, check_answer};
 use crate::clock;
 
 const INTERVAL: Duration = Duration::from_secs(60);
-/// After a call that failed or was withheld. Also before the first one: a console in a crash loop opens no incident either.
+/// The delay after a call that failed or was withheld. The first call is delayed too, so that a console in a crash loop, which opens no incidents, does not appear healthy.
 const RETRY_DELAY: Duration = Duration::from_secs(15);
 
-/// `[heartbeat]` in the configuration.
+/// The `[heartbeat]` table of the configuration.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HeartbeatAddress {
     /// The address is secret, because calls from anyone else would hide a dead console.
@@ -50,7 +50,7 @@ impl Heartbeat {
         check_answer(client.get(self.url.expose()).send().await)
     }
 
-    /// Runs until it is dropped.
+    /// Calls the heartbeat regularly while `can_alert` returns `true`. Runs until the future is dropped.
     pub(super) async fn run<F>(&self, can_alert: impl Fn() -> bool, call: impl Fn() -> F)
     where
         F: Future<Output = Result<(), SendError>>,
@@ -72,7 +72,7 @@ impl Heartbeat {
         }
     }
 
-    /// Returns whether the call has succeeded.
+    /// Records the result of a call, and returns whether the call has succeeded.
     fn record(&self, result: Result<(), SendError>) -> bool {
         let mut state = self.state.lock();
         let Err(error) = result else {
