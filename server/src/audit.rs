@@ -1,6 +1,6 @@
-//! The audit log: who did what, when and why. Entries are on disk before an action starts and after it ends.
+//! The audit log: who did what, when and why. One entry is on disk before an action starts, and another is written after it ends.
 //!
-//! It is a SQLite database that is only appended to. The hash of each entry covers the entry and the hash of the previous entry.
+//! The log is an append-only SQLite database. The hash of each entry covers the entry and the hash of the previous entry.
 
 mod archive;
 mod entry;
@@ -93,7 +93,7 @@ impl AuditStatus for AuditLog {
     }
 }
 
-/// The refusal of an action that cannot be recorded.
+/// An action that cannot be recorded is refused.
 impl From<AuditError> for Refusal {
     fn from(error: AuditError) -> Self {
         if let AuditError::Damaged(refusal) = error {
@@ -105,15 +105,15 @@ impl From<AuditError> for Refusal {
     }
 }
 
-/// `None` for a user of the console's machine whose account is unknown. Older entries have the subject as that user's name.
+/// Returns the name of an entry's user, or `None` for a local user whose system account is unknown. In older entries, such a user has the subject as their name.
 pub fn user_name(entry: &AuditEntry) -> Option<&str> {
     let has_name = ![LOCAL_USER, LOOPBACK_SUBJECT].contains(&entry.who.as_str());
     (has_name || entry.subject != LOOPBACK_SUBJECT).then_some(&entry.who)
 }
 
-/// The note for the event of an entry. `outcome` is `None` while the action is running.
+/// Returns the note with which an entry is shown as an event. `outcome` is `None` while the action is running.
 ///
-/// `detail` is that of the outcome. Unless the action succeeded, it replaces the user's reason, which would read like the cause.
+/// `detail` is the detail of the outcome. If the action did not succeed, it is shown instead of the user's reason, which would read like the cause of the failure.
 pub fn event_note(
     entry: &AuditEntry,
     outcome: Option<AuditOutcome>,
@@ -133,8 +133,7 @@ pub fn event_note(
     }
 }
 
-/// The znodes at which an action is shown as an event, so that only users who see them get its reason. An eviction has no path of its
-/// own: it is shown at each holder that its plan deletes.
+/// Returns the znodes at which an action is shown as an event. Only users who can see these znodes get the action's reason. An eviction has no path of its own, so it is shown at each holder that its plan deletes.
 pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     match &entry.path {
         Some(path) => ZnodePath::parse(path).into_iter().collect(),
@@ -145,8 +144,7 @@ pub fn event_paths(entry: &AuditEntry, plan: Option<&Plan>) -> Vec<ZnodePath> {
     }
 }
 
-/// The plan of an intent without its messages and its confirmation. `None` for other entries, and
-/// if the steps cannot be decoded.
+/// Returns the plan that an intent has recorded, without its messages and its confirmation. Returns `None` for other entries, and if the steps cannot be decoded.
 pub fn recorded_plan(entry: &AuditEntry) -> Option<Plan> {
     let plan = entry.plan.as_ref()?;
     let work = Transaction::new(
@@ -163,13 +161,13 @@ fn plan_field<T: DeserializeOwned>(plan: &serde_json::Value, name: &str) -> Opti
     T::deserialize(plan.get(name)?).ok()
 }
 
-/// The detail for a change of the console's own settings that failed.
+/// Returns the detail that records why a change of the console's own settings has failed.
 pub fn failure(error: &impl std::fmt::Display) -> AuditDetail {
     let error = Verbatim::new(error.to_string());
     AuditDetail::Failed { error }
 }
 
-/// The entry with which znodes are saved. `action` is any other entry of their action.
+/// Builds the entry to which saved znodes are attached. `action` is any other entry of the same action.
 fn snapshot_entry(action: AuditEntry, snapshots: &[ZnodeSnapshot]) -> AuditEntry {
     let listed = || snapshots.iter().filter(|snapshot| snapshot.is_listed());
     let detail = AuditDetail::ZnodesSaved {
@@ -198,12 +196,12 @@ fn event_intent(author: impl Into<Author>, kind: AuditKind, detail: AuditDetail)
 const MAX_ENTRIES_PER_ACTION: usize = 1_000;
 const DAY: Duration = Duration::from_secs(24 * 60 * 60);
 
-/// Entries of actions.
+/// Methods that record actions.
 impl AuditLog {
-    /// Also verifies the log, and records a loss of entries. Blocks for up to a second.
+    /// Opens and verifies the log, and records it if entries were lost. Blocks for up to a second.
     ///
     /// # Errors
-    /// If the system refuses access to the file, or its version is unknown. A damaged log only shows in [`Self::damage`].
+    /// If the system refuses access to the file, or its version is unknown. A damaged log is not an error: [`Self::damage`] reports it.
     pub fn open(data_dir: &Path, config: &config::Audit) -> Result<Self, AuditError> {
         let store = Arc::new(Store::open(data_dir)?);
         store.verify_in_background(|folder| verify(folder, None, &[]).map(drop));
@@ -225,7 +223,7 @@ impl AuditLog {
 
     /// Records an action before it starts. If this fails, the action must not start.
     pub async fn record_intent(&self, action: &AuditEntry, plan: &Plan) -> Result<(), AuditError> {
-        // ZooKeeper has no transactions for ACLs.
+        // ZooKeeper cannot set ACLs in a transaction, so a plan that sets them has no commit marker.
         let replaces_acls = plan
             .work
             .steps
@@ -244,7 +242,7 @@ impl AuditLog {
         self.append(entry).await
     }
 
-    /// The detail that names the client whose lock a plan takes. `None` for other plans.
+    /// Returns the detail that names the client which a plan releases or evicts. Returns `None` for other plans.
     pub fn release_detail(
         &self,
         plan: &Plan,
@@ -289,7 +287,7 @@ impl AuditLog {
             .await
     }
 
-    /// Records that the transaction of an action has no commit marker, before it is sent.
+    /// Records that the transaction of an action has no commit marker. Call this before the transaction is sent.
     pub async fn record_missing_marker(&self, audit_id: &str) -> Result<(), AuditError> {
         let audit_id = audit_id.to_owned();
         let append = move |store: &Store| {
@@ -304,7 +302,7 @@ impl AuditLog {
         self.run_blocking(append).await
     }
 
-    /// Unlike [`Self::conclude_action`], it gives up if the log is unwritable.
+    /// Records an outcome. Unlike [`Self::conclude_action`], this fails if the log is unwritable, and does not retry.
     async fn record_outcome(
         &self,
         action: &AuditEntry,
@@ -323,7 +321,7 @@ impl AuditLog {
         mut detail: Option<Statement<AuditDetail>>,
         created: Option<&ZnodePath>,
     ) -> AuditEntry {
-        // A refusal can name a client by the data of its znode.
+        // The detail is redacted, because a refusal can name a client by the data of its znode.
         detail.redact(&Masks(self.config.masks.clone()));
 
         AuditEntry {
@@ -356,7 +354,7 @@ impl AuditLog {
     }
 }
 
-/// Entries of other events: logins, approvals, and changes of the console's own settings.
+/// Methods that record other events: logins, approvals, and changes of the console's own settings.
 impl AuditLog {
     /// Records a change before it is made. If this fails, the change must not be made.
     pub async fn record_event_intent(
@@ -387,7 +385,7 @@ impl AuditLog {
         Ok(event)
     }
 
-    /// Like [`Self::record_event_intent`], for a change that may take away a right or a password. That must also work on a full disk.
+    /// Like [`Self::record_event_intent`], but only logs an error. Use it for a change that may remove a right or a password, because such a change must work even on a full disk.
     pub async fn try_event_intent(
         &self,
         author: impl Into<Author>,
@@ -401,7 +399,7 @@ impl AuditLog {
         event
     }
 
-    /// Records whether the change was made, now or as soon as the log is writable. `failure` is the reason if it was not.
+    /// Records whether the change was made, now or as soon as the log is writable. If the change failed, `failure` is the reason.
     pub async fn record_event_outcome(&self, event: AuditEntry, failure: Option<AuditDetail>) {
         let (outcome, detail) = match failure {
             Some(failure) => (AuditOutcome::Refused, Some(failure.into())),
@@ -426,7 +424,7 @@ impl AuditLog {
         .await;
     }
 
-    /// Errors are only logged, because the event cannot be undone.
+    /// Records the outcome of an event. An error is only logged, because the event cannot be undone.
     async fn finish_event(
         &self,
         event: &AuditEntry,
@@ -453,7 +451,7 @@ impl AuditLog {
             .await?)
     }
 
-    /// Above a limit, denials are only counted.
+    /// Records that a request was denied. Above a rate limit, denials are only counted.
     pub async fn record_denial(
         &self,
         author: impl Into<Author>,
@@ -475,7 +473,7 @@ impl AuditLog {
             .await;
     }
 
-    /// Returns the result, and records it if a permission is missing.
+    /// Passes a result through, and records a denial if the result is a refusal for a missing permission.
     pub async fn record_if_denied<T>(
         &self,
         principal: &Principal,
@@ -509,7 +507,7 @@ impl AuditLog {
     }
 }
 
-/// Reading and archiving.
+/// Methods that read and archive the log.
 impl AuditLog {
     /// A page of the entries that match a filter, newest first.
     pub async fn page(&self, filter: Filter, limit: usize) -> Result<AuditPage, AuditError> {
@@ -553,7 +551,7 @@ impl AuditLog {
         }))
     }
 
-    /// The outcomes of all transactions of a job that changed znodes and saved them first, the newest first.
+    /// Returns the outcomes of a job's successful transactions that have saved znodes before changing them, newest first.
     pub async fn job_transactions(&self, job: &str) -> Result<Vec<AuditEntry>, AuditError> {
         let sql = "SELECT * FROM log WHERE outcome = 'done'
                        AND audit_id IN (SELECT audit_id FROM log WHERE phase = 'intent' AND job = ?)
@@ -562,7 +560,7 @@ impl AuditLog {
         self.query(sql, [job.to_owned()]).await
     }
 
-    /// The undos of an action, the oldest first: the newest intent of each, and its outcome if it has one yet.
+    /// Returns the undos of an action, oldest first. Each has its newest intent, and its outcome if it has one yet.
     pub async fn undos_of(
         &self,
         audit_id: &str,
@@ -661,7 +659,7 @@ impl DenialLimit {
     const PER_MINUTE: u32 = 60;
     const MINUTE_MS: u64 = 60_000;
 
-    /// Returns how many denials were suppressed since the last recorded one; `None` if the next one is suppressed too.
+    /// Decides whether a denial is recorded. Returns how many denials were suppressed since the last recorded one, or `None` if this one is suppressed too.
     fn admit(&mut self, now: Timestamp) -> Option<u32> {
         if self.window_start.millis_until(now) >= Self::MINUTE_MS || now < self.window_start {
             self.window_start = now;

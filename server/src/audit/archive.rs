@@ -16,8 +16,7 @@ use super::entry::{
 };
 use super::store::{self, Store};
 
-/// Archives the entries before a time, and returns the path of the archive. Unfinished actions and everything after them stay in the
-/// log. Blocks.
+/// Archives the entries before a time, and returns the path of the archive. Unfinished actions, and all entries after them, stay in the log. This call blocks.
 pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf>, AuditError> {
     let mut writer = store.writer.lock();
     store.check_intact()?;
@@ -27,7 +26,7 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
         return Ok(None);
     };
 
-    // The numbers start again in a new log, whose archives must not replace those of the old one.
+    // The name includes the hash, because entry numbers start again in a new log, and its archives must not replace those of the old log.
     let name = format!("audit-{seq}-{}.db", hex::encode(&hash[..4]));
     let path = store.folder.join(&name);
 
@@ -43,7 +42,7 @@ pub(super) fn archive(store: &Store, before: Timestamp) -> Result<Option<PathBuf
 }
 
 fn last_archivable(connection: &Connection, before: Timestamp) -> rusqlite::Result<Option<Link>> {
-    // Times may not increase with the number, because the clock can be set back.
+    // A later entry can have an earlier time, because the clock can be set back.
     let first_new = "SELECT min(seq) FROM log WHERE at >= ?";
     let first_new: Option<i64> = connection.query_row(first_new, [before.0], |row| row.get(0))?;
     let first_open = "SELECT min(seq) FROM log AS intent WHERE phase = 'intent' AND NOT EXISTS (
@@ -122,7 +121,7 @@ fn remove_archived(
     transaction.commit()
 }
 
-/// Verification compares the stored fact with this one, so its fields must not change.
+/// Returns the detail of the entry that confirms an anchor. Its fields must never change, because verification compares the stored detail with this one.
 fn confirmation(seq: u64, hash: &Hash, file: &str) -> AuditDetail {
     AuditDetail::Archived {
         seq,
@@ -131,7 +130,7 @@ fn confirmation(seq: u64, hash: &Hash, file: &str) -> AuditDetail {
     }
 }
 
-/// Whether an entry confirms an anchor.
+/// Returns whether the log has an entry that confirms this anchor.
 pub(super) fn is_recorded(
     connection: &Connection,
     seq: u64,

@@ -58,10 +58,10 @@ impl From<&Principal> for Author {
     }
 }
 
-/// The cluster of an entry that is about all of them.
+/// The value of the field `cluster` in an entry that concerns all clusters.
 pub const ALL_CLUSTERS: &str = "*";
 
-/// The common part of all entries of an action.
+/// Returns an entry with the fields that all entries of an action have in common.
 pub fn new_action(author: impl Into<Author>, audit_id: &str, kind: AuditKind) -> AuditEntry {
     let Author {
         name,
@@ -116,7 +116,7 @@ pub(super) type Hash = [u8; 32];
 /// A link of the hash chain: the number and hash of an entry.
 pub(super) type Link = (u64, Hash);
 
-/// The previous hash of the first entry.
+/// The value that the first entry uses as the hash of its predecessor.
 pub(super) const ZERO_HASH: Hash = [0; 32];
 
 /// The columns that the hash covers, in this order.
@@ -148,7 +148,7 @@ pub(super) const COLUMNS: [&str; 25] = [
     "undoes",
 ];
 
-/// Distinguishes hashes of entries from all other hashes.
+/// A prefix that distinguishes the hashes of entries from all other hashes.
 const HASH_PREFIX: &[u8] = b"zooscope audit 1\n";
 
 /// Inserts an entry, and returns its hash. `snapshots` is the hash of the znodes that are saved with it.
@@ -183,7 +183,7 @@ pub(super) fn insert_entry(
             .into(),
         entry.plan.as_ref().map(ToString::to_string).into(),
         entry.outcome.map(|outcome| outcome.to_string()).into(),
-        // The sentence is for searches, and for readers of the file that cannot decode the fact.
+        // The detail is also stored as a sentence, for searches and for programs that read the file but cannot decode the structured fact.
         entry.detail.as_ref().map(ToString::to_string).into(),
         entry.created.clone().into(),
         snapshots.map(|hash| hash.to_vec()).into(),
@@ -207,7 +207,7 @@ pub(super) fn insert_entry(
     Ok(hash)
 }
 
-/// The column `fact` of an entry.
+/// Returns the value for the column `fact` of an entry.
 pub(super) fn fact_json(fact: &AuditDetail) -> String {
     // Facts can always be serialized.
     serde_json::to_string(fact.erased()).unwrap_or_default()
@@ -254,7 +254,7 @@ pub(super) fn entry_from_row(row: &Row<'_>) -> rusqlite::Result<AuditEntry> {
     })
 }
 
-/// The fact, or only the stored sentence if the fact is missing or cannot be decoded.
+/// Reads the detail of an entry. If its structured fact is missing or cannot be decoded, the result has only the stored sentence.
 fn detail_from_row(row: &Row<'_>) -> rusqlite::Result<Option<Statement<AuditDetail>>> {
     let fact: Option<String> = row.get("fact")?;
     let json = fact.and_then(|fact| serde_json::from_str(&fact).ok());
@@ -266,7 +266,7 @@ fn detail_from_row(row: &Row<'_>) -> rusqlite::Result<Option<Statement<AuditDeta
     Ok(sentence.map(|sentence| Statement::without_fact(AuditDetailCode::Unrecognized, sentence)))
 }
 
-/// The newest entry, even if it is already archived.
+/// Returns the number and hash of the newest entry, even if that entry is already archived.
 pub(super) fn last_entry(connection: &Connection) -> rusqlite::Result<Link> {
     let newest = query_link(
         connection,
@@ -322,7 +322,7 @@ pub(super) fn hash_value(hash: &mut Sha256, value: ValueRef<'_>) {
         }
         ValueRef::Text(bytes) => (2, bytes),
         ValueRef::Blob(bytes) => (3, bytes),
-        // No column has this type, but a forged value must not have the hash of another one.
+        // No column has this type, but a forged value of this type must still get a hash of its own.
         ValueRef::Real(number) => {
             hash.update([4]);
             return hash.update(number.to_bits().to_be_bytes());

@@ -4,41 +4,41 @@ use rusqlite::types::Value;
 use zooscope_protocol::action::audit::{AuditKind, AuditOutcome};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-/// Takes the parameters of [`subtree_range`].
+/// The SQL condition for a path in a subtree. [`subtree_range`] returns its parameters.
 const WITHIN: &str = "(path = ? OR path >= ? AND path < ?)";
 
 /// Conditions that an entry must meet. `None` and empty lists match all entries.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Filter {
-    /// Only entries with a lower number.
+    /// If set, only entries with a lower number than this match.
     pub after: Option<u64>,
     pub subject: Option<String>,
-    /// A part of the author's name, subject or address.
+    /// A text that the author's name, subject or address must contain.
     pub who: Option<String>,
     pub kinds: Vec<AuditKind>,
     pub cluster: Option<String>,
-    /// This znode or one below it.
+    /// The entry must concern this znode or one below it.
     pub path: Option<ZnodePath>,
-    /// Only entries at or below one of these znodes, and those without a path that may concern any: evictions, freezes and mutes.
+    /// The entry must be at or below one of these znodes. Evictions, freezes and mutes without a path match too, because they may concern any znode.
     pub concerns: Option<Vec<ZnodePath>>,
     pub outcome: Option<OutcomeFilter>,
     pub from: Option<Timestamp>,
-    /// Exclusive.
+    /// The end of the time range, exclusive.
     pub to: Option<Timestamp>,
-    /// A part of any text of the entry. Ignores the case of ASCII letters.
+    /// A text that must occur in any text field of the entry. The case of ASCII letters is ignored.
     pub text: Option<String>,
-    /// Whether `text` ignores the details. A match would reveal what their redaction removes.
+    /// Whether the search for `text` skips the details of entries. A match there would reveal what redaction removes from them.
     pub ignores_details: bool,
-    /// Only the newest entry of each action.
+    /// Whether only the newest entry of each action matches.
     pub newest: bool,
 }
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum OutcomeFilter {
     Is(AuditOutcome),
-    /// Also entries without an outcome.
+    /// Matches entries with any other outcome, and entries without an outcome.
     IsNot(AuditOutcome),
-    /// The last entry of actions without an outcome.
+    /// Matches the last entry of each action that has no outcome yet.
     Open,
 }
 
@@ -72,7 +72,7 @@ impl Filter {
             add("subject = ?", vec![subject.clone().into()]);
         }
         if let Some(cluster) = &self.cluster {
-            // The setting of a path may apply to all clusters.
+            // The setting of a path may apply to all clusters, so such entries match every cluster.
             add(
                 "(cluster = ? OR cluster = '*' AND kind = 'recipe' AND path IS NOT NULL)",
                 vec![cluster.clone().into()],
@@ -144,11 +144,11 @@ impl Filter {
 }
 
 fn subtree_range(path: &ZnodePath) -> [Value; 3] {
-    // `0` is the character after `/`.
+    // `0` is the character after `/`, so this range contains exactly the descendants.
     [path.to_string(), format!("{path}/"), format!("{path}0")].map(Value::from)
 }
 
-/// `None` if the paths exclude nothing, or are too many for one expression of SQLite.
+/// Returns the SQL condition for the filter `concerns`. Returns `None` if the paths exclude nothing, or if there are too many for one SQLite expression.
 fn concerns_sql(paths: &[ZnodePath]) -> Option<(String, Vec<Value>)> {
     const MAX_PATHS: usize = 500;
     const WITHOUT_PATH: &str = "path IS NULL AND kind IN ('evict', 'freeze', 'mute')";
@@ -162,7 +162,7 @@ fn concerns_sql(paths: &[ZnodePath]) -> Option<(String, Vec<Value>)> {
     Some((format!("({WITHOUT_PATH}{within})"), parameters))
 }
 
-/// The LIKE pattern for everything that contains a text.
+/// Returns the `LIKE` pattern that matches any value which contains the text.
 fn like_pattern(text: &str) -> String {
     let escaped = text
         .replace('\\', r"\\")

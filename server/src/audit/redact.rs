@@ -42,7 +42,7 @@ pub(super) fn redact_plan(mut plan: Plan, config: &Audit) -> Plan {
     plan.work.remove_password_hashes();
     plan.redact(&Masks(config.masks.clone()));
 
-    // A multiple of three, so that the base64 text has no padding.
+    // The length is rounded up to a multiple of three, so that the base64 text has no padding.
     plan.work
         .truncate_data(config.data_bytes.next_multiple_of(3));
 

@@ -1,6 +1,6 @@
 //! The znodes that are saved with an entry: the rows of the table `image`, and their hash.
 //!
-//! An action may save 100,000 znodes, so rows avoid JSON: the stat is binary, and an empty `acl` repeats that of the row before.
+//! An action may save 100,000 znodes, so the rows avoid JSON: the stat is binary, and an empty `acl` means the same ACL as in the previous row.
 
 use rusqlite::types::{FromSqlError, ToSqlOutput, ValueRef};
 use rusqlite::{Connection, Row, Transaction};
@@ -41,7 +41,7 @@ fn change_from_columns(change: &str, written: Option<[u8; 32]>) -> Option<SavedC
     })
 }
 
-/// Returns the hash of the rows.
+/// Inserts one row for each saved znode, and returns the hash of these rows.
 pub(super) fn insert_snapshots(
     transaction: &Transaction<'_>,
     seq: u64,
@@ -102,7 +102,7 @@ pub(super) fn snapshots_hash(connection: &Connection, seq: u64) -> rusqlite::Res
     Ok(hash.finalize().into())
 }
 
-/// The znodes that an action saved: those of its last attempt.
+/// Loads the znodes that an action saved in its last attempt.
 pub(super) fn load_snapshots(
     connection: &Connection,
     audit_id: &str,
@@ -146,7 +146,7 @@ fn snapshot_from_row(
     })
 }
 
-/// ZooKeeper's own format: the fields in their order, big-endian.
+/// Encodes a stat in ZooKeeper's own format: the fields in their order, big-endian.
 fn encode_stat(stat: &Stat) -> Vec<u8> {
     [
         stat.czxid.0.to_be_bytes().as_slice(),

@@ -1,7 +1,6 @@
-//! The database.
+//! The SQLite database of the audit log.
 //!
-//! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each
-//! other.
+//! One connection writes. Readers have read-only connections of their own. In WAL mode, readers and the writer don't wait for each other.
 
 pub(super) mod recovery;
 
@@ -33,16 +32,16 @@ pub(crate) const FILE: &str = "audit.db";
 pub(super) const HEAD_FILE: &str = "audit.head";
 
 const MAX_READERS: usize = 4;
-/// About what the entries of one action write.
+/// The size of a test write, which is about as much as the entries of one action take.
 const PROBE_BYTES: usize = 64 * 1024;
 
-/// A step must not change a value that a hash covers. Archives are never upgraded, so verification must read all versions.
+/// The schema of the log. An upgrade step must not change any value that a hash covers. Archives are never upgraded, so verification must be able to read all versions.
 pub(crate) const SCHEMA: DatabaseSchema = DatabaseSchema {
     first_version: 5,
     steps: &[TABLES, JOB_INDEX],
 };
 
-/// Entries are never changed. Only archived ones are deleted, up to the newest anchor.
+/// The tables of the log. Entries are never changed, and are deleted only after they were archived, up to the newest anchor.
 const TABLES: &str = "
 CREATE TABLE log (
     seq INTEGER PRIMARY KEY, audit_id TEXT NOT NULL, at INTEGER NOT NULL, phase TEXT NOT NULL, cluster TEXT NOT NULL,
@@ -69,21 +68,21 @@ CREATE TRIGGER image_stays BEFORE DELETE ON image
 CREATE TRIGGER anchor_stays BEFORE DELETE ON anchor BEGIN SELECT RAISE(ABORT, 'the audit log is never deleted from'); END;
 ";
 
-/// The undo of a job looks up its transactions.
+/// The index with which the undo of a job finds the job's transactions.
 const JOB_INDEX: &str = "CREATE INDEX log_job ON log (job) WHERE job IS NOT NULL;";
 
 #[derive(Debug)]
 pub(super) struct Store {
     pub(super) folder: PathBuf,
     path: PathBuf,
-    /// It has no file if that is too damaged to be opened.
+    /// The connection that writes. It has no file behind it if the log is too damaged to be opened.
     pub(super) writer: Mutex<Connection>,
     pub(super) damage: Arc<AuditDamage>,
-    /// How often the file was set aside.
+    /// The number of times that the file was set aside.
     generation: AtomicU64,
-    /// Of the file that `writer` has open.
+    /// The identity of the file that `writer` has open, which shows whether the file was replaced.
     identity: AtomicU64,
-    /// The oldest first. It is locked before `writer`.
+    /// The outcomes that wait to be written, oldest first. Lock this mutex before `writer`.
     pub(super) pending_outcomes: Mutex<VecDeque<PendingOutcome>>,
     readers: Arc<Semaphore>,
     pub(super) write_failures: Counter,
@@ -158,7 +157,7 @@ impl Store {
         self.append_to(&mut writer, entry, snapshots)
     }
 
-    /// The caller holds the lock of `writer`, so that `audit.head` is written in order.
+    /// Appends an entry through the given connection. The caller must hold the lock of `writer`, so that `audit.head` is written in order.
     fn append_to(
         &self,
         writer: &mut Connection,
@@ -187,7 +186,7 @@ impl Store {
         Ok(())
     }
 
-    /// Finds out whether an entry could be written, before an operator needs one. The log itself is tried only in doubt. Blocks.
+    /// Tests whether an entry could be written, so that a fault shows before an operator needs the log. It writes a scratch file, and tries the log itself only if the result differs from the last known state. This call blocks.
     pub(super) fn probe(&self) {
         let _running = self.writes.start();
         let has_failed = self.write_error.lock().is_some();
@@ -203,7 +202,7 @@ impl Store {
         *self.write_error.lock() = result.as_ref().err().map(ToString::to_string);
     }
 
-    /// Blocks. It uses the writer, so that slow searches of the log don't delay actions.
+    /// Returns the newest intent of an action. This call blocks. It reads through the writer's connection, so that slow searches of the log don't delay actions.
     pub(super) fn newest_intent(&self, audit_id: &str) -> Result<Option<AuditEntry>, AuditError> {
         let sql =
             "SELECT * FROM log WHERE audit_id = ? AND phase = 'intent' ORDER BY seq DESC LIMIT 1";
@@ -228,7 +227,7 @@ impl Store {
 
         let store = self.clone();
         let result = tokio::task::spawn_blocking(move || {
-            // The query continues after its caller is cancelled, so it owns the permit.
+            // The task owns the permit, because the query continues even if its caller is cancelled.
             let _permit = permit;
             let reader = open_read_only(&store.path).map_err(store.database_error("open"))?;
             query(&reader).map_err(store.database_error("read"))
@@ -266,11 +265,11 @@ pub(super) fn open(path: &Path) -> Result<Connection, AuditError> {
     SCHEMA.check_file(path)?;
     private::open(path).map_err(|source| FileError::new("open", path, source))?;
 
-    // Commits return when they are on disk.
+    // With `synchronous = full`, a commit returns only when it is on disk.
     SCHEMA.open(path, "full").map_err(database_error)
 }
 
-/// A network file system may report a full disk only with `syncs`.
+/// Writes a temporary file to test the disk. A network file system may report a full disk only if `syncs` is set.
 fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
     let mut file = tempfile::tempfile_in(folder)?;
     file.write_all(&vec![1; PROBE_BYTES])?;
@@ -280,7 +279,7 @@ fn write_scratch_file(folder: &Path, syncs: bool) -> std::io::Result<()> {
     Ok(())
 }
 
-/// The pages reach the write-ahead log, but no reader ever sees them.
+/// Tests the database with a write that is rolled back. The pages reach the write-ahead log, but no reader ever sees them.
 fn write_and_roll_back(connection: &mut Connection) -> rusqlite::Result<()> {
     let transaction = connection.transaction_with_behavior(TransactionBehavior::Immediate)?;
     transaction.execute_batch(&format!(

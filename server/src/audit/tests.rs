@@ -524,7 +524,7 @@ async fn entry_hash_covers_every_column() {
             .unwrap();
 
             let connection = rusqlite::Connection::open(copy.path().join(store::FILE)).unwrap();
-            // Another value of the same type, even if the column was NULL.
+            // The forged value has the column's type and differs from the original, even if that was NULL.
             let other = match column {
                 "seq" => "seq + 10",
                 "at" | "czxid" | "version" | "session" | "has_marker" => {
@@ -562,7 +562,7 @@ async fn verify_finds_every_flipped_byte() {
     let bytes = std::fs::read(&path).unwrap();
     let needle = b"an-entry-to-find";
 
-    // In the table and in the index, each to the end of the page.
+    // The entry occurs in the table and in the index. In both places, the test flips bytes from the entry to the end of the page.
     let offsets = bytes
         .windows(needle.len())
         .enumerate()

@@ -26,7 +26,7 @@ pub struct VerifiedLog {
     pub hash: String,
     /// Whether the log was compared with a known entry. If not, entries could be missing at the end.
     pub end_checked: bool,
-    /// The entries that record a loss of earlier ones, unless an entry that the caller expects comes at or after them.
+    /// The entries that record a loss of earlier entries. A loss is left out if one of the caller's expected entries comes at or after it.
     pub losses: Vec<AuditEntry>,
 }
 
@@ -73,7 +73,7 @@ pub fn verify(
     let known_until = expected.iter().map(|entry| entry.seq).max();
     let mut expected = expected.to_vec();
     if archive.is_none() {
-        // This is read first, because a running server appends entries in the meantime.
+        // `audit.head` is read before the log, because a running server may append entries in the meantime.
         expected.extend(store::read_head(data_dir).map(ExpectedEntry::from));
     }
 
@@ -116,7 +116,7 @@ struct LastEntry {
     hash: Hash,
 }
 
-/// Describes the first invalid entry.
+/// A description of the first invalid entry.
 struct Defect(String);
 
 impl From<rusqlite::Error> for Defect {
@@ -129,7 +129,7 @@ fn defect<T>(reason: impl Into<String>) -> Result<T, Defect> {
     Err(Defect(reason.into()))
 }
 
-/// Checks that a row is the unchanged entry after `last`, and returns its link.
+/// Checks that a row is the entry that follows `last`, and that it is unchanged. Returns its number and hash.
 fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Result<Link, Defect> {
     let seq = row.get::<_, i64>("seq")?.cast_unsigned();
     if seq != last.seq + 1 {
@@ -154,7 +154,7 @@ fn check_entry(connection: &Connection, row: &Row<'_>, last: &LastEntry) -> Resu
     Ok((seq, hash))
 }
 
-/// Returns the entries that record losses.
+/// Verifies all entries of a log or an archive. Returns the entries that record losses.
 fn check(
     path: &Path,
     last: &mut LastEntry,
@@ -166,7 +166,7 @@ fn check(
     let connection: &Connection = &transaction;
     if let Some(anchor) = last_anchor(connection)? {
         (last.seq, last.hash) = anchor;
-        // The anchors of an archive are confirmed in the log.
+        // The entry that confirms an archive's anchor is in the log, so it cannot be checked in the archive itself.
         if !is_archive && !archive::is_recorded(connection, last.seq, &last.hash)? {
             return defect("no entry confirms that the entries before it were archived");
         }

@@ -1,6 +1,6 @@
-//! Finds out whether the log is damaged or has lost entries, and replaces a damaged one.
+//! Detects a log that is damaged or has lost entries, and replaces a damaged log.
 //!
-//! A damaged log takes no more entries, so the console runs without actions until an operator sets it aside.
+//! A damaged log accepts no more entries, so the console runs without actions until an operator sets the log aside.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -26,15 +26,14 @@ use crate::audit::AuditError;
 use crate::audit::entry::{Author, Link, last_anchor, last_entry, new_event, query_link};
 use crate::clock;
 
-/// `zooscope audit set-aside` creates it, and the process that has the data folder's lock answers it. So root can give the order
-/// without creating a log that the console's user could not open.
+/// The file that requests to set the log aside. `zooscope audit set-aside` creates it, and the process that has locked the data folder does the work. This way root can make the request without creating a log that the console's user could not open.
 const REQUEST_FILE: &str = "audit.set-aside";
-/// It exists while the console refuses to use its log, also for reasons that a verification cannot see.
+/// A marker file that exists while the console refuses to use its log. The reason may be one that a verification of the log cannot detect.
 const DAMAGE_FILE: &str = "audit.unusable";
-/// How long the start waits for the verification. That of a large log continues in the background.
+/// How long the console waits for the verification of the log when it starts. The verification of a large log continues in the background.
 const VERIFY_WAIT: Duration = Duration::from_secs(1);
 
-/// Asks the console on this folder to set its log aside: within a second, or at its next start.
+/// Asks the console on this folder to set its log aside. A running console does so within a second, and a stopped one at its next start.
 ///
 /// # Errors
 /// If the folder is not writable.
@@ -48,7 +47,7 @@ pub fn request_set_aside(data_dir: &Path) -> Result<(), FileError> {
     }
 }
 
-/// Whether [`request_set_aside`] still waits for a console.
+/// Returns whether a request of [`request_set_aside`] is still waiting for a console to handle it.
 pub fn is_set_aside_pending(data_dir: &Path) -> bool {
     data_dir.join(REQUEST_FILE).exists()
 }
@@ -59,7 +58,7 @@ pub fn was_damage_reported(data_dir: &Path) -> bool {
 }
 
 impl Store {
-    /// Opens the file at the start. Damage is reported, and is no error.
+    /// Opens the log when the console starts. A damaged log is reported as such, and does not cause an error.
     pub(super) fn load(&self) -> Result<(), AuditError> {
         fs::remove_file(self.folder.join(DAMAGE_FILE)).ok();
         if is_set_aside_pending(&self.folder) {
@@ -77,12 +76,12 @@ impl Store {
         }
     }
 
-    /// This must come before any other entry, which would overwrite `audit.head`.
+    /// Opens the log, and records it if entries were lost. This must happen before any other entry is written, because that would overwrite `audit.head`.
     fn open_and_record_loss(&self) -> Result<(), AuditError> {
         let head = read_head(&self.folder);
         let is_empty = !self.path.metadata().is_ok_and(|file| file.len() > 0);
 
-        // SQLite would delete the journal of an empty file, with the last entries in it.
+        // If the database is empty, its journal is moved away. SQLite would delete that journal, and with it the last entries.
         let has_journal = self.path.with_extension("db-wal").exists();
         if is_empty && has_journal {
             self.move_files(clock::now().0)?;
@@ -96,7 +95,7 @@ impl Store {
         let is_read_only = writer.is_readonly(MAIN_DB) == Ok(true);
         *self.writer.lock() = writer;
 
-        // The file could be opened for writing, so its header is the cause.
+        // The file could be opened for writing, so if SQLite treats it as read-only, its header must be damaged.
         if is_read_only {
             self.report_damage(&io::Error::other("SQLite refuses to write to the file"));
             return Ok(());
@@ -131,7 +130,7 @@ impl Store {
         Ok(writer)
     }
 
-    /// SQLite would keep writing to a deleted file. The caller holds the lock of `writer`.
+    /// Reports damage if the file was deleted or replaced, because SQLite would keep writing to the old file. The caller must hold the lock of `writer`.
     pub(super) fn check_still_there(&self) {
         let is_gone = match self.path.metadata() {
             Ok(file) => database_identity(&file) != self.identity.load(Ordering::Relaxed),
@@ -142,7 +141,7 @@ impl Store {
         }
     }
 
-    /// Runs `verify` with the data folder on a thread of its own, which does not delay the end of the program.
+    /// Calls `verify` with the data folder on a separate thread, which does not delay the program's exit.
     pub(in crate::audit) fn verify_in_background<E: std::error::Error + 'static>(
         self: &Arc<Self>,
         verify: fn(&Path) -> Result<(), E>,
@@ -187,7 +186,7 @@ impl Store {
         self.damage.set(Some(refusal));
     }
 
-    /// Answers a request to set the log aside, and notices a deleted log. Call it regularly.
+    /// Handles a request to set the log aside, and detects a deleted log. Call it regularly.
     pub(in crate::audit) fn look_after_file(&self) -> Result<(), AuditError> {
         if is_set_aside_pending(&self.folder) {
             return self.set_aside();
@@ -198,15 +197,15 @@ impl Store {
         Ok(())
     }
 
-    /// The request stays until the new log has its first entry, so a crash in between leaves no log that hides the old one.
+    /// Renames the damaged log, and starts a new one. The request file is deleted only after the new log has its first entry, so a crash cannot leave a new log that says nothing about the old one.
     fn set_aside(&self) -> Result<(), AuditError> {
         let mut writer = self.writer.lock();
         self.generation.fetch_add(1, Ordering::Relaxed);
 
-        // Close the old file first, because SQLite then deletes the journal of that name.
+        // The old file is closed first, because on closing, SQLite deletes the journal by its name.
         *writer = Connection::open_in_memory().map_err(self.database_error("open"))?;
 
-        // The request gives the file its name, so that an attempt after a failure finds it.
+        // The old log is named after the time of the request, so that a retry after a failure finds the same file.
         let request = self.folder.join(REQUEST_FILE);
         let requested = request
             .metadata()
@@ -261,7 +260,7 @@ pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     )
 }
 
-/// A new log would not help against these.
+/// Returns whether an error comes from the system, such as a full disk, and not from the file's contents. A new log would not fix such an error.
 fn is_fault_of_system(error: &rusqlite::Error) -> bool {
     matches!(
         error.sqlite_error_code(),
@@ -277,7 +276,7 @@ fn is_fault_of_system(error: &rusqlite::Error) -> bool {
     )
 }
 
-/// Archived entries count as contained.
+/// Returns whether the log contains an entry. An archived entry counts as contained.
 fn contains(log: &Connection, entry: Link) -> rusqlite::Result<bool> {
     let (seq, _) = entry;
     if let Some(anchor) = last_anchor(log)?.filter(|anchor| anchor.0 >= seq) {
