@@ -317,7 +317,7 @@ pub(crate) struct ViewFlags {
 pub(crate) struct Failure {
     pub(crate) exit_code: u8,
     pub(crate) message: String,
-    /// The code, if the console has refused the request.
+    /// The code of the refusal, if the console has refused the request.
     pub(crate) refusal: Option<RefusalCode>,
     pub(crate) fact: Option<Box<Reason>>,
 }
@@ -341,7 +341,7 @@ impl Failure {
         }
     }
 
-    /// The command has done its work, except for some znodes.
+    /// Returns the failure of a command that has done its work but left some znodes out.
     fn incomplete(message: impl std::fmt::Display) -> Self {
         Self {
             exit_code: 4,
@@ -425,13 +425,13 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
         ViewCommand::Locks { flags, .. }
         | ViewCommand::Queues(flags)
         | ViewCommand::Applications(flags) => (flags, Lookback::Recent),
-        // A queue stalls over minutes, and thresholds depend on the usual behaviour.
+        // Problems need the whole history, because a queue stalls over minutes and thresholds depend on the usual behaviour.
         ViewCommand::Problems { flags, .. } => (flags, Lookback::All),
         ViewCommand::Contention { flags, .. } => (flags, Lookback::Contention),
         ViewCommand::Tree { root, .. } | ViewCommand::Ls(root) => (&root.flags, Lookback::None),
         ViewCommand::Get(znode) | ViewCommand::Stat(znode) => (&znode.flags, Lookback::None),
         ViewCommand::Who(lock) => (&lock.flags, Lookback::Recent),
-        // A hold in the period can have begun at any time.
+        // A hold that reaches into the requested period can have begun at any earlier time.
         ViewCommand::History { lock, .. } => (&lock.flags, Lookback::All),
     };
     if !flags.files.from.is_empty() {
@@ -462,11 +462,11 @@ pub(crate) async fn run(command: Command) -> Result<(), Failure> {
     }
 }
 
-/// Unlike the default handling of Ctrl-C, this deletes temporary files.
+/// Runs a command until it ends or the user presses Ctrl-C. Unlike the default handling of Ctrl-C, this lets the command delete its temporary files.
 async fn until_interrupted<T>(
     command: impl Future<Output = Result<T, Failure>>,
 ) -> Result<T, Failure> {
-    // The handlers must be in place before the command creates a folder.
+    // The signal handlers must be installed before the command creates a temporary folder.
     tokio::select! {
         biased;
         () = signals::interrupted() => Err(Failure::runtime("interrupted")),
@@ -487,7 +487,7 @@ async fn show_files(
             return Ok(Vec::new());
         }
 
-        // The verdict takes seconds, and the replay can take minutes.
+        // Checking whether ZooKeeper can start takes seconds while the replay can take minutes, so this result is printed as soon as it is known.
         let checks = flags
             .files
             .check_start(flags.connection.config.as_deref())
@@ -501,7 +501,7 @@ async fn show_files(
     let (files, start_checks) = tokio::join!(load, check_start);
     let start_checks = start_checks?;
 
-    // Files in which nothing is intact have a verdict, too.
+    // Even if the files are too damaged to be replayed, the JSON output says whether ZooKeeper can start from them.
     if files.is_err() && is_about_problems && flags.json {
         let body = serde_json::json!({ "start": start_checks });
         print(terminal::visible_json(&body.to_string()) + "\n")?;
@@ -534,12 +534,12 @@ async fn show(
     let mut shown = None;
     let mut is_watching = false;
     loop {
-        // The past does not depend on the mirror, and a running watch continues with a warning.
+        // Stale data is accepted for the past, which does not depend on the mirror. A running `--watch` also accepts it, and prints a warning.
         let accepts = |source: &Source| {
             source.is_current() || is_past || (is_watching && !is_check && source.has_data())
         };
         match read(client, view, flags, accepts).await {
-            // Keep watching. For example, ZooKeeper deletes the directory of an idle lock.
+            // Keep watching, because the error may pass. For example, ZooKeeper deletes the directory of an idle lock.
             Err(failure) if is_watching && failure.exit_code == 1 && !is_check => {
                 if shown.take().is_some() {
                     terminal::error(&failure.message);
@@ -615,18 +615,18 @@ pub(crate) fn print(text: impl AsRef<str>) -> Result<bool, Failure> {
     print_bytes(Stream::Output.adapt(text.as_ref()))
 }
 
-/// Prints a text of a running server, as JSON if its log is. It ignores a closed terminal.
+/// Prints a notice of a running server, as JSON if the server logs JSON. A closed terminal is ignored.
 pub(crate) fn print_notice(text: &str) {
     let json = crate::telemetry::as_json(tracing::Level::INFO, text);
     print(json.as_deref().unwrap_or(text)).ok();
 }
 
-/// Prints a message that is the result of a command. It may be untrusted.
+/// Prints a message that is the result of a command. The message may contain untrusted text.
 pub(crate) fn say(message: &str) -> Result<(), Failure> {
     print(Stream::Output.wrap_message(&one_line(message)) + "\n").map(drop)
 }
 
-/// Like [`print`], but changes nothing.
+/// Like [`print`], but writes the bytes unchanged.
 pub(crate) fn print_bytes(bytes: impl AsRef<[u8]>) -> Result<bool, Failure> {
     let mut output = std::io::stdout().lock();
     match output

@@ -1,4 +1,4 @@
-//! The changed lines of data and ACLs, for plans and for `diff`.
+//! Formats the changed lines of data and ACLs, for plans and for `diff`.
 
 use zooscope_protocol::AclEntry;
 use zooscope_protocol::text::diff::{DiffKind, DiffLine, diff_lines, folded_range, line_end_note};
@@ -6,10 +6,10 @@ use zooscope_protocol::tree::compare::{ComparedZnode, DifferenceKind, ShownData}
 
 use super::terminal::{STANDARD_WIDTH, Tone, break_data, one_line};
 
-/// The rest of a line, after the label of a plan and the sign.
+/// The columns that remain for data in a line of a plan, after the label and the `+` or `-` sign.
 pub(super) const DATA_WIDTH: usize = STANDARD_WIDTH - 13;
 
-/// The source has the sign `-`, and the target `+`.
+/// Returns the lines in which two znodes differ. Lines of the source have the sign `-`, and lines of the target `+`.
 pub(super) fn znode_changes(compared: &ComparedZnode, kind: DifferenceKind) -> Vec<String> {
     let (Some(source), Some(target)) = (&compared.source, &compared.target) else {
         return vec![Tone::Muted.paint("This znode no longer exists on both sides.")];
@@ -67,13 +67,13 @@ pub(super) fn data_size(data: &ShownData) -> String {
     }
 }
 
-/// As in `zkCli setAcl`.
+/// Formats an ACL entry in the syntax of `zkCli setAcl`.
 pub(super) fn acl_entry(entry: &AclEntry) -> String {
     let AclEntry { scheme, id, .. } = entry;
     one_line(&format!("{scheme}:{id}:{}", entry.permission_letters()))
 }
 
-/// ZooKeeper ignores the order of the entries.
+/// Formats an ACL as text for a diff. The entries are sorted, because ZooKeeper ignores their order.
 fn acl_text(acl: &[AclEntry]) -> String {
     let line = |entry| format!("ACL {}\n", acl_entry(entry));
 
@@ -82,12 +82,12 @@ fn acl_text(acl: &[AclEntry]) -> String {
     lines.concat()
 }
 
-/// `None` for binary data. Null data is an empty text.
+/// Returns the data as text, or `None` if it is binary. Null data counts as an empty text.
 fn text_of(data: &ShownData) -> Option<&str> {
     let bytes = data.bytes.as_ref().map_or(&[][..], |bytes| &bytes.0);
 
     let text = match str::from_utf8(bytes) {
-        // The cut has split a character.
+        // The data was truncated in the middle of a character.
         Err(error) if data.is_truncated() && error.error_len().is_none() => {
             str::from_utf8(&bytes[..error.valid_up_to()])
         }
@@ -118,12 +118,12 @@ fn text_changes(before: &str, after: &str) -> Vec<String> {
     lines
 }
 
-/// A long line continues after `↪`.
+/// Formats one line of a diff with its sign. A long line is broken, and continues after `↪`.
 fn signed_lines(line: &DiffLine) -> Vec<String> {
-    // A carriage return would overwrite the sign. That of a CRLF is no part of the line.
+    // A carriage return would overwrite the sign. The one at the end of a CRLF line is dropped, because it belongs to the line ending.
     let text = line.text.strip_suffix('\r').unwrap_or(&line.text);
     let text = text.replace('\r', "\\r").replace('\n', "\\n");
-    // A tab has no fixed width.
+    // A tab is escaped, because it has no fixed width.
     let text = text.replace('\t', "\\t");
 
     let signed = |(index, piece): (usize, &str)| {
@@ -138,7 +138,7 @@ fn signed_lines(line: &DiffLine) -> Vec<String> {
     pieces.into_iter().enumerate().map(signed).collect()
 }
 
-/// A fold has at least two lines.
+/// Returns the line that stands for `count` omitted lines. The text is always plural, because at least two lines are omitted.
 fn fold_line(kind: DiffKind, count: usize) -> String {
     let lines = match kind {
         DiffKind::Same => "unchanged lines",

@@ -38,14 +38,14 @@ use crate::{clock, http_client};
 const DEFAULT_URL: &str = "http://127.0.0.1:9180";
 /// The `data_dir` of the Debian package.
 const PACKAGE_DATA_DIR: &str = "/var/lib/zooscope";
-/// Longer than the timeout of the server.
+/// The timeout of an ordinary request. It is longer than the server's own timeout.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(40);
-/// The same for uploads, comparisons and plans.
+/// The timeout of uploads, comparisons and plans. It is longer than the server's own timeout for them.
 const SLOW_REQUEST_TIMEOUT: Duration = Duration::from_secs(610);
 /// The server has no timeout for an export, which may need a request to ZooKeeper for each znode.
 const EXPORT_TIMEOUT: Duration = Duration::from_secs(24 * 3_600);
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(5);
-/// How long a command waits for a better attempt after one has failed or found only a read-only server.
+/// How long a command lets the mirror try again after a connection attempt has failed or has found only a read-only server.
 const RETRY_TIMEOUT: Duration = Duration::from_millis(1_500);
 
 #[derive(Debug, Args)]
@@ -70,7 +70,7 @@ pub(super) struct ConnectionFlags {
 }
 
 impl ConnectionFlags {
-    /// The flags that chose the console and the cluster, for a command that the user can copy. Each begins with a space.
+    /// Returns the flags that chose the console and the cluster, to append to a command that the user can copy. Each flag is preceded by a space.
     pub(super) fn repeated(&self) -> String {
         let flags = [("url", &self.url), ("cluster", &self.cluster)];
         let given = |(name, value): (&str, &Option<String>)| {
@@ -82,7 +82,7 @@ impl ConnectionFlags {
         flags.into_iter().filter_map(given).collect()
     }
 
-    /// For commands that read only files.
+    /// Fails if a flag names a console or a ZooKeeper server. Commands that read only files call this.
     pub(super) fn check_no_server(&self) -> Result<(), Failure> {
         if self.url.is_some() || self.zookeeper.is_some() {
             return Err(Failure::usage(
@@ -93,7 +93,7 @@ impl ConnectionFlags {
     }
 }
 
-/// For commands that need a console. They still accept these flags, to say why they cannot use them.
+/// Hides the flags for reading ZooKeeper directly from the help of a command that needs a console. The command still accepts them, so that it can explain why it cannot use them.
 pub(super) fn hide_direct_flags(flag: Arg) -> Arg {
     match flag.get_long() {
         Some(
@@ -114,9 +114,9 @@ pub(super) struct Client {
     /// The cluster of the source in a comparison or a copy.
     source_cluster: Option<String>,
     transport: Transport,
-    /// The worst of the answers since the last call of [`Self::take_source`].
+    /// The worst freshness of any answer since the last call of [`Self::take_source`].
     freshness: Mutex<Option<Freshness>>,
-    /// Set if the cluster shows a data directory.
+    /// The description of the files, if the cluster shows a data directory instead of live servers.
     pub(super) files: Option<FilesInfo>,
     /// The moment of the first answer from files since the last call of [`Self::take_source`].
     moment: Mutex<Option<FilesMoment>>,
@@ -133,7 +133,7 @@ enum Transport {
     },
 }
 
-/// A request that changes something.
+/// The method and the body of a request that changes something.
 struct Payload {
     method: Method,
     media_type: &'static str,
@@ -147,7 +147,7 @@ pub(super) struct Json<T> {
 }
 
 impl<T: DeserializeOwned> Json<T> {
-    /// For an output that joins several answers.
+    /// Wraps JSON that a command has put together from several answers.
     pub(super) fn new(value: Value) -> Self {
         Self {
             value,
@@ -168,7 +168,7 @@ impl Client {
         Self::connect_with_source(flags, needs_console, None).await
     }
 
-    /// For a command about one subtree. Without a console, it reads only that subtree and the children of its ancestors.
+    /// Connects for a command that needs only one subtree. Without a running console, this process reads only that subtree and the children of its ancestors.
     pub(super) async fn connect_for(
         flags: &ConnectionFlags,
         path: &ZnodePath,
@@ -227,7 +227,7 @@ impl Client {
             .transpose()
             .map_err(Failure::usage)?;
         let token = token.or_else(|| variable("ZOOSCOPE_TOKEN").map(Secret::new));
-        // A console that has a key accepts no token.
+        // The user's own console is looked up only if there is no token, because a console that has an access key accepts no tokens.
         let url = url.or_else(|| token.is_none().then(find_console_url).flatten());
         let url = parse_url(url.as_deref().unwrap_or(DEFAULT_URL), token.is_some())?;
         let token = token.or_else(|| find_access_key(&url));
@@ -292,7 +292,7 @@ impl Client {
         Self::start_console(config, None, &cluster, source_cluster).await
     }
 
-    /// The console stands at the end of `files`.
+    /// Starts a console inside this process that shows the state at the end of `files`.
     pub(super) async fn open_files(flags: &ConnectionFlags, files: Files) -> Result<Self, Failure> {
         let source = config::Flags {
             config: flags.config.clone(),
@@ -302,7 +302,7 @@ impl Client {
 
         if flags.config.is_some() {
             config.policy = Config::load_policy_for_files(&source)?;
-            // An application may have been deleted in part before the first transaction that is replayed.
+            // Mask every path where an application might keep secrets. The application may not be recognised, because it may have been partly deleted before the first replayed transaction.
             config.policy.mask_possible_secrets(crate::open::CLUSTER);
             config.auth.loopback_role = Role::Viewer;
             note!(
@@ -337,7 +337,7 @@ impl Client {
         Self::new(url, transport, Some(cluster), source_cluster).await
     }
 
-    /// The present, or the end of the files.
+    /// Returns the current time, or for a data directory the time at which its files end.
     pub(super) fn now(&self) -> Timestamp {
         self.files.map_or_else(clock::now, |files| files.until)
     }
@@ -359,7 +359,7 @@ impl Client {
         cluster.ok_or_else(|| Failure::usage(format!("there is no cluster called `{name}`")))
     }
 
-    /// Waits until the mirrors of the cluster and the source are live, or until more waiting is unlikely to help.
+    /// Waits until the mirrors of the cluster and of the source cluster are live, or until more waiting is unlikely to help.
     pub(super) async fn wait_for_mirror(&self) -> Result<(), Failure> {
         if let Some(name) = &self.source_cluster {
             self.wait_for_cluster(name).await?;
@@ -392,12 +392,12 @@ impl Client {
         self.freshness.lock().is_some_and(Freshness::is_live)
     }
 
-    /// The source of the answers since the last call. `None` if there were none.
+    /// Returns how fresh the answers since the last call were, and where they came from. Returns `None` if there were no answers.
     pub(super) async fn take_source(&self) -> Option<Source> {
         let freshness = self.freshness.lock().take()?;
         let files = self.moment.lock().take();
 
-        // The answers count even if the console has stopped since.
+        // A failure of this request is ignored, because the earlier answers are valid even if the console has stopped since.
         let info = self
             .status(&self.cluster)
             .await
@@ -429,7 +429,7 @@ impl Client {
         })
     }
 
-    /// All pages of a list as one page. `page_after` makes the request for the page that follows a cursor.
+    /// Reads all pages of a list, and merges them into one. `page_after` makes the request for the page that follows a cursor.
     pub(super) async fn read_all<R: request::Request>(
         &self,
         page_after: impl Fn(Option<String>) -> R,
@@ -457,6 +457,7 @@ impl Client {
         self.send(&request.url(&self.cluster), None).await
     }
 
+    /// Sends a command, and returns its answer.
     pub(super) async fn write<C: Command<Body: Serialize>>(
         &self,
         command: &C,
@@ -492,7 +493,7 @@ impl Client {
         parse_json(&self.send(&address, Some(payload)).await?)
     }
 
-    /// `address` is a path below `/api/v1` with its query.
+    /// Sends a request, and returns the body of the answer. `address` is a path below `/api/v1`, including its query.
     async fn send(&self, address: &str, body: Option<Payload>) -> Result<Bytes, Failure> {
         let (path, query) = address.split_once('?').unwrap_or((address, ""));
         let base_path = self.url.path().trim_end_matches('/');
@@ -633,11 +634,11 @@ fn configured_data_dir() -> Option<PathBuf> {
     Config::load_data_dir(&flags).ok()
 }
 
-/// Finds only a console that has a key and is this user's.
+/// Returns the address of the console in this user's data folder. Only a console that has an access key can be found.
 fn find_console_url() -> Option<String> {
     let saved = SavedAccess::read_own(&configured_data_dir()?)?;
 
-    // A demo, a tunnel or a service may answer at the default address.
+    // Say which console is used, because the user may expect the one at the default address, such as a demo, a tunnel or a service.
     if saved.url != DEFAULT_URL {
         note!(
             "Using your console at {}; --url chooses another one.",
@@ -647,7 +648,7 @@ fn find_console_url() -> Option<String> {
     Some(saved.url)
 }
 
-/// The key of the console at this address, if this user can read its data folder.
+/// Returns the access key of the console at this address, if this user can read the console's data folder.
 fn find_access_key(url: &Url) -> Option<Secret> {
     let configured = configured_data_dir();
 
@@ -673,7 +674,7 @@ fn read_freshness(headers: &HeaderMap) -> Option<Freshness> {
     })
 }
 
-/// The first answer that is not live, or else the older one.
+/// Combines the freshness of two answers. The result is the first one that is not live or, if both are live, has the greater age.
 fn worse(earlier: Freshness, later: Freshness) -> Freshness {
     if !earlier.is_live() {
         return earlier;

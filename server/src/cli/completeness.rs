@@ -1,4 +1,4 @@
-//! The last line and the exit code of a command that may leave znodes out. `copy … && delete …` must not lose them.
+//! Decides the last line and the exit code of a command that may leave znodes out. An incomplete result is a failure, so that `copy … && delete …` cannot lose znodes.
 
 use clap::Args;
 use zooscope_protocol::action::{Effect, OperationPlan, Warning};
@@ -13,12 +13,12 @@ pub(crate) struct CompletenessFlag {
     allow_incomplete: bool,
 }
 
-/// The numbers of znodes that a result lacks.
+/// The counts of the znodes that are left out of a result, by reason.
 #[derive(Debug, Default)]
 pub(super) struct Omissions {
-    /// Only these and `subtrees` make the result incomplete.
+    /// The number of znodes that were left out. Only this count and `subtrees` make the result incomplete.
     pub(super) missing: u64,
-    /// The number of left-out subtrees. That of their znodes is unknown.
+    /// The number of left-out subtrees. It is unknown how many znodes they contain.
     pub(super) subtrees: u64,
     pub(super) ephemerals: u64,
     pub(super) lock_members: u64,
@@ -57,7 +57,7 @@ impl Omissions {
         self.missing + self.subtrees + self.ephemerals + self.lock_members == 0
     }
 
-    /// Such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line if znodes are missing, unless the flag allows that.
+    /// Returns a line such as `Done: 5 of 5, 1 ephemeral znode stays behind`. Fails with this line if znodes are missing, unless the flag allows that.
     pub(super) fn last_line(
         &self,
         result: &str,
@@ -97,7 +97,7 @@ impl Omissions {
     }
 }
 
-/// Adds the ID with which the result can be undone.
+/// Appends `reference`, the ID with which the result can be undone, to the last line or to the message of the failure.
 pub(super) fn with_reference(
     line: Result<String, Failure>,
     reference: &str,

@@ -101,7 +101,7 @@ pub(super) async fn set(flags: &SetFlags) -> Result<(), Failure> {
     let client = connect_for_action(&flags.action, None).await?;
     let node = read_live_node(&client, &flags.path).await?;
 
-    // Without a stat, the console's refusal names the cause.
+    // If the stat is unknown, skip this check and let the console's refusal name the real cause.
     if let Some(expected) = flags.if_version
         && node.stat.is_known()
         && node.stat.version != expected
@@ -114,7 +114,7 @@ pub(super) async fn set(flags: &SetFlags) -> Result<(), Failure> {
         )));
     }
 
-    // The console writes only over this version of this znode.
+    // The target makes the console write only if this znode still has this version.
     let target = target_of(&node);
     let action = Action::SetData(SetData { target, data });
     execute_action(&client, action, &flags.action).await
@@ -124,7 +124,7 @@ pub(super) async fn remove(flags: &RemoveFlags) -> Result<(), Failure> {
     let client = connect_for_action(&flags.action, None).await?;
     let node = read_live_node(&client, &flags.path).await?;
 
-    // Only `delete` accepts an item of a queue, or a znode that the console cannot read.
+    // A znode without children always uses `delete`, because only that action accepts a queue item or a znode that the console cannot read.
     let action = match flags.recursive && node.stat.num_children > 0 {
         true => Action::DeleteTree(target_of(&node)),
         false => Action::Delete(target_of(&node)),
@@ -172,7 +172,7 @@ impl DataFlags {
     }
 }
 
-/// Stops one byte after the limit, because a pipe may never end.
+/// Reads the input up to one byte beyond the size limit. It stops there because a pipe may never end.
 fn read_limited(source: impl Read) -> std::io::Result<Vec<u8>> {
     let mut data = Vec::new();
     let limit = SetData::MAX_DATA as u64 + 1;

@@ -42,7 +42,7 @@ pub(super) async fn show(flags: &EnsembleFlags) -> Result<(), Failure> {
     if client.is_direct() {
         note!("Problems that take a few seconds to confirm are found only with a running console.");
 
-        // The members are in /zookeeper/config.
+        // The mirror is needed for the list of servers, which is in `/zookeeper/config`.
         client.wait_for_mirror().await?;
     }
 
@@ -76,7 +76,7 @@ async fn show_clients(client: &Client, flags: &EnsembleFlags) -> Result<(), Fail
     let mut body = client.read_json(&request).await?;
     request.watches = false;
 
-    // Rates need two lists. A count ends by itself, because each of its queries has a timeout.
+    // Poll until the result is complete. Request rates need two session lists. Counting watches needs no deadline here, because each of its queries has a timeout.
     let start = Instant::now();
     let lacks_rate = |host: &ClientHost| host.requests_per_second.is_none();
     let is_pending = |clients: ClientHosts| {
@@ -226,7 +226,7 @@ fn report(ensemble: &Ensemble) -> String {
         .collect::<Vec<_>>()
         .join(" ");
 
-    // All columns together need about 140.
+    // The columns are split into two tables, because one table would be about 140 characters wide.
     let health = server_table(ensemble, [0, 1, 2, 3, 4, 5, 6]);
     let size = server_table(ensemble, [0, 7, 8, 9, 10, 11, 12]);
 
@@ -237,7 +237,7 @@ fn report(ensemble: &Ensemble) -> String {
     )
 }
 
-/// `columns` are positions in [`EnsembleServer::HEADINGS`].
+/// Formats a table of the servers. `columns` are indexes into [`EnsembleServer::HEADINGS`].
 fn server_table<const N: usize>(ensemble: &Ensemble, columns: [usize; N]) -> String {
     let headings = columns.map(|column| EnsembleServer::HEADINGS[column].to_uppercase());
     let row = |server: &EnsembleServer| {
@@ -276,7 +276,7 @@ fn notes(ensemble: &Ensemble) -> String {
             figure.value.as_deref().unwrap_or("unknown")
         );
 
-        // Scripts search for plain spaces.
+        // No-break spaces are replaced, because scripts search the output for plain spaces.
         paragraph(&line.replace('\u{a0}', " "))
     });
     let load = paragraph("Cost of this console:") + &figures.concat();

@@ -30,13 +30,13 @@ pub(super) struct FilesFlags {
     pub(super) at: Option<Moment>,
 }
 
-/// How many transactions before the moment a command needs.
+/// How much of the history before the requested moment a command needs to replay.
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Lookback {
     None,
     Recent,
     All,
-    /// Like `All`, and the waiting at each lock is added up.
+    /// Like `All`, but the replay also adds up the waiting time at each lock.
     Contention,
 }
 
@@ -68,7 +68,7 @@ impl FilesFlags {
         loading.await.context("cannot read the files")?
     }
 
-    /// For exports and comparisons, which lead to writes. Fails in a gap.
+    /// Loads the tree at a moment, and fails if that moment is in a gap of the logs. Exports and comparisons need this certainty, because they lead to writes.
     pub(super) async fn load_known_tree(&self, at: Option<&Moment>) -> Result<Files, Failure> {
         let files = self.read(at, Lookback::None).await?;
         let requested = at.map_or(files.directory.last(), |_| files.until);
@@ -80,7 +80,7 @@ impl FilesFlags {
         Ok(files)
     }
 
-    /// With a configuration, the result has only what its viewers may see.
+    /// Checks whether ZooKeeper can start from the files. If a configuration is given, the result has only what its viewers may see.
     pub(super) async fn check_start(
         &self,
         config: Option<&Path>,
@@ -94,7 +94,7 @@ impl FilesFlags {
         Ok(checks)
     }
 
-    /// For commands that know the past only from files.
+    /// Fails if `--at` is given without `--from`. This is for commands that can read the past only from files.
     pub(super) fn check_at_has_files(&self) -> Result<(), Failure> {
         if self.at.is_some() && self.from.is_empty() {
             return Err(Failure::usage(
@@ -105,7 +105,7 @@ impl FilesFlags {
     }
 }
 
-/// What a configuration lets viewers see of the files. Without one, nothing is hidden or masked.
+/// Returns what a configuration lets viewers see of the files. Without a configuration, nothing is hidden or masked.
 pub(super) fn viewer_visibility(config: Option<&Path>) -> Result<Visibility, Failure> {
     let Some(path) = config else {
         return Ok(Visibility::default());
@@ -125,7 +125,7 @@ pub(crate) fn warn_of_shortages(listing: &DirectoryListing, options: &LoadOption
     }
 }
 
-/// Durations count back from the end of the files.
+/// Resolves a moment from the command line. A duration counts back from the end of the files.
 pub(super) fn resolve(
     listing: &DirectoryListing,
     outline: &Outline<'_>,
@@ -203,7 +203,7 @@ fn load(
     })
 }
 
-/// A snapshot is read only if it is newer than all logs.
+/// Returns the last moment of the files. A snapshot is loaded for this only if it is newer than all logs.
 fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment, Failure> {
     let snapshot = listing.snapshots().last().map(|file| file.zxid);
     if let Some(end) = outline.end().filter(|end| Some(end.zxid) >= snapshot) {
@@ -219,7 +219,7 @@ fn end_of(listing: &DirectoryListing, outline: &Outline<'_>) -> Result<LogMoment
         .last)
 }
 
-/// Refuses a moment after the end, because the files don't tell whether anything changed until then.
+/// Returns the position of a moment in the files. Returns `None` for a moment after their end, because the files do not show whether anything changed in between.
 fn locate(directory: &DataDirectory, moment: replay::Moment) -> Option<Position> {
     let last = directory.summary().last;
     let is_covered = match moment {

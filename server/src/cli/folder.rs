@@ -8,8 +8,9 @@ use zooscope_protocol::{Bytes, ZnodePath};
 
 use crate::tree_file::MAX_FILE_BYTES;
 
-/// The top znode is a child of the root, with the name of the folder. Links to files are followed, as in a mounted ConfigMap,
-/// whose own entries start with `..` and are skipped.
+/// Reads a folder as an upload. Its top znode is a child of the root, and has the name of the folder.
+///
+/// Symbolic links to files are followed, because a mounted Kubernetes ConfigMap consists of them. The ConfigMap's internal entries start with `..`, and are skipped.
 pub(super) fn read(folder: &Path) -> anyhow::Result<Vec<u8>> {
     let folder = folder
         .canonicalize()

@@ -65,7 +65,7 @@ const GROUPS: [(&str, &[&str]); 7] = [
     ("Set up the shell", &["completions"]),
 ];
 
-/// A command with `--url` lists these flags apart from its own.
+/// The flags that the help lists under a separate heading, in every command that has `--url`.
 const CONNECTION_FLAGS: [&str; 9] = [
     "url",
     "token-file",
@@ -89,7 +89,7 @@ const STYLES: Styles = Styles::plain()
     .valid(Tone::Good.style())
     .invalid(Tone::Warning.style());
 
-/// Adds the examples and the headings of flags, which the man pages have, too.
+/// Adds the examples and the headings for groups of flags to a command. The man pages use these too.
 pub(crate) fn with_examples(command: Command) -> Command {
     let examples = examples(command.get_name()).iter().map(|(purpose, line)| {
         let comment = Tone::Muted.paint(format_args!("# {purpose}"));
@@ -113,7 +113,7 @@ pub(crate) fn with_examples(command: Command) -> Command {
         .mut_subcommands(with_examples)
 }
 
-/// The program with its complete help. Clap has no groups of commands, so the first page has a template.
+/// Adds the complete help to the program. Clap cannot group commands, so the main page uses a custom template.
 pub(crate) fn with_pages(program: Command) -> Command {
     let groups: String = GROUPS
         .iter()
@@ -146,7 +146,7 @@ fn group(program: &Command, title: &str, names: &[&str]) -> String {
     )
 }
 
-/// Puts the whole doc comment on the page of `-h`, too. Otherwise `--help` would give each flag three lines.
+/// Makes `-h` and `--help` print the same page, with the command's whole doc comment. Otherwise `--help` would use clap's long layout, which gives each flag three lines.
 fn with_details(command: Command) -> Command {
     let command = command.mut_subcommands(with_details);
     let Some(details) = command.get_long_about() else {
@@ -157,7 +157,7 @@ fn with_details(command: Command) -> Command {
     command.long_about(None).help_template(template)
 }
 
-/// Prints the help, the version or the mistake for which clap has stopped, and exits. Clap itself does not wrap lines.
+/// Prints the help, the version or the usage error that clap has returned, and exits. The text is wrapped here, because clap itself does not wrap lines.
 pub(crate) fn exit(stop: &clap::Error) -> ! {
     let text = stop.render().ansi().to_string();
 
@@ -185,7 +185,7 @@ mod tests {
         with_pages(Cli::command()).try_get_matches_from(words)
     }
 
-    /// Each visible command as its words, such as `zooscope audit verify`.
+    /// Returns the words that invoke each visible command, such as `zooscope audit verify`.
     fn commands(command: &Command) -> Vec<Vec<&str>> {
         let name = vec![command.get_name()];
         let visible = command.get_subcommands().filter(|sub| !sub.is_hide_set());

@@ -26,7 +26,7 @@ pub(crate) struct IncidentFlags {
     connection: ConnectionFlags,
 }
 
-/// Rounds up to whole minutes.
+/// Parses a duration, and rounds it up to whole minutes.
 pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
     let duration = humantime::parse_duration(text).ok();
     let duration = duration.filter(|duration| *duration >= Duration::from_secs(60));
@@ -34,7 +34,7 @@ pub(super) fn parse_minutes(text: &str) -> Result<u32, String> {
     Ok(u32::try_from(seconds.div_ceil(60)).unwrap_or(u32::MAX))
 }
 
-/// 0 minutes end the mute.
+/// Mutes the alerts of a problem for this many minutes. A value of 0 ends the mute.
 pub(super) async fn mute(flags: &IncidentFlags, minutes: u32) -> Result<(), Failure> {
     let client = Client::connect(&flags.connection, true).await?;
     let id = find_incident(&client, &flags.problem).await?;

@@ -1,4 +1,4 @@
-//! `requeue` and `dead-letter`. The path of a queue means the one item that its problems name.
+//! The commands `requeue` and `dead-letter`. If the path is a queue, they act on the one item that the queue's problems name.
 
 use std::collections::BTreeMap;
 
@@ -74,7 +74,7 @@ pub(super) async fn dead_letter(path: &ZnodePath, flags: &ActionFlags) -> Result
     .await
 }
 
-/// Not a poison item: its action waits until it is free.
+/// Whether a consumer has claimed the item. A poison item never counts as taken, because an action on it waits until it is free.
 fn is_taken(body: &QueueBody, item: &ZnodePath) -> bool {
     body.queue.suspect_items().get(item) != Some(&FindingCode::PoisonLoop)
         && body
@@ -83,7 +83,9 @@ fn is_taken(body: &QueueBody, item: &ZnodePath) -> bool {
             .any(|claim| claim.item_name == item.name())
 }
 
-/// The item with its queue, if it has one. `command` gets the quoted path of a candidate, and whether a connected consumer has it.
+/// Finds the item that `path` means, and its queue if it has one.
+///
+/// `command` formats the command to suggest for a candidate item. It gets the quoted path of the candidate, and whether a connected consumer has it.
 async fn find_item(
     client: &Client,
     path: &ZnodePath,
@@ -146,8 +148,7 @@ async fn find_item(
     )))
 }
 
-/// The items that the open problems of a queue name. That includes the first item of a queue that has stopped, and the item of a
-/// problem whose cause is gone for a moment.
+/// Returns the items that the open problems of a queue name. These include the first item of a queue that has stopped, and the item of a problem whose cause has disappeared for a moment.
 async fn items_of_problems(
     client: &Client,
     queue: &ZnodePath,
@@ -176,7 +177,7 @@ async fn items_of_problems(
     Ok(items.into_iter().collect())
 }
 
-/// A poison item may have no znode at the moment. The fix of its problem has the last one, from which the plan follows it.
+/// Returns the target for the poison item of a queue, which may have no znode at the moment. The suggested fix of its problem names the item's last znode, and the plan follows the item from there.
 async fn poison_target(client: &Client, queue: &ZnodePath) -> Result<Option<Target>, Failure> {
     let request = ProblemsRequest {
         open: Some(true),

@@ -22,14 +22,14 @@ const MAX_POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RESULTS_PER_PAGE: u32 = 1_000;
 const BAR_TEMPLATE: &str = "{wide_bar} {human_pos} of {human_len}, {eta} left {msg}";
 
-/// Catches Ctrl-C and SIGTERM from its creation on.
+/// A listener that catches Ctrl-C and SIGTERM from the moment it is created.
 pub(super) struct Interrupt(BoxFuture<'static, ()>);
 
 impl Interrupt {
     pub(super) fn listen() -> Self {
         let mut signal = signals::interrupted().boxed();
 
-        // The first poll installs the handlers.
+        // Polling the future once installs the signal handlers.
         match (&mut signal).now_or_never() {
             Some(()) => Self(std::future::ready(()).boxed()),
             None => Self(signal),
@@ -37,7 +37,7 @@ impl Interrupt {
     }
 }
 
-/// Returns the JSON of the finished operation. The first interrupt stops the job, and the second one only stops waiting for it.
+/// Shows the progress of a job until it ends, and returns the JSON of the finished operation. The first interrupt stops the job, and the second one only stops waiting for it.
 pub(super) async fn follow(
     client: &Client,
     job: &Operation,
@@ -86,7 +86,7 @@ async fn wait(client: &Client, id: &str, bar: &ProgressBar) -> Result<Value, Fai
     }
 }
 
-/// Returns the last line. Fails unless each change was made, or the flag allows to skip the znodes that others have changed.
+/// Lists the failures of a finished job, and returns the last line of the output. Fails unless all changes were made. The flag makes an exception for znodes that were skipped because other clients had changed them.
 pub(super) async fn report(
     client: &Client,
     job: &Operation,
@@ -151,7 +151,7 @@ async fn list_failures(client: &Client, id: &str, count: u32) -> Result<(), Fail
     Ok(())
 }
 
-/// The JSON of an operation with up to `limit` results, from number `after`.
+/// Reads the JSON of an operation with up to `limit` results, starting at the index `after`.
 async fn read_operation(
     client: &Client,
     id: &str,

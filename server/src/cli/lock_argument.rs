@@ -1,4 +1,4 @@
-//! A lock on the command line. For a name instead of a path, the error suggests the paths that contain it.
+//! The argument that names a lock on the command line. If the user gives a name instead of a path, the error suggests the paths that contain that name.
 
 use zooscope_protocol::ZnodePath;
 use zooscope_protocol::api::request::LocksRequest;
@@ -24,14 +24,14 @@ impl LockArgument {
         Ok(Self::Path(path))
     }
 
-    /// Fails for a name even if only one lock has it, so that a script never acts on a guess.
+    /// Returns the path of the lock. A bare name is an error even if only one lock matches it, so that a script never acts on a guess.
     pub(super) async fn resolve(&self, client: &Client) -> Result<&ZnodePath, Failure> {
         let name = match self {
             Self::Path(path) => return Ok(path),
             Self::Name(name) => name,
         };
 
-        // The filter also matches holders.
+        // The console's search also matches holders, so the result is filtered again by path below.
         let request = LocksRequest {
             q: name.clone(),
             ..LocksRequest::default()

@@ -67,7 +67,7 @@ enum SumBy {
     Session,
 }
 
-/// The hidden and masked paths of a configuration, for paths as the logs have them.
+/// The rules of a configuration that hide or mask paths, applied to the unparsed paths in the logs.
 #[derive(Debug, Default)]
 struct Rules(Visibility);
 
@@ -94,7 +94,7 @@ impl Rules {
         self.allows(path, Visibility::can_see_data)
     }
 
-    /// No pattern can be applied to an invalid path, so any rule hides it.
+    /// Whether `check` allows a path. No pattern can be matched against an invalid path, so such a path is hidden whenever there is any rule.
     fn allows(&self, path: &str, check: fn(&Visibility, &ZnodePath) -> bool) -> bool {
         self.0.is_unrestricted() || ZnodePath::parse(path).is_ok_and(|path| check(&self.0, &path))
     }

@@ -23,7 +23,7 @@ struct PlanText {
     stream: Stream,
 }
 
-/// Its sentences are wrapped for `stream`.
+/// Formats a plan as text, wrapped to the width of `stream`.
 pub(super) fn describe(
     request: &PlanRequest,
     plan: &OperationPlan,
@@ -55,7 +55,7 @@ pub(super) fn describe(
     text.text
 }
 
-/// An undo is not named by its scope, which for a move is the common ancestor of both sides.
+/// Describes what a plan does, for its title. An undo is named by the action or job that it undoes, because the scope of an undone move is only the common ancestor of both sides.
 fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
     let scope = &plan.scope;
     let source = plan.job().and_then(transfer_source).unwrap_or_default();
@@ -71,7 +71,7 @@ fn purpose(request: &PlanRequest, plan: &OperationPlan) -> String {
         PlanRequest::Job(job) => format!("{} {scope}", job.action.kind()),
         PlanRequest::Action(Action::SetData(_)) => format!("set the data of {scope}"),
         PlanRequest::Action(Action::DeleteTree(_)) => format!("delete the subtree {scope}"),
-        // The scope of an item is its queue.
+        // These actions name their target, because the scope of an action on an item is the whole queue.
         PlanRequest::Action(Action::Delete(target)) => format!("delete {}", target.path),
         PlanRequest::Action(Action::GiveBack(action)) => format!("requeue {}", action.target.path),
         PlanRequest::Action(Action::DeadLetter(action)) => {
@@ -97,7 +97,7 @@ fn transfer_source(job: &Job) -> Option<String> {
 
 impl PlanText {
     fn add_transaction(&mut self, work: &Transaction) {
-        // The steps delete children first.
+        // The steps delete children first, so they are reversed to list parents first.
         let deleted = work.steps.iter().rev().filter_map(Step::deletes);
         self.add_paths("Deletes", deleted.clone(), deleted.count());
 
@@ -144,7 +144,7 @@ impl PlanText {
         self.add_lines("", differences.map(difference_line));
     }
 
-    /// `count` includes the znodes that are not listed.
+    /// Lists the znodes that the plan leaves out. `count` is their total, including those that are not in `znodes`.
     fn add_skipped(&mut self, znodes: &[ExcludedZnode], count: usize) {
         if count == 0 {
             return;
@@ -156,7 +156,7 @@ impl PlanText {
         self.add_sentences("", Tone::Muted, listed);
     }
 
-    /// `count` includes the paths that are not given.
+    /// Lists paths under a label. `count` is their total, including those that are not in `paths`.
     fn add_paths(&mut self, label: &str, paths: impl IntoIterator<Item: ToString>, count: usize) {
         let listed = paths.into_iter().take(MAX_LISTED_ZNODES);
         let mut lines: Vec<String> = listed.map(|path| one_line(&path.to_string())).collect();
@@ -167,7 +167,7 @@ impl PlanText {
         self.add_lines(label, lines);
     }
 
-    /// Each sentence gets the label, and is escaped and wrapped.
+    /// Adds sentences, each of them escaped, wrapped and preceded by the label.
     fn add_sentences(
         &mut self,
         label: &str,
@@ -180,7 +180,7 @@ impl PlanText {
         }
     }
 
-    /// Only the first line gets the label. The lines must be escaped already.
+    /// Adds lines with the label beside the first one. The lines must already be escaped.
     fn add_lines(&mut self, label: &str, lines: impl IntoIterator<Item = String>) {
         for (index, line) in lines.into_iter().enumerate() {
             let label = if index == 0 { label } else { "" };
@@ -197,7 +197,7 @@ fn labelled(label: &str, tone: Tone, text: &str) -> String {
     format!("  {}  {text}", pad(&label, LABEL_WIDTH))
 }
 
-/// The start of the data, with its size.
+/// Returns the lines that show the beginning of the data and its size.
 fn data_lines(data: &ShownData) -> Vec<String> {
     const MAX_BYTES: usize = 200;
 

@@ -15,7 +15,7 @@ const LABEL_WIDTH: usize = 12;
 const MAX_NAMED_CLIENTS: usize = 5;
 const EXPLAIN_HINT: &str = "Add --explain for the meaning and the fix of each problem.";
 
-/// The text that follows that of [`describe_start`].
+/// Formats the list of problems. It is printed after the text of [`describe_start`].
 pub(super) fn describe(
     list: &ProblemList,
     start: &[StartCheck],
@@ -49,7 +49,7 @@ pub(super) fn describe(
     format!("{}{omitted}{hint}", problems.join("\n"))
 }
 
-/// The failure for `--fail-on`, if an open problem reaches the threshold or may be missing.
+/// Returns the failure for `--fail-on`, if an open problem reaches the threshold or if the list may be incomplete.
 pub(super) fn check(
     list: &ProblemList,
     start: &[StartCheck],
@@ -102,7 +102,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
         count => format!("{} ({count} times)", problem.title),
     };
 
-    // Only the summary has the length of a hold that still lasts.
+    // For a hold that still lasts, use the summary, because only the summary says how long the hold has lasted.
     let sentence = match (problem.state, problem.finding.profile().role) {
         (ProblemState::Open, FindingRole::Hold) => problem.summary.text(now),
         _ => problem.sentence.clone(),
@@ -137,7 +137,7 @@ fn describe_problem(problem: &ProblemRow, explain: bool, now: Timestamp) -> Stri
     labelled(&label, paragraphs.into_iter().flatten())
 }
 
-/// Whether ZooKeeper starts from the files of each server.
+/// Describes for each server whether ZooKeeper can start from its files.
 pub(super) fn describe_start(checks: &[StartCheck]) -> String {
     let describe = |check: &StartCheck| {
         let label = check.severity().map_or_else(|| "start".to_owned(), painted);
@@ -146,7 +146,7 @@ pub(super) fn describe_start(checks: &[StartCheck]) -> String {
     checks.iter().map(describe).collect()
 }
 
-/// The first paragraph is the title. A long label has a line of its own.
+/// Formats paragraphs beside a label, with the first paragraph as their title. A long label gets a line of its own.
 fn labelled(label: &str, paragraphs: impl IntoIterator<Item = String>) -> String {
     let columns = Stream::Output.text_width();
     let lines = |label: &str, text: &str| hang(&pad(label, LABEL_WIDTH), text, columns) + "\n";

@@ -1,4 +1,4 @@
-//! A start in a terminal that finds its data folder locked: it opens the running console, or says how that one differs.
+//! Handles a start in a terminal when another console has locked the data folder. It opens the running console in the browser, or says how that console differs from the requested one.
 
 use std::io::IsTerminal as _;
 use std::path::Path;
@@ -16,7 +16,7 @@ use crate::instance::{self, Mismatch};
 const MAX_KEYS_SHOWN: usize = 4;
 const START_ANOTHER: &str = "start this one with another --data-dir and --listen";
 
-/// Passes on any other error. Without a terminal it passes on all, because a service manager must not count this as a start.
+/// Opens the running console if `error` says that the data folder is locked, and returns any other error unchanged. Without a terminal it always returns the error, because a service manager must not count this as a successful start.
 pub(crate) fn open_running(
     error: crate::Error,
     config: &Config,

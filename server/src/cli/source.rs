@@ -12,13 +12,13 @@ use super::terminal::{Tone, visible_json};
 use super::{Failure, one_line};
 use crate::clock;
 
-/// Replaces the mirror's own error, which points to a page of a running console.
+/// The error for a tree that is too large. It replaces the mirror's own error, which points to a page that only a running console has.
 const TOO_LARGE_FOR_COMMAND: &str = "The tree does not fit into the memory of this command. Add a chroot to the address, set \
     `leave_out` in a file for --config, or give the command more memory.";
 
 pub(super) struct Source {
     pub(super) freshness: Freshness,
-    /// The cluster shortly after the answers.
+    /// The status of the cluster, read shortly after the answers.
     pub(super) info: Option<ClusterInfo>,
     pub(super) files: Option<FilesMoment>,
     /// Whether this process has mirrored the tree itself.
@@ -72,7 +72,7 @@ impl Source {
         )
     }
 
-    /// The error of a command that needs better data.
+    /// Returns the error for a command that needs fresher data than this source has.
     pub(super) fn refusal(&self) -> Failure {
         let age = self
             .freshness
@@ -87,7 +87,7 @@ impl Source {
         Failure::runtime(one_line(&message))
     }
 
-    /// Prints the status on the standard error. JSON output contains it, so there only warnings are printed.
+    /// Prints the freshness of the data on the standard error. With `as_json` only warnings are printed, because the JSON already contains the freshness.
     pub(super) fn report(&self, as_json: bool) {
         let is_expected = match self.files {
             Some(moment) => moment.certainty == Certainty::Exact,
@@ -111,7 +111,7 @@ impl Source {
         }
     }
 
-    /// The limits of the present mirror. Of these, only left-out subtrees are mentioned for the past.
+    /// Returns notices about the limitations of the mirror. For an answer about the past, only left-out subtrees are mentioned.
     fn notices(&self) -> Vec<String> {
         let Some(info) = &self.info else {
             return Vec::new();
@@ -161,7 +161,7 @@ impl Source {
             .collect()
     }
 
-    /// A JSON object with the additional key `freshness`, on one line.
+    /// Formats a JSON object on one line, with the additional key `freshness`.
     pub(super) fn json_line(&self, mut body: Value) -> String {
         let mut freshness = json!(self.freshness);
         if let Some(info) = &self.info {
@@ -180,7 +180,7 @@ impl Source {
         visible_json(&body.to_string()) + "\n"
     }
 
-    /// `None` for live data.
+    /// Returns a sentence about the origin and the age of the data, or `None` if the data is live.
     fn sentence(&self) -> Option<String> {
         let age = match self.freshness.age_ms {
             Some(age) => format!("The data is {} old.", format_duration(age)),

@@ -13,9 +13,9 @@ use tracing::Level;
 use zooscope_protocol::Severity;
 use zooscope_protocol::text::escape::{escape_invisible, is_invisible};
 
-/// The columns of a pipe or a file, and the most for sentences.
+/// The line width for a pipe or a file, and the maximum line width for sentences on a terminal.
 pub(crate) const STANDARD_WIDTH: usize = 100;
-/// A narrower terminal breaks the lines itself.
+/// The smallest width that output is wrapped to. A narrower terminal breaks the lines itself.
 const MIN_WIDTH: usize = 60;
 /// The fewest columns that a hanging indent leaves for the text.
 const MIN_TEXT_WIDTH: usize = 30;
@@ -29,15 +29,15 @@ pub(crate) enum Tone {
     Muted,
     /// A path or a command that the output is about.
     Name,
-    /// Also an added line.
+    /// A success, or an added line in a diff.
     Good,
     Warning,
-    /// Also an error, or a removed line.
+    /// A bad state, an error, or a removed line in a diff.
     Bad,
 }
 
 impl Tone {
-    /// Only the terminal's own palette, which suits its background.
+    /// Returns the style of this tone. Only colours of the terminal's own palette are used, because they suit its background.
     pub(crate) const fn style(self) -> Style {
         match self {
             Self::Heading => Style::new().bold(),
@@ -65,7 +65,7 @@ impl From<Severity> for Tone {
     }
 }
 
-/// The classic console of Windows shows escape sequences as text until a program turns them on. This query does that.
+/// Turns on escape sequences in the classic Windows console, which otherwise shows them as text. Asking whether colours are supported does that as a side effect.
 pub(crate) fn enable_colours() {
     for terminal in [Term::stdout(), Term::stderr()] {
         terminal.features().colors_supported();
@@ -79,7 +79,7 @@ pub(crate) enum Stream {
 }
 
 impl Stream {
-    /// `None` for a pipe or a file.
+    /// Returns the width of the terminal, or `None` if the stream is a pipe or a file.
     pub(crate) fn terminal_width(self) -> Option<usize> {
         let terminal = match self {
             Self::Output => Term::stdout(),
@@ -93,12 +93,12 @@ impl Stream {
         terminal.is_term().then(|| columns().max(MIN_WIDTH))
     }
 
-    /// The columns for tables.
+    /// Returns the line width for tables.
     pub(crate) fn width(self) -> usize {
         self.terminal_width().unwrap_or(STANDARD_WIDTH)
     }
 
-    /// The columns for sentences.
+    /// Returns the line width for sentences.
     pub(crate) fn text_width(self) -> usize {
         self.width().min(STANDARD_WIDTH)
     }
@@ -162,17 +162,17 @@ pub(crate) fn note_unwrapped(text: &str) {
     let _ = std::io::stderr().write_all(line.as_bytes());
 }
 
-/// Text from ZooKeeper must not control the terminal or imitate another row.
+/// Escapes untrusted text, so that text from ZooKeeper cannot control the terminal or imitate another row.
 pub(crate) fn one_line(text: &str) -> String {
     escape_invisible(text).replace(['\n', '\r', '\t'], " ")
 }
 
-/// Untrusted sentences as whole lines for the standard output.
+/// Escapes and wraps untrusted sentences for the standard output, and ends them with a line break.
 pub(crate) fn paragraph(text: &str) -> String {
     Stream::Output.wrap(&one_line(text)) + "\n"
 }
 
-/// JSON allows most invisible characters in strings, but it may be printed to a terminal.
+/// Escapes the invisible characters in JSON. JSON allows most of them in strings, but the output may go to a terminal.
 pub(crate) fn visible_json(json: &str) -> String {
     let mut visible = String::with_capacity(json.len());
     for c in json.chars() {
@@ -196,7 +196,7 @@ pub(crate) fn unpainted(text: &str) -> String {
     std::iter::once(start).chain(rest).collect()
 }
 
-/// The columns that a line takes. Colours take none, and a Chinese character takes two.
+/// Returns the number of terminal columns that a line takes. Colours take none, and a Chinese character takes two.
 pub(crate) fn width(line: &str) -> usize {
     measure_text_width(line)
 }
@@ -206,9 +206,9 @@ pub(crate) fn pad(text: &str, columns: usize) -> String {
     text.to_owned() + &" ".repeat(columns.saturating_sub(width(text)))
 }
 
-/// Breaks long lines at spaces. The rest of a line is indented like its start, or like the text after a label and two spaces.
+/// Breaks long lines at spaces. A continuation has the same indent as its line. If the line begins with a label and two spaces, the continuation is aligned with the text after them.
 ///
-/// A word is never broken, so that a path can be copied. If it is too long for the indent, it moves to the left.
+/// A word is never broken, so that a path can be copied. A word that does not fit after the indent gets a smaller indent.
 pub(crate) fn wrap(text: &str, columns: usize) -> String {
     let lines = text.split('\n').map(|line| wrap_line(line, columns));
     lines.collect::<Vec<_>>().join("\n")
@@ -223,7 +223,7 @@ fn wrap_line(line: &str, columns: usize) -> String {
     hang(label, text, columns)
 }
 
-/// A label and one line of text, which is wrapped beside the label as in [`wrap`].
+/// Formats a label and one line of text, which is wrapped beside the label as in [`wrap`].
 pub(crate) fn hang(label: &str, text: &str, columns: usize) -> String {
     let indent = width(label);
 
@@ -251,7 +251,7 @@ pub(crate) fn hang(label: &str, text: &str, columns: usize) -> String {
     lines.join("\n")
 }
 
-/// Breaks data after any character, because its spaces matter. There is always one piece.
+/// Breaks data into pieces that fit the columns. Unlike [`wrap`], it breaks after any character, because spaces in data matter. Returns at least one piece.
 pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     let mut pieces = Vec::new();
     let mut start = 0;
@@ -270,7 +270,7 @@ pub(crate) fn break_data(text: &str, columns: usize) -> Vec<&str> {
     pieces
 }
 
-/// Splits a line after its label and the gap, or else after its indent.
+/// Splits a line after its label and the spaces that follow it. A line without a label is split after its indent.
 fn split_label(line: &str, max_width: usize) -> (&str, &str) {
     let content = line.trim_start_matches(' ');
     let after_label = content

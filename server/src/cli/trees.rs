@@ -26,7 +26,7 @@ use super::terminal::{Stream, wrap};
 use super::{Failure, folder, one_line, print};
 use crate::tree_file::{MAX_FILE_BYTES, Trailer};
 
-/// The changed lines of each znode cost a request.
+/// The limit on znodes whose changed lines are shown, because each of them costs a request.
 const MAX_DETAILED_ZNODES: u64 = 100;
 
 #[derive(Debug, Args)]
@@ -213,7 +213,7 @@ async fn read_export(
     with_source(client, file).await
 }
 
-/// Only the user can read the file, and a failure leaves an earlier export intact.
+/// Writes an export to a file that only the user can read. If that fails, an earlier export stays intact.
 fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
     // In a shared folder, another user's link or pipe would decide where the data goes.
     if private::is_foreign(path) {
@@ -222,7 +222,7 @@ fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
         ));
     }
 
-    // Renaming would replace a device or a pipe.
+    // A device or a pipe is written directly, because renaming a temporary file would replace it.
     if path.metadata().is_ok_and(|file| !file.is_file()) {
         return std::fs::write(path, bytes);
     }
@@ -239,9 +239,9 @@ fn save(path: &Path, bytes: &[u8]) -> std::io::Result<()> {
 /// The two sides of a comparison.
 struct Sides {
     target: Client,
-    /// The ID of the source, if the target's console does not have it as a subtree.
+    /// The ID of the uploaded source. It is set if the source is not a subtree in the target's console.
     upload: Option<String>,
-    /// Set if the source is from a data directory.
+    /// The description of the source's files, if the source is read from a data directory.
     source_files: Option<Source>,
 }
 
@@ -352,7 +352,7 @@ pub(super) async fn diff(flags: &DiffFlags) -> Result<(), Failure> {
     })
 }
 
-/// A line for each difference, followed by its changed lines.
+/// Formats a line for each difference, followed by the changed lines of that znode.
 async fn describe_differences(
     client: &Client,
     request: &CompareRequest,
@@ -401,7 +401,7 @@ fn explain_changed_lines(comparison: &Comparison) {
     }
 }
 
-/// All pages as one. The console compares again for each page.
+/// Reads all pages of a comparison, and merges them into one. The console repeats the comparison for each page.
 async fn read_comparison(
     client: &Client,
     mut request: CompareRequest,
@@ -424,7 +424,7 @@ async fn read_comparison(
     Ok(comparison)
 }
 
-/// Fails unless the mirror was up to date. Its status then explains more than the refusal of the request.
+/// Returns an answer together with its source. If the mirror was not up to date, fails with its status, which explains more than a refusal of the request would.
 async fn with_source<T>(
     client: &Client,
     answer: Result<T, Failure>,

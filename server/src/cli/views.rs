@@ -38,9 +38,9 @@ const MAX_JSON_DATA_BYTES: usize = 1024 * 1024;
 
 pub(super) struct Output {
     pub(super) content: Content,
-    /// Ends the command after the output.
+    /// A failure with which the command ends after it has printed the output.
     pub(super) failure: Option<Failure>,
-    /// Whether it has an open problem of the ensemble, which is known without live data.
+    /// Whether the output lists an open problem of the ensemble. Such a problem is known even without live data.
     pub(super) has_ensemble_problem: bool,
 }
 
@@ -72,7 +72,7 @@ pub(super) async fn render(
                 locks_and_families(listing, client.now())
             })?
         }
-        // Pages in this order don't skip or repeat rows that change meanwhile.
+        // The pages are read in the order of paths, so that no row is skipped or repeated if it changes between two requests.
         ViewCommand::Queues(_) => {
             let page_after = |after| QueuesRequest {
                 sort: QueueSort::Path,
@@ -146,7 +146,7 @@ pub(super) async fn render(
                 failure = problems::check(&parsed, &start, *threshold);
             }
             format(list, as_json, |list| {
-                // A command that reads the files itself has printed them already.
+                // A command that reads the files itself has already printed the start checks.
                 let verdicts = if client.is_direct() { &[][..] } else { &start };
                 problems::describe_start(verdicts)
                     + &problems::describe(&list, &start, *explain, client.now())
@@ -248,12 +248,12 @@ fn consumers(QueueBody { queue, claims, .. }: &QueueBody, now: Timestamp) -> Str
     format!("{}\n{rows}", Stream::Output.wrap(&title))
 }
 
-/// The page of all locks that have a row of their own, with the families as a further field.
+/// Reads all locks that have a row of their own as one page, and adds the families of locks in the field `families`.
 async fn read_locks(
     client: &Client,
     family: Option<&ZnodePath>,
 ) -> Result<Json<LockListing>, Failure> {
-    // Pages in this order don't skip or repeat rows that change meanwhile.
+    // The pages are read in the order of paths, so that no row is skipped or repeated if it changes between two requests.
     let page_after = |after| LocksRequest {
         without_groups: true,
         fold_families: true,
@@ -272,7 +272,7 @@ async fn read_locks(
     Ok(Json::new(value))
 }
 
-/// The time to ask the console for. A console that was started for `--from` already stands at `--at`.
+/// Returns the time to ask the console for, or `None` for its present. With `--from` this is always `None`, because the console was started at the moment of `--at`.
 fn recorded_time(client: &Client, flags: &FilesFlags) -> Result<Option<Timestamp>, Failure> {
     if !flags.from.is_empty() {
         return Ok(None);
@@ -291,7 +291,7 @@ fn history_start(client: &Client, since: Option<humantime::Duration>) -> Timesta
     let now = client.now();
     let millis = match (since, client.files) {
         (Some(since), _) => since.as_millis().try_into().unwrap_or(i64::MAX),
-        // The console refuses an empty range.
+        // The range is at least 1 ms long, because the console refuses an empty one.
         (None, Some(files)) => now.0.saturating_sub(files.from.0).max(1),
         (None, None) => DEFAULT_HISTORY_MS,
     };
@@ -299,7 +299,7 @@ fn history_start(client: &Client, since: Option<humantime::Duration>) -> Timesta
     Timestamp(now.0.saturating_sub(millis).max(0))
 }
 
-/// A pipe gets the data unchanged. A terminal gets it without control characters.
+/// Prepares the data of a znode for the standard output. A pipe gets it unchanged, and a terminal gets it without control characters.
 fn for_output(data: &[u8]) -> Vec<u8> {
     if !std::io::stdout().is_terminal() {
         return data.to_vec();
@@ -388,7 +388,7 @@ fn locks(mut items: Vec<LockBody>) -> String {
                    longest_wait_ms,
                    ..
                }| {
-        // The console has measured the lengths with its own clock.
+        // Use the durations from the answer, which the console has measured with its own clock.
         let length = |elapsed: Option<Elapsed>, millis: Option<u64>| {
             Some(format!(
                 "{}{}",
@@ -408,7 +408,7 @@ fn locks(mut items: Vec<LockBody>) -> String {
             false => cell(lock.kind),
         };
 
-        // An empty cell lets a narrow table leave the column out, and name each problem below its row.
+        // A lock without a problem gets an empty cell. A narrow table can then leave the column out, and name each problem below its row.
         let problem = lock.problem_label().map(|label| {
             let severities = lock.findings.iter().map(|finding| finding.severity);
             Tone::from(severities.fold(Severity::Warn, Severity::max)).paint(label)
@@ -472,7 +472,7 @@ pub(super) fn holder(lock: &Lock) -> String {
 }
 
 fn queues(mut page: Page<QueueBody>) -> String {
-    // The pages are read by path, because states may change between two requests.
+    // The queues are sorted by state only here. Their pages were read in the order of paths, because states may change between two requests.
     page.items
         .sort_by_key(|body| body.queue.sort_key(QueueSort::Worst));
 
@@ -638,7 +638,7 @@ fn who(LockBody { lock, .. }: &LockBody, now: Timestamp) -> String {
     )
 }
 
-/// Empty unless a setting of the servers would give the address of a holder.
+/// Returns advice on the server setting that would reveal the address of a holder, or an empty text if no setting would help.
 fn address_note(body: &LockBody) -> String {
     let holders = body.remedies.iter().flatten();
     let mut remedies = holders.flat_map(|holder| &holder.remedies);
@@ -659,7 +659,7 @@ fn describe_empty(kind: LockKind) -> &'static str {
     }
 }
 
-/// How long a member has held or waited. A znode only tells when its client started to wait.
+/// Formats how long a member has held or waited. For a holder this may be only an upper bound, because its znode shows only when the client started to wait.
 fn time_in_state(lock: &Lock, member: &Member, now: Timestamp) -> String {
     let since = |start: Timestamp| format_duration(start.millis_until(now));
     let is_first_holder = lock.holders.first() == Some(member);
@@ -703,13 +703,13 @@ fn children(parent: &ZnodePath, children: Vec<Child>) -> String {
     )
 }
 
-/// Lists the holders first, then those that only waited.
+/// Formats the history of a lock. The holders come first, followed by the clients that only waited.
 fn history(mut timeline: LockTimeline) -> String {
     timeline
         .contenders
         .sort_by_key(|row| (row.acquired.is_none(), row.acquired, row.joined));
 
-    // Two whole dates leave no room for the client.
+    // If all times are on the same day, the date is left out of the rows, because two full dates would leave no room for the client.
     let times = timeline.contenders.iter();
     let day = common_day(times.flat_map(|row| [row.acquired, row.ended]).flatten());
     let exact_time = |at: Timestamp| {
@@ -806,14 +806,14 @@ fn history(mut timeline: LockTimeline) -> String {
     holds + &Stream::Output.wrap(&text) + &left_out(timeline.left_out)
 }
 
-/// The date in UTC, if all times have the same.
+/// Returns the date in UTC if all times are on the same day.
 fn common_day(times: impl Iterator<Item = Timestamp>) -> Option<String> {
     let mut days = times.map(|at| Some(format!("{at:#}").split_once(' ')?.0.to_owned()));
     let first = days.next()?;
     days.all(|day| day == first).then_some(first).flatten()
 }
 
-/// `is_cut_off` if a gap of the recording began while the contender was there, and it was not seen again.
+/// Describes how a contender's hold or wait has ended. `is_cut_off` means that a gap in the recording began while the contender existed, and that it was not seen again.
 fn result(contender: &RecordedContender, is_cut_off: bool) -> String {
     let has_held = contender.acquired.is_some();
 

@@ -26,7 +26,7 @@ const POLL_INTERVAL: Duration = Duration::from_millis(200);
 const RETRY_INTERVAL: Duration = Duration::from_secs(1);
 const STATUS_INTERVAL: Duration = Duration::from_secs(2);
 const PAGE_SIZE: u32 = 1_000;
-/// The longest label is `connection`.
+/// The width of the column for the kind of an event. Its longest label is `connection`.
 const KIND_WIDTH: usize = 10;
 
 const NO_EVENTS_IN_FILES: &str =
@@ -42,7 +42,7 @@ pub(crate) struct WatchFlags {
     /// Print each event as the JSON of the API on one line, with the additional key `sentence`.
     #[arg(long)]
     json: bool,
-    // Accepted only to say which command reads files.
+    // This flag is accepted only so that the error can name the command that reads files.
     #[arg(long, hide = true)]
     from: Vec<PathBuf>,
     #[command(flatten)]
@@ -55,7 +55,7 @@ pub(super) async fn run(flags: &WatchFlags) -> Result<(), Failure> {
         return Err(Failure::usage(format!("--from: {NO_EVENTS_IN_FILES}")));
     }
 
-    // The handlers must be in place before the client creates its temporary folder.
+    // The signal handlers must be installed before the client creates its temporary folder.
     tokio::select! {
         biased;
         () = signals::interrupted() => Ok(()),
@@ -85,7 +85,7 @@ async fn follow(flags: &WatchFlags) -> Result<(), Failure> {
 
         if status_read_at.elapsed() >= STATUS_INTERVAL {
             status_read_at = Instant::now();
-            // The next request for events reports a failure.
+            // A failure is ignored here, because the next request for events will report it.
             if let Ok(cluster) = client.status(&client.cluster).await {
                 blind_spots.update(&cluster.info);
             }
@@ -128,7 +128,7 @@ async fn start(client: &Client, path: &ZnodePath) -> Result<(Cursor, ClusterInfo
     Ok((cursor, source.info.unwrap_or(info)))
 }
 
-/// Scripts wait for this line, so every later change must become a row.
+/// Prints the line that says that watching has begun. Scripts wait for this line, so every change after it must appear in the output.
 async fn announce(client: &Client, path: &ZnodePath, info: &ClusterInfo) {
     let probe = ChildrenRequest {
         path: path.clone(),
@@ -153,7 +153,7 @@ async fn announce(client: &Client, path: &ZnodePath, info: &ClusterInfo) {
     note!("Watching {subject}.{remark} Ctrl-C stops.");
 }
 
-/// Outlasts a restart of the console. Fails only if waiting cannot help, as with an expired token.
+/// Reads the next page of the journal, and retries through a restart of the console. Fails only if waiting cannot help, as with an expired token.
 async fn read_with_retries(
     client: &Client,
     request: &EventsRequest,
@@ -177,12 +177,12 @@ async fn read_with_retries(
     }
 }
 
-/// Returns `false` if the reader is gone.
+/// Prints the rows. Returns `false` if the reader of the output is gone.
 async fn print_rows(rows: &[Row], as_json: bool) -> Result<bool, Failure> {
     let line = if as_json { Row::json } else { Row::text };
     let lines: String = rows.iter().map(|row| line(row) + "\n").collect();
 
-    // A full pipe blocks the write, and Ctrl-C must still work then.
+    // Print on another thread, because a full pipe blocks the write and Ctrl-C must still work then.
     let printing = tokio::task::spawn_blocking(move || print(lines));
     printing.await.context("cannot write the output")?
 }
@@ -194,7 +194,7 @@ fn is_full(page: &JournalPage) -> bool {
 /// A place in the journal.
 #[derive(Debug)]
 struct Cursor {
-    /// Identifies the journal. Each one numbers its events from 1.
+    /// The start time of the journal, which identifies it. Each journal numbers its events from 1.
     started_at: Timestamp,
     after: u64,
 }
@@ -208,10 +208,10 @@ impl Cursor {
         }
     }
 
-    /// Moves past the answer to [`Self::request`], and returns its rows. `bodies` has its events as the console sent them.
+    /// Moves the cursor past a page that was read with [`Self::request`], and returns the page's rows. `bodies` has the JSON of its events as the console sent it.
     fn advance(&mut self, page: &JournalPage, bodies: &Value) -> Vec<Row> {
         if page.started_at != self.started_at {
-            // This page was chosen by a number of the old journal. The next one begins with the first event of the new journal.
+            // The journal has restarted, so this page was requested with an event number of the old journal. Discard it, and continue with the first event of the new journal.
             self.started_at = page.started_at;
             self.after = 0;
 
@@ -244,9 +244,9 @@ impl Cursor {
 #[derive(Debug)]
 struct Row {
     event: Event,
-    /// Keeps the fields of a newer console.
+    /// The JSON of the event as the console sent it, which keeps any fields that a newer console adds.
     body: Value,
-    /// Not escaped.
+    /// The description of the event. It is not escaped yet.
     sentence: String,
 }
 
@@ -303,10 +303,10 @@ fn local_time(at: Timestamp) -> String {
     )
 }
 
-/// The blind spots that have been reported on the standard error.
+/// The reasons why events may be missing, as far as they have been reported on the standard error.
 #[derive(Debug, Default)]
 struct BlindSpots {
-    /// Whether only subtrees that are not watched can be left out.
+    /// Whether this process mirrors only the watched subtree. Left-out subtrees then lie outside it, and are not reported.
     is_focused: bool,
     has_fallback: bool,
     has_left_out_subtrees: bool,
@@ -314,9 +314,9 @@ struct BlindSpots {
 }
 
 impl BlindSpots {
-    /// Reports those that have begun or ended.
+    /// Reports each blind spot that has begun or ended since the last call.
     fn update(&mut self, info: &ClusterInfo) {
-        // Without a tree, the status does not show them.
+        // While the mirror has no live tree, its status says nothing about blind spots.
         if !matches!(info.status, ClusterStatus::Live | ClusterStatus::ReadOnly) {
             return;
         }

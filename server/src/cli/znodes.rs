@@ -22,12 +22,12 @@ struct Branch {
     path: ZnodePath,
     child: Child,
     level: u8,
-    /// The lines of its ancestors.
+    /// The prefix of the znode's line, which has the vertical lines of its ancestors.
     indent: String,
     is_last: bool,
 }
 
-/// With at most `bytes` of its data.
+/// Reads a znode with at most `bytes` of its data.
 pub(super) async fn read_node(
     client: &Client,
     path: &ZnodePath,
@@ -76,7 +76,7 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
 
         if is_expanded && branch.child.num_children > 0 {
             match read_branches(client, &branch.path, branch.level + 1, &indent).await {
-                // It was deleted after its parent was listed, or its line says that it is unreadable.
+                // Either the znode was deleted after its parent was listed, or it is unreadable, which its line already says.
                 Err(Failure {
                     refusal: Some(RefusalCode::NoNode | RefusalCode::NoAuth),
                     ..
@@ -89,7 +89,7 @@ pub(super) async fn tree(client: &Client, root: &ZnodePath, depth: u8) -> Result
     Ok(text)
 }
 
-/// The children of a znode, the last one first.
+/// Reads the children of a znode, and returns them in reverse order.
 async fn read_branches(
     client: &Client,
     parent: &ZnodePath,
@@ -111,7 +111,7 @@ async fn read_branches(
     children.into_iter().rev().enumerate().map(branch).collect()
 }
 
-/// Details that have no room beside the name stand below it, after the lines of the tree in `indent`.
+/// Formats the line of one znode. Details that do not fit beside the name go on the lines below it, each prefixed with `indent`.
 fn tree_lines(head: &str, details: Option<&str>, indent: &str, columns: usize) -> String {
     let Some(details) = details else {
         return format!("{head}\n");
@@ -171,11 +171,11 @@ fn recipe_kind(state: RecipeState) -> &'static str {
     }
 }
 
-/// One line for each field, with ZooKeeper's names.
+/// Formats the stat of a znode with one line for each field, under the names that ZooKeeper uses.
 pub(super) fn stat(node: &Node) -> String {
     let stat = &node.stat;
     let zxid = |zxid: Zxid| format!("{:#x}", zxid.0);
-    // ZooKeeper's own znodes have no time.
+    // ZooKeeper's own znodes have the time 0, which is not a real time.
     let time = |time: Timestamp| match time.0 {
         1.. => time.to_string(),
         _ => UNKNOWN.to_owned(),
@@ -225,7 +225,7 @@ pub(super) fn stat(node: &Node) -> String {
     text
 }
 
-/// The stat of a left-out znode has no count if its children may be hidden.
+/// Formats the number of children. It is unknown for a left-out znode whose children may be hidden from the reader.
 pub(super) fn child_count(in_stat: i32, left_out: Option<&LeftOut>) -> String {
     match left_out {
         Some(LeftOut { children: None, .. }) => UNKNOWN.to_owned(),

@@ -1,4 +1,4 @@
-//! One line of the list, as text or JSON. Logs have millions of them, so they are written into a buffer without temporary strings.
+//! Formats one line of `zooscope log`, as text or JSON. A log can have millions of lines, so they are written into a buffer without temporary strings.
 
 use std::io::{self, Write};
 
@@ -22,13 +22,13 @@ pub(super) enum Kind {
     Created,
     DataSet,
     AclSet,
-    /// By a client, by the end of a session, or by ZooKeeper.
+    /// A znode was deleted by a client, by the end of its session, or by ZooKeeper itself.
     Deleted,
     /// A version check in a multi.
     Checked,
-    /// A refused write. The log does not have its path.
+    /// A write that ZooKeeper refused. The log does not record its path.
     Failed,
-    /// A part of a multi that failed at a later part.
+    /// An operation of a multi that was rolled back because a later operation failed.
     RolledBack,
     SessionCreated,
     SessionClosed,
@@ -41,7 +41,7 @@ pub(super) struct Line<'a> {
     pub(super) kind: Kind,
     pub(super) path: Option<&'a str>,
     pub(super) operation: Operation<'a>,
-    /// The place in a multi, from 1.
+    /// The position of the operation within its multi, counted from 1.
     pub(super) part: Option<usize>,
 }
 
@@ -50,11 +50,11 @@ pub(super) struct Style {
     pub(super) is_json: bool,
     pub(super) has_data: bool,
     pub(super) has_hashes: bool,
-    /// Set for text on a terminal. A pipe gets one line for each change, however long, so that `grep` works.
+    /// The width to wrap lines at, if text is printed to a terminal. A pipe gets one line for each change, however long, so that `grep` works.
     pub(super) columns: Option<usize>,
 }
 
-/// Writes ` name=value`, or `,"name":value`.
+/// A writer for the fields of a line: ` name=value` as text, or `,"name":value` as JSON.
 struct Fields<'a> {
     buffer: &'a mut Vec<u8>,
     style: Style,
@@ -71,7 +71,7 @@ impl Kind {
             Operation::Check { .. } => Self::Checked,
             Operation::Error { .. } => Self::Failed,
             Operation::CreateSession { .. } => Self::SessionCreated,
-            // No client has sent this request, so it has no number.
+            // A cxid of 0 means that no client has sent this request, so the session has expired.
             Operation::CloseSession { .. } if transaction.cxid == 0 => Self::SessionExpired,
             Operation::CloseSession { .. } => Self::SessionClosed,
             Operation::Multi(_) => return None,
@@ -89,7 +89,7 @@ impl Kind {
     }
 }
 
-/// Paints the kind, which is the first word of a line that is no number. In a long line, the rest moves to the next one.
+/// Colours a line for the terminal, and wraps it if it is too long. The kind is the first word that is not a number, and the text after it then moves to the next line.
 fn fit(line: &str, kind: Kind, columns: usize) -> String {
     let name: &str = kind.into();
     let (numbers, rest) = line.split_once(name).unwrap_or((line, ""));
@@ -260,7 +260,7 @@ impl Fields<'_> {
         encoder.finish()?.write_all(b"\"")
     }
 
-    /// As text, entries look as in `zkCli setAcl`.
+    /// Writes an ACL. As text, its entries have the syntax of `zkCli setAcl`.
     fn acl(&mut self, mut entries: Vec<AclEntry>) -> io::Result<()> {
         if !self.style.has_hashes {
             entries.iter_mut().for_each(AclEntry::remove_password_hash);
@@ -287,7 +287,7 @@ impl Fields<'_> {
     }
 }
 
-/// The names of `KeeperException.Code` that a write can get.
+/// Returns the name of an error in `KeeperException.Code`. Only the errors that a write can get are known.
 fn error_name(code: i32) -> Option<&'static str> {
     Some(match code {
         -5 => "marshalling_error",
@@ -310,21 +310,21 @@ fn error_name(code: i32) -> Option<&'static str> {
     })
 }
 
-/// Several times faster than a formatter that pads with zeros.
+/// Writes a session ID. This is several times faster than a formatter that pads with zeros.
 fn write_session(buffer: &mut Vec<u8>, session: i64) -> io::Result<()> {
     let mut digits = [0; 16];
     hex::encode_to_slice(session.to_be_bytes(), &mut digits).map_err(io::Error::other)?;
     buffer.write_all(&digits)
 }
 
-/// Whether these are printable ASCII characters that need no escape. It has no early exit, so that it is vectorized.
+/// Whether all bytes are printable ASCII characters that need no escaping. The loop has no early exit, so that the compiler vectorizes it.
 fn is_plain(bytes: &[u8]) -> bool {
     bytes.iter().fold(true, |is_plain, byte| {
         is_plain & (b' '..=b'~').contains(byte) & (*byte != b'"') & (*byte != b'\\')
     })
 }
 
-/// Adds quotes if the text could be taken for several fields.
+/// Writes a value, with quotes if it could otherwise be read as several fields.
 fn write_word(buffer: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     let is_ordinary = |c: char| !(c.is_whitespace() || is_invisible(c) || c == '"' || c == '\\');
     let is_word = (is_plain(bytes) && !bytes.contains(&b' '))
@@ -337,7 +337,7 @@ fn write_word(buffer: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     }
 }
 
-/// Text from ZooKeeper must not control the terminal or imitate another line.
+/// Writes a value with quotes and escapes, so that text from ZooKeeper cannot control the terminal or imitate another line.
 fn write_quoted(buffer: &mut Vec<u8>, bytes: &[u8]) -> io::Result<()> {
     buffer.push(b'"');
     if is_plain(bytes) {

@@ -24,11 +24,11 @@ struct Printer<'a> {
     rules: &'a Rules,
     buffer: Vec<u8>,
     style: Style,
-    /// The newest transaction with a line.
+    /// The zxid of the newest transaction that was printed.
     last_printed: Option<Zxid>,
 }
 
-/// The moments from `--since` to `--until`. The limits that were not given include everything.
+/// The period from `--since` to `--until`. A limit that was not given excludes nothing.
 struct Period {
     first: LogMoment,
     last: LogMoment,
@@ -127,7 +127,7 @@ pub(super) fn print(flags: &LogFlags, rules: &Rules) -> Result<(), Failure> {
     Ok(())
 }
 
-/// Warnings of one kind are summed up.
+/// Returns the kind of warning that an entry can cause. Warnings of the same kind are summarized.
 fn kind_of(entry: &Entry<'_>) -> &'static str {
     match entry {
         Entry::Transaction(_) => "clock",
@@ -143,7 +143,7 @@ fn describe_doubt(entry: &Entry<'_>, last_printed: Option<Zxid>) -> Option<Strin
         Entry::Transaction(_) => None,
         Entry::Damage(damage) => Some(damage.to_string()),
         Entry::Gap { after, before } => {
-            // Nothing tells at which zxid an epoch has ended.
+            // The logs do not record at which zxid an epoch has ended, so a gap between two epochs may be empty.
             let is_one_epoch = after.0 >> 32 == before.0 >> 32;
             let verb = if is_one_epoch { "are" } else { "may be" };
             Some(format!(
@@ -164,7 +164,7 @@ fn describe_doubt(entry: &Entry<'_>, last_printed: Option<Zxid>) -> Option<Strin
     }
 }
 
-/// Without this, an empty list would suggest that nothing ever happened.
+/// Prints which period the logs cover. Without this note, an empty list would suggest that nothing ever happened.
 fn report_coverage(covered: Option<(LogMoment, LogMoment)>) {
     match covered {
         Some((first, last)) => note!(
@@ -235,7 +235,7 @@ impl Printer<'_> {
                 part: is_multi.then_some(index + 1),
             };
 
-            // The parts after the failing one have only a placeholder for an error.
+            // In a failed multi, the operations after the failing one have only a placeholder error, and are not listed.
             if !(has_failed && kind == Kind::Failed) {
                 self.add_line(&line)?;
             }
@@ -270,7 +270,7 @@ impl Printer<'_> {
         line.write(&mut self.buffer, self.style, is_masked)
     }
 
-    /// Returns `false` if the reader is gone.
+    /// Prints the buffered lines. Returns `false` if the reader of the output is gone.
     fn flush(&mut self) -> Result<bool, Failure> {
         let has_reader = match self.style.columns {
             Some(_) => cli::print(String::from_utf8_lossy(&self.buffer))?,

@@ -1,4 +1,4 @@
-//! `--sum` and `--deletion`, from the replayed files.
+//! The reports of `zooscope log --sum` and `--deletion`, which are computed by replaying the files.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -23,7 +23,7 @@ use crate::open;
 
 const DEFAULT_DEPTH: usize = 2;
 
-/// The first and the last one.
+/// The first and the last position of a range in the files.
 type Positions = (Position, Position);
 
 #[derive(Debug, Default, Serialize)]
@@ -33,7 +33,7 @@ struct SumRow {
     created: u64,
     changed: u64,
     deleted: u64,
-    /// Only for sessions, because the log does not have the path of a failed write.
+    /// The number of failed writes. Only the sums by session have it, because the log does not record the path of a failed write.
     failed: Option<u64>,
     bytes_written: u64,
     bytes_grown: i64,
@@ -90,7 +90,7 @@ pub(super) fn print_deletion(
         ..
     } = deletion;
     let command = (certainty != Certainty::Gap).then(|| export_command(flags, path, before.zxid));
-    // The number would include hidden znodes.
+    // The number of deleted znodes is left out if it could include hidden ones.
     let znodes = (!rules.0.hides_znodes()).then_some(deletion.znodes);
 
     if flags.json {
@@ -141,12 +141,12 @@ pub(super) fn print_deletion(
     print(text).map(drop)
 }
 
-/// It is not wrapped, so that it can be pasted into a shell.
+/// Formats a suggested command. The line is not wrapped, so that it can be pasted into a shell.
 fn command_line(command: &str) -> String {
     format!("  {}\n", Tone::Name.paint(one_line(command)))
 }
 
-/// Replays the files for `--since` and `--until`, and reports their period and all doubts. The range is `None` if it is empty.
+/// Replays the files for `--since` and `--until`, and prints the period that they cover and any warnings about them. The returned range is `None` if it is empty.
 fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Failure> {
     let listing = DirectoryListing::find(&flags.from)?;
     let outline = Outline::of(&listing);
@@ -184,7 +184,7 @@ fn load(flags: &LogFlags) -> Result<(Arc<DataDirectory>, Option<Positions>), Fai
     Ok((directory, until.map(|until| (from, until))))
 }
 
-/// Paths by the growth of their data and then of their znodes, and sessions by their writes.
+/// Returns the rows of `--sum`. Paths are sorted by the growth of their data and then of their number of znodes. Sessions are sorted by their writes.
 fn sum_up(
     flags: &LogFlags,
     rules: &Rules,
