@@ -55,7 +55,7 @@ const EXPIRY_INTERVAL: Duration = Duration::from_secs(3_600);
 pub struct ClusterManager {
     app: App,
     running_tests: SharedQuota,
-    /// Held during a whole change, so that changes follow each other. Reads of clusters don't need it.
+    /// This mutex is held during a whole change, so that changes run one after the other. Reading a cluster doesn't need it.
     state: Mutex<State>,
 }
 
@@ -65,7 +65,7 @@ struct State {
     running: RunningClusters,
 }
 
-/// A change of the saved clusters, or of the accepted patterns of any cluster.
+/// A change of the saved clusters, or of the `leave_out` patterns that were accepted for any cluster.
 #[derive(Debug)]
 pub enum Edit {
     Add(ClusterForm),
@@ -107,7 +107,7 @@ impl ClusterManager {
         running.switch_to(&wanted, None).await
     }
 
-    /// Acts on what the clusters find out about their ensembles, restarts failed ones, and deletes old recordings. Runs until the console stops.
+    /// Supervises the clusters until the console stops: reacts to what they find out about their ensembles, restarts failed clusters, and deletes old recordings.
     pub async fn supervise(self: Arc<Self>) {
         let mut checks = ticks(SUPERVISION_INTERVAL);
         let mut expiries = ticks(EXPIRY_INTERVAL);
@@ -143,7 +143,7 @@ impl ClusterManager {
             return;
         };
 
-        // Both may have been changed in the meantime.
+        // Either cluster may have been changed while the two were compared.
         let mut state = self.state.lock().await;
         let mut known = state.known.clone();
         let is_wanted = known.wanted().contains(&earlier.config);
@@ -157,7 +157,7 @@ impl ClusterManager {
         };
         cluster.overlaps = Some(earlier.config.name.clone());
 
-        // It must stop even if the disk is full. If an action is running there, the next check tries again.
+        // The overlapping cluster must stop even if the disk is full, so an error in saving is ignored. If an action is running in that cluster, the next check tries again.
         let store = |known: &KnownClusters| {
             self.store(known).ok();
             known.warn_of_unused();
@@ -172,17 +172,17 @@ impl ClusterManager {
         }
     }
 
-    /// The only cluster of a console that shows files. It is not redacted.
+    /// Returns the only cluster of a console that shows a data directory. The cluster is not redacted.
     pub(crate) async fn files_cluster(&self) -> Option<(zooscope_cluster::Cluster, Services)> {
         self.state.lock().await.running.first()
     }
 
-    /// Open pages follow.
+    /// Replaces the cluster that shows the data directory. Open pages switch to the new cluster.
     pub(crate) async fn replace_files_cluster(&self, cluster: zooscope_cluster::Cluster) {
         self.state.lock().await.running.replace(cluster);
     }
 
-    /// Applies the clusters and the policy of a new configuration, if `commit` can apply the rest. After an error, none has changed.
+    /// Applies the clusters and the policy of a new configuration. `commit` applies the other settings first. After an error, nothing has changed.
     pub async fn reload<T>(
         &self,
         config: &Config,
@@ -244,7 +244,7 @@ impl ClusterManager {
         })
     }
 
-    /// Connects with the settings of a form, and saves nothing.
+    /// Tests a connection with the settings from a form, without saving them.
     pub async fn test(
         &self,
         principal: &Principal,
@@ -313,7 +313,7 @@ impl ClusterManager {
         })
     }
 
-    /// Runs to its end even if the caller stops waiting.
+    /// Applies an edit. The edit runs to completion even if the caller stops waiting.
     pub async fn edit(self: Arc<Self>, principal: Principal, edit: Edit) -> Result<(), Refusal> {
         self.app
             .require_administrator(&principal, AuditKind::Cluster)
@@ -352,7 +352,7 @@ impl ClusterManager {
         let added = state.known.clone().add(form.clone())?;
         let replaced = self.check_servers(state, principal, &added).await?;
 
-        // The first saved cluster ends the default one, which may be in use.
+        // Saving the first cluster would stop the default cluster, which may be in use, so a working default cluster is saved too.
         let default = match replaced {
             Some(_) => None,
             None => state.running.working_default(),
@@ -395,7 +395,7 @@ impl ClusterManager {
         .await
     }
 
-    /// Neither a setting nor a freeze nor the audit log may keep a password on the disk.
+    /// Removes a saved cluster. This works regardless of settings, a freeze or an unwritable audit log, because it must always be possible to remove a password from the disk.
     async fn remove(
         &self,
         state: &mut State,
@@ -421,7 +421,7 @@ impl ClusterManager {
         result
     }
 
-    /// Also while clusters cannot be edited: only the console's own suggestion is accepted, and without it the cluster shows nothing.
+    /// Accepts the suggested `leave_out` patterns for a cluster. This is allowed even if clusters cannot be edited, because only the console's own suggestion is accepted, and without it the cluster shows nothing.
     async fn accept_patterns(
         &self,
         state: &mut State,
@@ -500,7 +500,7 @@ impl ClusterManager {
         result
     }
 
-    /// Runs the clusters of `known`, unless an action is in the way or `store` fails.
+    /// Switches to the clusters of `known`, unless a running action prevents that or `store` fails.
     async fn switch(
         state: &mut State,
         known: KnownClusters,
@@ -530,7 +530,7 @@ impl ClusterManager {
         Ok(known.editing.clone()?)
     }
 
-    /// Returns the default cluster if this one takes its place.
+    /// Checks the servers of a cluster that is about to be saved. Returns the default cluster if the new cluster replaces it.
     async fn check_servers(
         &self,
         state: &State,
@@ -593,7 +593,7 @@ fn no_such_cluster(name: &str) -> Refusal {
     ReadRefusal::NoSuchCluster { cluster }.into()
 }
 
-/// Without the earlier settings of the same saved cluster.
+/// Returns the running clusters, except the one that runs with the earlier settings of this saved cluster.
 fn other_clusters(running: &RunningClusters, cluster: &SavedCluster) -> Vec<Candidate> {
     let mut others = running.candidates();
     others.retain(|other| {

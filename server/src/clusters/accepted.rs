@@ -1,5 +1,4 @@
-//! The suggestions that administrators have accepted for trees that did not fit into memory. They are saved apart from the clusters,
-//! because the console cannot change those of the configuration.
+//! The `leave_out` patterns that the console has suggested for trees that did not fit into memory, and that administrators have accepted. They are saved separately from the clusters, because the console cannot change a cluster that comes from the configuration.
 
 use std::path::Path;
 
@@ -19,7 +18,7 @@ pub(crate) const SCHEMA: DocumentSchema = DocumentSchema {
     steps: &[list_entries],
 };
 
-/// Patterns for `leave_out`. A name does not identify a tree: each `--zookeeper` without one is called `default`.
+/// The accepted patterns for `leave_out`, by the name and address of their cluster. The name alone does not identify a tree, because every unnamed `--zookeeper` is called `default`.
 #[derive(Debug, Clone, Default)]
 pub(super) struct AcceptedPatterns {
     entries: Vec<Entry>,
@@ -28,7 +27,7 @@ pub(super) struct AcceptedPatterns {
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Entry {
     cluster: String,
-    /// The connect string. Version 1 saved none, see [`AcceptedPatterns::bind`].
+    /// The cluster's connect string. Version 1 of the file lacks it: see [`AcceptedPatterns::bind`].
     address: Option<String>,
     patterns: Vec<String>,
 }
@@ -44,7 +43,7 @@ impl Entry {
 }
 
 impl AcceptedPatterns {
-    /// If the file is damaged, the console suggests patterns again.
+    /// Loads the accepted patterns. A damaged file counts as empty, so the console suggests patterns again.
     pub(super) fn load(data_dir: &Path) -> Self {
         Self {
             entries: SCHEMA.read_or_default(&data_dir.join(FILE)),
@@ -55,7 +54,7 @@ impl AcceptedPatterns {
         write_atomic(&data_dir.join(FILE), &SCHEMA.encode(&self.entries))
     }
 
-    /// Gives patterns without an address to the running cluster of their name. Returns whether there were any.
+    /// Assigns each entry that has no address to the running cluster of the same name. Returns whether any entry changed.
     pub(super) fn bind(&mut self, running: &[config::Cluster]) -> bool {
         let mut has_changed = false;
         for entry in self
@@ -77,7 +76,7 @@ impl AcceptedPatterns {
         entries.flat_map(|entry| entry.patterns.clone()).collect()
     }
 
-    /// `cluster` is the running one. Fails if it would have too many patterns.
+    /// Adds accepted patterns for a running cluster. Fails if the cluster would then have too many patterns.
     pub(super) fn add(
         &mut self,
         cluster: &config::Cluster,
@@ -96,7 +95,7 @@ impl AcceptedPatterns {
         Ok(())
     }
 
-    /// Returns whether the cluster had patterns.
+    /// Removes the accepted patterns of a cluster, and returns whether it had any.
     pub(super) fn remove(&mut self, cluster: &config::Cluster) -> bool {
         self.entries
             .extract_if(.., |entry| entry.is_for(cluster))
@@ -112,7 +111,7 @@ impl AcceptedPatterns {
             > 0
     }
 
-    /// Adds a cluster's patterns to those of its settings, unless these have become too many.
+    /// Adds the accepted patterns to a cluster's `leave_out`, unless there would be too many patterns in total.
     pub(super) fn apply(&self, cluster: &mut config::Cluster) {
         let patterns = self.of(cluster);
         if !patterns.is_empty()
@@ -127,7 +126,7 @@ fn address_of(cluster: &config::Cluster) -> String {
     cluster.mirror_access.connect.to_string()
 }
 
-/// Version 1 was a map from names to patterns.
+/// Upgrades the file from version 1, which was a map from names to patterns.
 fn list_entries(content: Value) -> Value {
     let Value::Object(by_name) = content else {
         return content;
@@ -137,7 +136,7 @@ fn list_entries(content: Value) -> Value {
     by_name.into_iter().map(entry).collect()
 }
 
-/// Skips known patterns, so that a cluster is not restarted when an operator copies them into its settings.
+/// Returns `leave_out` with the patterns added. Patterns that it already has are skipped, so that a cluster is not restarted when an operator copies them into its settings.
 fn extended(leave_out: &LeaveOut, patterns: &[String]) -> Result<LeaveOut, LeaveOutError> {
     let known = leave_out.patterns();
     let new = patterns.iter().filter(|pattern| !known.contains(pattern));

@@ -1,4 +1,4 @@
-//! The configured and the saved clusters together, and which of them run. It needs no connection to ZooKeeper.
+//! Combines the configured and the saved clusters, and decides which of them run. This needs no connection to ZooKeeper.
 
 use std::collections::BTreeSet;
 
@@ -26,7 +26,7 @@ impl KnownClusters {
     /// Reads the saved clusters.
     ///
     /// # Errors
-    /// If their file is unreadable, or the configuration would drop one without saying so.
+    /// If their file is unreadable, or if the configuration would silently stop a saved cluster from running.
     pub fn load(config: &Config) -> Result<Self, LoadError> {
         let mut saved = match config.flags.demo {
             true => Vec::new(),
@@ -63,7 +63,7 @@ impl KnownClusters {
             watched.try_for_each(|saved| known.check_kept(saved))?;
         }
 
-        // The configuration alone cannot check a rule that may be for a saved cluster.
+        // The rules are checked here, because a rule may name a saved cluster, which the configuration alone does not know.
         let names = known.names();
         let is_known = |pattern: &str| names.iter().any(|name| glob_matches(pattern, name));
         match config
@@ -77,7 +77,7 @@ impl KnownClusters {
         }
     }
 
-    /// A `[[cluster]]` with the name and the address of a saved one continues its watch.
+    /// Fails if the configuration would stop a saved cluster from being watched. A `[[cluster]]` with the same name and address is fine, because it continues to watch that cluster.
     fn check_kept(&self, saved: &SavedCluster) -> Result<(), LoadError> {
         let own = &saved.config;
         let configured = || {
@@ -111,7 +111,7 @@ impl KnownClusters {
         Ok(())
     }
 
-    /// The clusters that run. Never empty, and with different names.
+    /// Returns the clusters that should run. The list is never empty, and the names are unique.
     pub fn wanted(&self) -> Vec<config::Cluster> {
         self.select().0
     }
@@ -165,7 +165,7 @@ impl KnownClusters {
         }
     }
 
-    /// The console does not connect to hidden clusters, so only their addresses can show an overlap.
+    /// Checks a cluster against the saved clusters that `--zookeeper` hides. The console does not connect to those, so it can detect an overlap only by their addresses.
     pub(super) fn check_against_hidden(
         &self,
         cluster: &config::Cluster,
@@ -183,7 +183,7 @@ impl KnownClusters {
         Ok(())
     }
 
-    /// Of the running clusters, and of all saved ones.
+    /// Returns the names of the running clusters and of all saved clusters.
     pub(super) fn names(&self) -> BTreeSet<String> {
         let wanted = self.wanted().into_iter().map(|cluster| cluster.name);
         wanted
@@ -191,7 +191,7 @@ impl KnownClusters {
             .collect()
     }
 
-    /// The running cluster of this name, or else the saved one.
+    /// Returns the running cluster with this name, or else the saved cluster with this name.
     pub(super) fn find(&self, name: &str) -> Option<config::Cluster> {
         let saved = self.saved.iter().map(|saved| saved.config.clone());
         let mut clusters = self.wanted().into_iter().chain(saved);

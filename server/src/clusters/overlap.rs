@@ -1,5 +1,4 @@
-//! Finds saved clusters that show znodes of another cluster. Rules, masks and `production` belong to a name, and an application is
-//! recognised by its root, so a second name or a chroot would escape them.
+//! Finds saved clusters that show the znodes of another cluster. Rules, masks and `production` are tied to a cluster's name, and an application is recognised by its root znode. A second name or a chroot for the same znodes would therefore bypass these protections.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -15,25 +14,25 @@ use super::known::overlaps_by_address;
 use crate::config;
 
 const COMPARISON_TIMEOUT: Duration = Duration::from_secs(3);
-/// Each comparison may open two sessions.
+/// The pause before a comparison is retried. It is long, because each comparison may open two sessions.
 const RETRY_INTERVAL: Duration = Duration::from_secs(30);
 
-/// A running cluster.
+/// A running cluster that is checked for overlaps.
 #[derive(Debug, Clone)]
 pub(super) struct Candidate {
     pub(super) config: Arc<config::Cluster>,
     pub(super) mirror: Mirror,
 }
 
-/// Compares the running clusters, once for each pair of sessions. One of two may have been unreachable when the other was saved.
+/// Compares the running clusters with each other, once for each pair of sessions. The check at the time of saving is not enough, because one of the clusters may have been unreachable then.
 #[derive(Debug, Default)]
 pub(super) struct OverlapWatch {
-    /// With the time of the next attempt, if the last one had no answer.
+    /// The pairs of sessions that were compared. If a comparison got no answer, the value is the time of the next attempt.
     compared: HashMap<[(String, SessionId); 2], Option<Instant>>,
 }
 
 impl Candidate {
-    /// The console only tries the default address, so a saved cluster may take its place. A chroot inside a known application may not.
+    /// Returns whether a saved cluster may replace this one. Only the default cluster can be replaced, because its address is just a guess. The saved cluster must not have its chroot inside a known application.
     pub(super) fn gives_way_to(&self, saved: &config::Cluster) -> bool {
         let chroot = saved.mirror_access.connect.chroot();
         let is_inside_application =
@@ -51,7 +50,7 @@ impl Candidate {
     }
 }
 
-/// The running cluster whose znodes `cluster` would show, as far as there is evidence. It may take seconds.
+/// Returns the running cluster whose znodes `cluster` would also show, if there is evidence for such an overlap. This may take seconds.
 pub(super) async fn find_overlap(
     cluster: &config::Cluster,
     mut running: Vec<Candidate>,
@@ -72,7 +71,7 @@ pub(super) async fn find_overlap(
 }
 
 impl OverlapWatch {
-    /// A saved cluster, and the earlier one that it overlaps.
+    /// Finds a saved cluster that overlaps a cluster earlier in the list, and returns both in that order.
     pub(super) async fn find<'a>(
         &mut self,
         running: &'a [Candidate],
@@ -109,7 +108,7 @@ impl OverlapWatch {
 }
 
 async fn is_same_ensemble(saved: &Candidate, earlier: &Candidate) -> Result<bool, NoAnswer> {
-    // This tells most ensembles apart without a new session.
+    // This first test distinguishes most ensembles without opening a new session.
     let may_share = timeout(
         COMPARISON_TIMEOUT,
         saved.mirror.may_share_ensemble(&earlier.mirror),

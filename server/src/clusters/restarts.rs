@@ -1,4 +1,4 @@
-//! When a cluster starts again after a failure of one of its tasks. Each start reads the whole tree, so the pauses grow.
+//! Schedules the restart of a cluster after one of its tasks has failed. Each start reads the whole tree, so the pauses between restarts grow.
 
 use std::time::{Duration, Instant};
 
@@ -7,11 +7,11 @@ const MAX_PAUSE: Duration = Duration::from_secs(300);
 /// After a run of this length, earlier failures are forgotten.
 const STABLE_RUN: Duration = Duration::from_secs(3_600);
 
-/// The schedule of one run of a cluster.
+/// The restart schedule for one run of a cluster.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Restart {
     started: Instant,
-    /// The one before this run, and after a failure the one before the next.
+    /// The pause that preceded this run. After a failure, it is the pause before the next run.
     pause: Duration,
     due: Option<Instant>,
 }
@@ -25,7 +25,7 @@ impl Restart {
         }
     }
 
-    /// Returns the pause, unless the restart was already scheduled.
+    /// Schedules a restart, and returns the pause until then. Returns `None` if a restart is already scheduled.
     pub(super) fn schedule(&mut self, now: Instant) -> Option<Duration> {
         if self.due.is_some() {
             return None;

@@ -33,9 +33,9 @@ pub enum StartError {
 #[derive(Debug, Clone)]
 pub enum Source {
     Servers,
-    /// The start waits until they are replayed.
+    /// A data directory. Starting the cluster waits until its files are replayed.
     Files(Files),
-    /// The cluster is empty until it is replaced.
+    /// A data directory that is read later. The cluster is empty until one with the files replaces it.
     FilesLater,
 }
 
@@ -52,7 +52,7 @@ pub(super) struct RunningClusters {
 struct RunningCluster {
     mirrored: MirroredCluster,
     cluster: Cluster,
-    /// With the tasks of this cluster alone.
+    /// The services for this cluster, with a task group of its own.
     services: Services,
     restart: Restart,
 }
@@ -92,7 +92,7 @@ impl RunningClusters {
         }
     }
 
-    /// The first step of a change: ends actions in the clusters that will stop, and calls `commit`. After an error, all go on.
+    /// The first step of a change: disables actions in the clusters that will stop, and calls `commit`. After an error, all clusters continue as before.
     pub(super) fn prepare<T, E: From<Refusal>>(
         &self,
         wanted: &[config::Cluster],
@@ -109,13 +109,13 @@ impl RunningClusters {
         commit().inspect_err(|_| self.allow_actions())
     }
 
-    /// The second step. Unchanged clusters keep their sessions. `policy` is that for the wanted clusters, if it is new.
+    /// The second step of a change: stops and starts clusters, so that the wanted ones run. Unchanged clusters keep their sessions. `policy` is the new policy, if there is one.
     pub(super) async fn switch_to(
         &mut self,
         wanted: &[config::Cluster],
         policy: Option<Policy>,
     ) -> Result<(), StartError> {
-        // Files are read only once.
+        // A data directory is read only once, so its cluster is never restarted.
         if !matches!(self.source, Source::Servers) && !self.all.is_empty() {
             self.publish(policy);
             return Ok(());
@@ -127,7 +127,7 @@ impl RunningClusters {
             .collect();
         let mut gap_causes = HashMap::new();
         for running in outdated {
-            // A successor for the same tree continues the incidents, as after a restart.
+            // If a new cluster has the same name and tree, it continues the incidents of the old one, as after a restart.
             let old = running.config().clone();
             let is_continued = wanted.iter().any(|new| {
                 new.name == old.name
@@ -163,7 +163,7 @@ impl RunningClusters {
     }
 
     fn publish(&self, policy: Option<Policy>) {
-        // Rules name clusters, so no request may find an old cluster under the new rules, or the reverse.
+        // Rules refer to clusters by name, so no request may see an old cluster together with the new rules, or a new cluster with the old rules.
         let new: Arc<[_]> = self
             .all
             .iter()
@@ -182,8 +182,7 @@ impl RunningClusters {
         });
     }
 
-    /// Starts the clusters again that have failed, or have found another ensemble than that of their recording. A running action delays
-    /// that.
+    /// Restarts the clusters that have failed, or that have found a different ensemble than the one in their recording. A running action delays the restart.
     pub(super) async fn restart_due(&mut self) -> Result<(), StartError> {
         let wanted: Vec<_> = self
             .all
@@ -236,9 +235,9 @@ impl RunningClusters {
         Ok(())
     }
 
-    /// Ends the alerts of the clusters that were watched in the last run, and are not in this one. Call it before the first start.
+    /// Ends the alerts of clusters that the console watched in its last run, but no longer watches. Call this before the first cluster starts.
     pub(super) fn end_earlier_alerts(&self, wanted: &[config::Cluster]) -> Result<(), StartError> {
-        // Without receivers, the alerts must wait for a run that can send their end.
+        // Without receivers, the end of an alert cannot be sent, so the alerts stay open until a later run.
         let (Some(any), Some(_)) = (wanted.first(), &self.services.alert_listener) else {
             return Ok(());
         };
@@ -253,7 +252,7 @@ impl RunningClusters {
         Ok(())
     }
 
-    /// Deletes what has expired in the recordings of the clusters that don't run.
+    /// Deletes the expired data in the recordings of clusters that are not running.
     pub(super) async fn expire_recordings(&self) {
         let running: Vec<_> = self
             .all
@@ -268,7 +267,7 @@ impl RunningClusters {
         tokio::task::spawn_blocking(expire).await.ok();
     }
 
-    /// Call it before [`Self::switch_to`], with the names of all known clusters.
+    /// Keeps the recordings of the named clusters from being given to other clusters. Call it before [`Self::switch_to`], with the names of all known clusters.
     pub(super) fn reserve_recordings(&self, names: BTreeSet<String>) {
         self.services.recordings.reserve(names);
     }
@@ -300,7 +299,7 @@ impl RunningClusters {
         }
     }
 
-    /// `gap_cause` is set if the cluster continues one that has just stopped.
+    /// Starts a cluster. `gap_cause` is set if the cluster continues one that has just stopped.
     async fn start(
         &mut self,
         config: &config::Cluster,
@@ -314,7 +313,7 @@ impl RunningClusters {
             ..self.services.clone()
         };
 
-        // The tasks end if the start fails, and a replay also if the caller stops waiting for it.
+        // This guard stops the cluster's tasks if the start fails. It also stops a replay if the caller stops waiting for it.
         let stop_on_drop = services.stop.clone().drop_guard();
         let declarations = app.recipes.declarations(&config.name);
         let mut options = app.config.cluster_options(config, declarations);
@@ -328,7 +327,7 @@ impl RunningClusters {
         stop_on_drop.disarm();
 
         let tasks = services.tasks.clone();
-        // The addresses in a data directory may belong to other machines by now.
+        // Clients are located only for running servers, because the addresses in a data directory may belong to other machines by now.
         if matches!(self.source, Source::Servers) {
             let locating = locations::follow(config.directories.clone(), cluster.clone());
             tasks.spawn_until_stop("locations", locating);
@@ -352,7 +351,7 @@ impl RunningClusters {
             .map(|running| (running.cluster.clone(), running.services.clone()))
     }
 
-    /// For a console with one cluster, which has no tasks.
+    /// Replaces the console's only cluster. That cluster must have no tasks, because they are not stopped.
     pub(super) fn replace(&mut self, cluster: Cluster) {
         if let Some(old) = self.all.pop() {
             self.add(&old.mirrored.config, cluster, old.services);
