@@ -27,26 +27,25 @@ use crate::app::{ClusterContext, VisibleCluster, left_out_refusal, read_refusal}
 use crate::quota::SharedPermit;
 use crate::tree_file::TreeFile;
 
-/// By default, larger exports and comparisons have no ACLs, because each ACL needs a request.
+/// The number of znodes above which exports and comparisons leave out ACLs by default, because each ACL needs its own request.
 pub const MAX_DEFAULT_ACLS: u64 = 10_000;
 const MAX_CONCURRENT_READS: usize = 32;
-/// The znodes of the trees are passed on in chunks of about this size.
+/// The approximate size of the chunks in which the compared znodes are passed from the walk to the rest of the comparison.
 const CHUNK_BYTES: usize = 64 * 1024;
-/// The paths that a comparison keeps may take this much, and `PATH_BYTES_PER_ZNODE` for each. Trees store only names, so a long name
-/// high up would take its length again for each descendant.
+/// The memory that the paths of the kept differences may take, in addition to `PATH_BYTES_PER_ZNODE` for each path. A limit is needed because a tree stores a long name only once, whereas paths repeat it for each descendant.
 const SPARE_PATH_BYTES: usize = 16 * 1024 * 1024;
 const PATH_BYTES_PER_ZNODE: usize = 256;
 
 /// The source or the target of a comparison.
 #[derive(Debug)]
 pub struct Side {
-    /// For a file, the cluster that it claims to be from.
+    /// The name of the cluster. For a file, this is the cluster that the file claims to come from.
     pub cluster: Option<String>,
     pub top: ZnodePath,
-    /// The whole tree that contains `top`. That of a cluster is restricted to the caller.
+    /// The whole tree that contains `top`. For a cluster, the tree has only what the caller may see.
     pub tree: Tree,
     pub file: Option<Arc<TreeFile>>,
-    /// `None` for a file.
+    /// The cluster from which long data and ACLs are read, or `None` for a file.
     reader: Option<VisibleCluster>,
 }
 
@@ -54,27 +53,27 @@ pub struct Side {
 pub struct Compared {
     pub source: Side,
     pub target: Side,
-    /// Those that were asked for, with the paths in the target, depth first, parents first.
+    /// The differences that the caller asked to keep, with their paths in the target. The order is depth first, with parents before their children.
     pub differences: Vec<ZnodeDifference>,
-    /// The number of all differences.
+    /// The number of all differences, including those that were not kept.
     total: usize,
     pub counts: ComparisonCounts,
     pub acls_compared: bool,
     _permit: SharedPermit,
 }
 
-/// The differences that a comparison keeps in memory. It counts all.
+/// Selects the differences that a comparison keeps in memory. The other differences are only counted.
 #[derive(Debug, Clone, Copy)]
 pub enum Kept {
     Page {
         after: usize,
         limit: usize,
     },
-    /// The comparison fails if their paths are unusually long.
+    /// Keeps all differences. The comparison fails if their paths are unusually long.
     All,
 }
 
-/// The answer to a question about one aspect of a znode.
+/// The result of comparing one aspect of a znode, such as its ACL.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum Verdict {
     Same,
@@ -82,12 +81,12 @@ enum Verdict {
     Unknown,
 }
 
-/// The whole data of a znode. `None` is null.
+/// The whole data of a znode, or `None` if the data is null.
 type Data = Option<Arc<[u8]>>;
 
-/// `context` is that of the target. A missing target is empty.
+/// Compares a source with a target subtree. `context` is the cluster of the target. A missing target counts as empty.
 ///
-/// ACLs are never compared with a file that has none. Otherwise `with_acls` decides, and by default the size of the smaller side.
+/// If the source is a file without ACLs, ACLs are not compared. Otherwise `with_acls` decides; by default, ACLs are compared if the smaller side is small enough.
 pub async fn compare(
     context: &ClusterContext,
     source: &TreeSource,
@@ -143,7 +142,7 @@ pub async fn compare(
     })
 }
 
-/// Both sides of the znode that has `path` in the target.
+/// Returns the source's and the target's version of one znode. `path` is its path in the target.
 pub async fn compare_znode(
     context: &ClusterContext,
     source: &TreeSource,
@@ -173,7 +172,7 @@ impl Kept {
 }
 
 impl Compared {
-    /// The first `limit` of the kept differences. `after` differences come before them.
+    /// Returns a page with the first `limit` of the kept differences. `after` is the number of differences that precede the kept ones.
     pub fn page(&self, after: usize, limit: usize) -> Comparison {
         let end = after.saturating_add(limit);
 
@@ -191,7 +190,7 @@ impl Compared {
     }
 }
 
-/// Fails if the mirror lacks znodes of a subtree without showing it: because they are too deep, or because even its top is left out.
+/// Fails if the mirror lacks znodes of a subtree in a way that the tree does not show: either they are too deep, or the whole subtree is left out.
 pub fn check_complete(tree: &Tree, top: &ZnodePath) -> Result<(), Refusal> {
     check_not_left_out(tree, top)?;
 
@@ -227,7 +226,7 @@ async fn open_sides(
 ) -> Result<(Side, Side), Refusal> {
     let source = open_source(context, source).await?;
 
-    // An empty source would make the whole target look surplus.
+    // A missing source is an error, because an empty source would make every znode of the target look surplus.
     let path = Verbatim::new(source.top.as_str());
     match source.tree.get(&source.top) {
         None => return Err(ReadRefusal::NoSuchZnode { path }.into()),
@@ -241,7 +240,7 @@ async fn open_sides(
     Ok((source, target))
 }
 
-/// Starts to send the listed znodes, until the receiver is dropped. The result is the number of the others.
+/// Compares the trees on another thread, which sends the znodes that differ or need further reads to `chunks` until the receiver is dropped. The returned future yields the number of the other znodes, which are equal.
 fn compare_in_memory(
     source: &Side,
     target: &Side,
@@ -291,7 +290,7 @@ fn compare_in_memory(
     }
 }
 
-/// Adds what the trees don't show: the rest of long data, and the ACLs.
+/// Completes the comparison of a znode with the parts that the trees lack: the rest of long data, and the ACLs.
 async fn complete(
     source: &Side,
     target: &Side,
@@ -342,7 +341,7 @@ async fn complete(
     Ok(ListedZnode { path, kind })
 }
 
-/// The order of the entries has no effect in ZooKeeper. Only administrators get password hashes, so others cannot confirm a guess.
+/// Compares two ACLs, and ignores the order of their entries, as ZooKeeper does. Only administrators get password hashes, so other users cannot use a comparison to confirm a guessed password.
 fn compare_acls(source: &[AclEntry], target: &[AclEntry]) -> Verdict {
     let without_hashes = |acl: &[AclEntry]| {
         let mut acl = acl.to_vec();
@@ -412,7 +411,7 @@ impl Side {
     fn of_upload(context: &ClusterContext, id: &str) -> Result<Self, Refusal> {
         let ClusterContext { app, principal, .. } = context;
 
-        // A file may have data from any cluster.
+        // A file may contain data from any cluster, so only an unrestricted administrator may use the uploads of other users.
         let sees_all =
             principal.role == Role::Admin && app.authorizer.policy().is_unrestricted(Role::Admin);
         let owner = (!sees_all).then_some(principal.subject.as_str());
@@ -437,7 +436,7 @@ impl Side {
         in_file.is_some_and(|(file, znode)| file.is_placeholder(znode))
     }
 
-    /// `None` if it is masked, unreadable or was deleted in the meantime.
+    /// Returns the whole data of a znode, or `None` if the znode is masked or unreadable, or was deleted in the meantime.
     async fn data(&self, path: &ZnodePath) -> Result<Option<Data>, Refusal> {
         let Some(znode) = self.tree.get(path).filter(|znode| znode.readable()) else {
             return Ok(None);
@@ -455,7 +454,7 @@ impl Side {
         }
     }
 
-    /// `None` if it is unknown.
+    /// Returns the ACL of a znode, or `None` if it is unknown.
     async fn acl(&self, path: &ZnodePath) -> Result<Option<Vec<AclEntry>>, Refusal> {
         let Some(cluster) = &self.reader else {
             let in_file = self.file.as_ref().zip(self.tree.get(path));
