@@ -71,7 +71,7 @@ pub struct Flags {
     // The variable can also be 1, 0, yes, no or empty, as usual in containers.
     #[arg(long, env = "ZOOSCOPE_READ_ONLY", value_parser = FalseyValueParser::new())]
     pub read_only: bool,
-    /// Set by `zooscope demo`.
+    /// Whether `zooscope demo` has started the console.
     #[arg(skip)]
     pub demo: bool,
 }
@@ -82,9 +82,9 @@ pub struct Config {
     pub auth: Auth,
     pub data_dir: PathBuf,
     pub read_only: bool,
-    /// At least one, with different names. A running console may have others by now: ask `AppState::clusters`.
+    /// The configured clusters: at least one, with unique names. A running console may have other clusters by now, which `AppState::clusters` returns.
     pub clusters: Vec<Cluster>,
-    /// `None` for the default, which [`Self::check_cluster_editing`] applies.
+    /// Whether clusters can be edited in the browser. If this is `None`, [`Self::check_cluster_editing`] applies the default.
     pub edit_clusters: Option<bool>,
     pub recipes: Arc<Declarations>,
     pub dead_letters: DeadLetters,
@@ -100,11 +100,11 @@ pub struct Config {
     pub public_url: Option<String>,
     /// Locks and queues with metrics of their own, besides the default ones.
     pub metric_paths: Vec<PathPattern>,
-    /// Needed to reload the configuration.
+    /// The flags from which this configuration was loaded. A reload needs them again.
     pub flags: Flags,
     /// SHA-256 of the configuration file and the users file, in hexadecimal.
     pub hash: String,
-    /// Empty after [`Self::load_for_reading`].
+    /// A summary for comparing this configuration with another one. [`Self::load_for_reading`] leaves it empty.
     pub fingerprint: Fingerprint,
 }
 
@@ -147,7 +147,7 @@ pub enum Error {
         path: PathBuf,
         source: std::io::Error,
     },
-    /// `key` is a key of the file or a flag.
+    /// A setting has an invalid value. `key` is its key in the file, or its flag.
     #[error("{key}: {why}")]
     Value { key: String, why: String },
 }
@@ -188,7 +188,7 @@ impl Config {
         Self::load_with(flags, Self::merge)
     }
 
-    /// Only `data_dir`, for commands that must work while other settings are wrong or their files unreadable.
+    /// Loads only the setting `data_dir`, for commands that must work even if other settings are wrong or their files are unreadable.
     pub fn load_data_dir(flags: &Flags) -> Result<PathBuf, Error> {
         if let Some(folder) = &flags.data_dir {
             return Ok(folder.clone());
@@ -221,7 +221,7 @@ impl Config {
         })
     }
 
-    /// For commands that read ZooKeeper directly: only the settings about its contents apply. The caller must replace `data_dir`.
+    /// Loads the configuration for a command that reads ZooKeeper directly. Only the settings about ZooKeeper's contents apply. The caller must replace `data_dir`.
     pub fn load_for_reading(flags: &Flags) -> Result<Self, Error> {
         let File {
             cluster,
@@ -251,7 +251,7 @@ impl Config {
         )
     }
 
-    /// The flags already contain the environment variables.
+    /// Merges the flags with the file. The flags already include the values of their environment variables.
     fn merge(flags: &Flags, file: File) -> Result<Self, Error> {
         let listen = Listen::parse(flags.listen.as_deref(), &file)?;
         let read_only = flags.read_only || file.read_only;
@@ -323,12 +323,12 @@ impl Config {
         })
     }
 
-    /// `--zookeeper` names all clusters of a run.
+    /// Returns whether the saved clusters are hidden. That is the case with `--zookeeper`, which names all clusters of a run.
     pub fn hides_saved_clusters(&self) -> bool {
         !self.flags.zookeeper.is_empty()
     }
 
-    /// Fails if clusters may come only from the configuration.
+    /// Fails if clusters cannot be edited in the browser, and may come only from the configuration.
     pub fn check_cluster_editing(&self) -> Result<(), ClusterRefusal> {
         let has_rules = !(self.policy.rules.is_empty()
             && self.policy.masks.is_empty()
@@ -380,7 +380,7 @@ impl Config {
         let scheme = if listen.uses_https() { "https" } else { "http" };
         let origin = match listen.allowed_hosts.first() {
             None => format!("{scheme}://{address}"),
-            // The proxy has a port of its own.
+            // The console's port is left out, because users reach the proxy on a port of its own.
             Some(host) if !listen.trusted_proxies.is_empty() => format!("{scheme}://{host}"),
             Some(host) => format!("{scheme}://{host}:{}", address.port()),
         };
@@ -689,7 +689,7 @@ mod tests {
             .skip(1)
             .take_while(|line| line.starts_with('#'));
 
-        // A key is one word before its `=`; a sentence is not.
+        // A line with a key has a single word before its `=`, which distinguishes it from a sentence.
         let is_key = |line: &&str| {
             line.split_once(" = ")
                 .is_some_and(|(key, _)| !key.contains(' '))
@@ -709,7 +709,7 @@ mod tests {
         let file: File = toml::from_str(include_str!("../console.example.toml")).unwrap();
         let mut config = Config::merge(&Flags::default(), file).unwrap();
 
-        // The example names the default address.
+        // The example spells out the default address, so only the origin of its cluster differs from the defaults.
         config.clusters[0].origin = ClusterOrigin::Default;
         assert_eq!(
             config,

@@ -89,7 +89,7 @@ struct OidcTable {
 }
 
 impl AuthTable {
-    /// The contents of `users_file`, or nothing.
+    /// Returns the contents of `users_file`, or an empty text if there is no such setting.
     pub(super) fn users_text(&self) -> Result<String, Error> {
         let text = self
             .users_file
@@ -180,7 +180,7 @@ impl AuthTable {
         }
 
         let file: UsersFile = toml::from_str(&self.users_text()?).map_err(|error| {
-            // The complete error would contain the line, and so a password hash.
+            // The parser's full message would quote the line, which may contain a password hash.
             Error::value(
                 "auth.users_file",
                 format!("the file is invalid: {}", without_value(error.message())),
@@ -360,7 +360,7 @@ fn parse_proxy(table: ProxyTable) -> Result<Proxy, Error> {
     })
 }
 
-/// Networks need a mask, so that nobody mistakes a single address for a network.
+/// Parses a list of networks. Each needs a mask, so that nobody mistakes a single address for a network.
 pub(super) fn parse_networks(key: &str, texts: &[String]) -> Result<Vec<IpNet>, Error> {
     let network = |text: &String| {
         text.parse::<IpNet>().map(|network| network.trunc()).map_err(|_| {

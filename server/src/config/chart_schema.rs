@@ -1,4 +1,4 @@
-//! Compares the keys in the Helm chart's schema with those that serde accepts. The example file does not repeat shared keys.
+//! Tests that the keys in the Helm chart's schema are those that serde accepts. The example file cannot serve as the reference, because it does not repeat keys that several tables share.
 
 use std::collections::BTreeSet;
 
@@ -7,10 +7,10 @@ use serde_json::{Value, json};
 use super::File;
 
 const SCHEMA: &str = include_str!("../../packaging/chart/values.schema.json");
-/// The step of a path into a list.
+/// The path segment that stands for an item of a list.
 const ITEM: &str = "[]";
 
-/// Serde lists the keys of a table when it refuses an unknown one. Empty unless the path leads to a struct.
+/// Returns the keys that the table at a path accepts, or nothing if the path does not lead to a struct. They are taken from the error with which serde refuses an unknown key.
 fn accepted_keys(path: &[&str]) -> BTreeSet<String> {
     let wrap = |inner, step: &&str| match *step {
         ITEM => json!([inner]),

@@ -37,7 +37,7 @@ pub struct Cluster {
     pub read_only: bool,
     /// The address and the credentials of the mirror.
     pub mirror_access: ConnectOptions,
-    /// The address and the credentials of actions, which can have more permissions.
+    /// The address and the credentials for actions. These credentials can have more permissions than those of the mirror.
     pub action_access: ConnectOptions,
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
@@ -47,7 +47,7 @@ pub struct Cluster {
     pub four_letter_words: bool,
     pub learn_addresses: bool,
     pub directories: Directories,
-    /// In bytes. `None` if ZooKeeper's default is assumed.
+    /// The servers' `jute.maxbuffer` in bytes, or `None` to assume ZooKeeper's default.
     pub jute_maxbuffer: Option<u32>,
 }
 
@@ -71,10 +71,10 @@ pub struct LoginFlags {
 const MIB: usize = 1024 * 1024;
 
 impl LoginFlags {
-    /// `ensembles` is the number of `--zookeeper` flags.
+    /// Checks that the login flags apply to exactly one ensemble. `ensembles` is the number of `--zookeeper` flags.
     ///
     /// # Errors
-    /// If it is not clear for which ensemble the password is.
+    /// If it is not clear which ensemble the password is for.
     pub fn check(&self, ensembles: usize) -> Result<(), Error> {
         if self.user.is_some() && ensembles != 1 {
             return invalid(
@@ -85,7 +85,7 @@ impl LoginFlags {
         Ok(())
     }
 
-    /// For each flag that is set: its key within `[[cluster]]`, its value, and its name.
+    /// Returns a tuple for each flag that is set: its key within `[[cluster]]`, its value, and the name of the flag.
     pub(super) fn settings(&self) -> Vec<(&'static str, toml::Value, &'static str)> {
         let mut settings = Vec::new();
 
@@ -108,7 +108,7 @@ impl LoginFlags {
 }
 
 impl Cluster {
-    /// A server on another machine that gets a password without TLS. Behind a proxy, `localhost` is another machine too.
+    /// Returns a server on another machine to which a password would be sent without TLS. Behind a proxy, `localhost` is another machine too.
     pub fn unencrypted_server(&self) -> Option<&Server> {
         let has_password = |access: &&ConnectOptions| {
             matches!(
@@ -128,7 +128,7 @@ impl Cluster {
 }
 
 impl Config {
-    /// `declarations` are the configured recipes and the saved ones.
+    /// Builds the options with which a cluster is started. `declarations` are the configured recipes and the saved ones.
     pub fn cluster_options(&self, cluster: &Cluster, declarations: Arc<Declarations>) -> Options {
         Options {
             name: cluster.name.clone(),
@@ -202,7 +202,7 @@ struct TlsTable {
     keystore_alias: Option<String>,
 }
 
-/// `[cluster.auth]` or `[cluster.actor]`.
+/// The table `[cluster.auth]` or `[cluster.actor]`.
 #[derive(Debug, Clone, PartialEq, Eq, Default, Deserialize)]
 #[serde(deny_unknown_fields)]
 struct IdentityTable {
@@ -220,7 +220,7 @@ struct IdentityTable {
     keystore_alias: Option<String>,
 }
 
-/// The keys for a client certificate, which both tables have. `#[serde(flatten)]` would accept unknown keys.
+/// The keys for a client certificate, which two tables share. The tables don't embed this struct with `#[serde(flatten)]`, because they would then accept unknown keys.
 #[derive(Debug, PartialEq, Eq, Default)]
 struct CertificateKeys {
     certificate: Option<PathBuf>,
@@ -255,7 +255,7 @@ impl Default for ClusterTable {
     fn default() -> Self {
         Self {
             name: "default".to_owned(),
-            // There is no default, so this is rejected.
+            // The address has no default: this empty string is rejected later.
             zookeeper: String::new(),
             socks_proxy: None,
             session_timeout_ms: 15_000,
@@ -286,7 +286,7 @@ impl Default for ClusterTable {
 impl ClusterTable {
     /// Parses the flag `[NAME=]CONNECT`.
     pub(super) fn from_flag(text: &str) -> Self {
-        // The `=` can also be in a chroot, or in Dubbo's `?backup=`.
+        // An `=` does not always follow a name: it can also be part of a chroot, or of Dubbo's `?backup=`.
         let named = text
             .split_once('=')
             .filter(|(name, _)| !name.contains([':', '?']));
@@ -321,7 +321,7 @@ impl ClusterTable {
     }
 }
 
-/// Without any table, this uses ZooKeeper's own default address.
+/// Parses the `[[cluster]]` tables. If there are none, the result is one cluster at ZooKeeper's default address.
 pub(super) fn parse_clusters(
     key: &str,
     tables: Vec<ClusterTable>,
@@ -358,7 +358,7 @@ pub(super) fn parse_clusters(
 fn check_name(key: &str, name: &str) -> Result<(), Error> {
     let is_valid = |c: char| c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.');
 
-    // The name is also that of a folder.
+    // The name is restricted, because it is also used as the name of a folder.
     if matches!(name, "" | "." | "..") || name.len() > 64 || !name.chars().all(is_valid) {
         return invalid(
             key,
@@ -418,7 +418,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     let admin = parse_admin(key, &table.admin, table.admin_tls, &mirror_access)?;
     let mut action_access = mirror_access.clone();
 
-    // A read-only console doesn't even load these credentials.
+    // A read-only console doesn't load the credentials for actions at all.
     if !read_only
         && !table.read_only
         && let Some(actor) = table.actor
@@ -456,7 +456,7 @@ fn parse_cluster(key: &str, table: ClusterTable, read_only: bool) -> Result<Clus
     })
 }
 
-/// `key` is that of the table.
+/// Parses the connect string of a cluster. `key` is the key of its table, for error messages.
 fn parse_connect(key: &str, table: &ClusterTable) -> Result<ConnectString, Error> {
     let connect = ConnectString::parse(&table.zookeeper).map_err(|error| {
         if table.zookeeper.contains('@') {
@@ -466,7 +466,7 @@ fn parse_connect(key: &str, table: &ClusterTable) -> Result<ConnectString, Error
             );
         }
 
-        // Dubbo's parameters can have a password.
+        // The error leaves out Dubbo's parameters, because they can contain a password.
         let address = table.zookeeper.split('?').next().unwrap_or_default();
         Error::value(key, format!("the connect string `{address}` is not valid: {error}"))
     })?;
@@ -523,7 +523,7 @@ fn parse_tls(key: &str, table: TlsTable) -> Result<TlsOptions, Error> {
         client_certificate: parse_certificate(key, certificate)?,
     };
 
-    // Reading the files now reports mistakes at the start.
+    // The files are read now, so that mistakes are reported when the console starts.
     tls.client_config()
         .map_err(|(field, why)| Error::value(format!("{key}.{field}"), why))?;
     Ok(tls)
@@ -674,7 +674,7 @@ fn apply_actor(
     Ok(())
 }
 
-/// `[cluster.tls]` must be set if all servers use TLS, and only then.
+/// Checks that `[cluster.tls]` is set if, and only if, all servers use TLS.
 fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Error> {
     if !has_tls && connect.servers().any(|server| server.tls) {
         return invalid(
@@ -690,7 +690,7 @@ fn check_tls(key: &str, connect: &ConnectString, has_tls: bool) -> Result<(), Er
     Ok(())
 }
 
-/// Passwords need encrypted connections, except to this machine.
+/// Checks that passwords are sent only over encrypted connections, or to this machine.
 fn check_encryption(key: &str, cluster: &Cluster) -> Result<(), Error> {
     let Some(server) = cluster.unencrypted_server() else {
         return Ok(());

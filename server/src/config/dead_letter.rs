@@ -12,7 +12,7 @@ pub(super) struct DeadLetterTable {
     to: String,
 }
 
-/// Templates of directories by queue. Queues without one use a directory next to the queue.
+/// The templates for dead letter directories, each with the pattern of its queues. A queue without a template uses a directory next to the queue.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct DeadLetters(Vec<(PathPattern, String)>);
 
@@ -63,7 +63,7 @@ impl DeadLetters {
 }
 
 fn expand(template: &str, queue: &ZnodePath) -> Option<ZnodePath> {
-    // The parent of a queue at the root is empty, not a slash.
+    // For a queue directly below the root, `{parent}` expands to an empty string, not to a slash.
     let parent = queue.parent().filter(|parent| !parent.is_root());
     let parent = parent.as_ref().map_or("", |parent| parent.as_str());
     let path = template

@@ -31,10 +31,10 @@ impl Fingerprint {
             values.insert(setting.key, value);
         }
 
-        // Only consoles on one folder are compared, and they may spell its path differently.
+        // `data_dir` is left out: only consoles on the same folder are compared, and they may spell its path differently.
         values.remove("data_dir");
 
-        // Both decide which of the saved clusters are served.
+        // The flag `--zookeeper` and the origin of the clusters are included, because they decide which saved clusters are served.
         let origin = config.clusters.first().map(|cluster| cluster.origin);
         let selection = (config.hides_saved_clusters(), origin);
         values.insert("cluster".to_owned(), format!("{selection:?}"));
@@ -45,7 +45,7 @@ impl Fingerprint {
         Self(values)
     }
 
-    /// The keys whose values differ, or that only one side has.
+    /// Returns the keys whose values differ, or that only one of the fingerprints has.
     pub fn differences(&self, other: &Self) -> Vec<String> {
         let keys: BTreeSet<&String> = self.0.keys().chain(other.0.keys()).collect();
 
@@ -55,7 +55,7 @@ impl Fingerprint {
             .collect()
     }
 
-    /// Takes the settings that a reload applies from `reloaded`. The others stay in force until a restart.
+    /// Copies the settings that a reload can apply from `reloaded`. The other settings keep their old values until a restart.
     pub fn apply_reload(&mut self, reloaded: &Self) {
         self.0.retain(|key, _| !is_reloaded(key));
 
@@ -70,7 +70,7 @@ fn is_reloaded(key: &str) -> bool {
     RELOADED_KEYS.contains(&top_level)
 }
 
-/// The real path, the size and the time of the last change. A hash of the content could be used to guess a password.
+/// Describes the file that a setting names by its real path, its size and its modification time. The content is not hashed, because the hash could be used to guess a password.
 fn describe_file(setting: &Setting) -> Option<String> {
     if !names_file(setting.name()) {
         return None;

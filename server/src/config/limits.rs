@@ -9,7 +9,7 @@ use zooscope_protocol::PathPattern;
 
 use super::{Error, invalid, parse_pattern};
 
-/// `console.example.toml` explains each limit.
+/// The table `[limits]`. `console.example.toml` explains each limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct Limits {
@@ -88,9 +88,9 @@ impl Limits {
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields, default)]
 pub struct History {
-    /// 0 records nothing and deletes earlier records.
+    /// The number of days for which the recording is kept. With 0, nothing is recorded and earlier records are deleted.
     pub keep_days: u32,
-    /// For each cluster.
+    /// The maximum size of each cluster's recording, in MiB.
     pub max_mib: u32,
 }
 
@@ -122,7 +122,7 @@ pub(super) fn check_range<T: PartialOrd + Display + Copy>(
     invalid(key, format!("must be between {min} and {max}"))
 }
 
-/// `[thresholds]`, in seconds.
+/// The table `[thresholds]`. Its durations are in seconds.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub(super) struct ThresholdsTable {
@@ -173,7 +173,7 @@ impl ThresholdsTable {
             left_over: seconds("left_over_s", self.left_over_s.unwrap_or(default.left_over))?,
             abandoned: seconds("abandoned_s", self.abandoned_s.unwrap_or(default.abandoned))?,
             unpurged: seconds("unpurged_s", self.unpurged_s.unwrap_or(default.unpurged))?,
-            // Each cluster has its own.
+            // `jute_maxbuffer` is set for each cluster, not in this table.
             jute_maxbuffer: None,
         })
     }

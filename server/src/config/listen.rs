@@ -17,11 +17,11 @@ use crate::access::settings::Auth;
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Listen {
-    /// With port 0, the operating system chooses one.
+    /// The address on which the console listens. If its port is 0, the operating system chooses a port.
     pub address: SocketAddr,
-    /// Serves only health checks and metrics.
+    /// The address of a second listener, which serves only health checks and metrics.
     pub ops_address: Option<SocketAddr>,
-    /// Empty, or a path such as `/zooscope`.
+    /// The prefix of all URLs: either empty, or a path such as `/zooscope`.
     pub base_path: String,
     /// How long the console still serves after SIGTERM.
     pub drain: Duration,
@@ -36,7 +36,7 @@ pub struct Listen {
 #[derive(Debug, Clone, PartialEq, Eq, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Certificate {
-    /// Contains the whole chain.
+    /// The file with the whole certificate chain.
     pub certificate: PathBuf,
     pub key: PathBuf,
 }
@@ -106,7 +106,7 @@ impl Listen {
         })
     }
 
-    /// The mode if `auth.mode` is not set.
+    /// Returns the authentication mode that applies if `auth.mode` is not set.
     pub(super) fn default_auth_mode(&self) -> AuthMode {
         if self.is_reachable_remotely() && self.trusted_proxies.is_empty() {
             AuthMode::Key
@@ -194,7 +194,7 @@ fn parse_address(key: &str, text: &str) -> Result<SocketAddr, Error> {
     })
 }
 
-/// The result is safe in HTML, cookies and routes without escaping.
+/// Validates `base_path`. The result can be used in HTML, cookies and routes without escaping.
 fn parse_base_path(text: &str) -> Result<String, Error> {
     let path = text.strip_suffix('/').unwrap_or(text);
     let is_plain = |segment: &str| {

@@ -9,9 +9,9 @@ use zooscope_protocol::AuthMode;
 
 use super::{Config, Error, Flags, invalid};
 
-/// It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and others for a service of this name.
+/// The prefix of the variables that set keys. It has two underscores, because Kubernetes sets `ZOOSCOPE_PORT` and other variables for a service called `zooscope`.
 const PREFIX: &str = "ZOOSCOPE__";
-/// A test checks that its values are the defaults.
+/// The example configuration. A test checks that its values are the defaults.
 const EXAMPLE: &str = include_str!("../../console.example.toml");
 /// The keys that name a file, besides those that end with `_file`.
 const FILE_KEYS: [&str; 5] = ["ca", "certificate", "key", "keystore", "keytab"];
@@ -33,7 +33,7 @@ pub(super) struct Sources {
 pub struct Setting {
     pub key: String,
     pub value: Value,
-    /// A flag, a variable, the file, or `default`.
+    /// Where the value comes from: a flag, a variable, the file, or `default`.
     pub source: String,
 }
 
@@ -76,7 +76,7 @@ impl Sources {
         })?;
 
         let mut table: Table = toml::from_str(&text).map_err(|error| {
-            // The complete error would quote the line, which may contain a secret.
+            // The parser's full message would quote the line, which may contain a secret.
             let offset = error.span().map_or(0, |span| span.start);
             let line = 1 + text
                 .bytes()
@@ -125,7 +125,7 @@ impl Sources {
             }
         }
 
-        // Entry 2 of a list must exist before entry 10.
+        // Indexes are sorted as numbers, because entry 2 of a list must be created before entry 10.
         let order = |part: &str| (part.parse::<usize>().ok(), part.to_owned());
         values.sort_by_cached_key(|(key, _)| key.split('.').map(order).collect::<Vec<_>>());
 
@@ -271,12 +271,12 @@ impl Config {
     }
 }
 
-/// `name` is the last part of a key.
+/// Returns whether the value of a key is the path of a file. `name` is the last part of the key.
 pub(super) fn names_file(name: &str) -> bool {
     name.ends_with("_file") || FILE_KEYS.contains(&name)
 }
 
-/// Starts relative paths at the folder of the configuration, because the current folder may be another user's.
+/// Resolves relative paths against the folder of the configuration file, because the current folder may belong to another user.
 fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
     match value {
         Value::String(path) if name == "data_dir" || names_file(name) => {
@@ -296,7 +296,7 @@ fn resolve_paths(name: &str, value: &mut Value, folder: &Path) {
     }
 }
 
-/// Removes the value that a message of serde quotes. It may be a secret in the wrong place.
+/// Removes the quoted value from an error message of serde, because the value may be a secret that was entered in the wrong place.
 pub(super) fn without_value(message: &str) -> String {
     let kinds = ["invalid type", "invalid value", "unknown variant"];
     if !kinds.iter().any(|kind| message.starts_with(kind)) {
@@ -308,7 +308,7 @@ pub(super) fn without_value(message: &str) -> String {
     }
 }
 
-/// The flag if it is on the command line, otherwise its variable.
+/// Names the source of a flag's value: the flag itself if it is on the command line, and otherwise its environment variable.
 fn flag_source(name: &str) -> String {
     let flag = format!("--{name}");
     let is_argument =
@@ -329,7 +329,7 @@ fn is_within(key: &str, parent: &str) -> bool {
         .is_some_and(|rest| rest.is_empty() || rest.starts_with('.'))
 }
 
-/// Otherwise a console with `ZOOSCOPE_AUTH_MODE` would start without sign-in.
+/// Refuses an unknown `ZOOSCOPE_…` variable. Otherwise a misspelling such as `ZOOSCOPE_AUTH_MODE` would start a console without sign-in.
 fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     const KNOWN: [&str; 13] = [
         "CLIENT_LOG",
@@ -372,7 +372,7 @@ fn refuse_unknown(name: &str, value: &str) -> Result<(), Error> {
     )
 }
 
-/// Text needs no quotes. No key takes a TOML date or a fraction, so these are text, too.
+/// Parses the value of a variable as TOML, except that text needs no quotes. No key takes a date or a fraction, so such values are treated as text too.
 fn parse_value(text: &str) -> Value {
     match text.parse() {
         Ok(Value::Datetime(_) | Value::Float(_)) | Err(_) => text.into(),
@@ -380,7 +380,7 @@ fn parse_value(text: &str) -> Value {
     }
 }
 
-/// The value of a key such as `cluster.0.name`. Creates the missing tables and lists.
+/// Returns the value at a key such as `cluster.0.name`, and creates the tables and lists on the way if they are missing.
 fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
     let empty = || Value::Table(Table::new());
     let mut parts = key.split('.');
@@ -414,7 +414,7 @@ fn entry<'a>(table: &'a mut Table, key: &str) -> Result<&'a mut Value, String> {
     Ok(value)
 }
 
-/// Each value with its complete key. Lists of plain values stay whole.
+/// Flattens a table into a map from complete keys to values. Lists of plain values stay whole.
 fn flatten(table: Table) -> BTreeMap<String, Value> {
     let mut values = BTreeMap::new();
     let mut pending = Vec::from_iter(table);
@@ -448,7 +448,7 @@ mod tests {
 
     #[test]
     fn every_example_key_works_as_variable() {
-        // Includes the keys that are commented out.
+        // The keys that are commented out in the example count too.
         let lines = EXAMPLE
             .lines()
             .map(|line| line.trim_start_matches('#'))

@@ -14,12 +14,12 @@ use zooscope_protocol::fact::Verbatim;
 use super::{Cluster, ClusterTable, check_name, check_user, parse_cluster};
 use crate::config::Error;
 
-/// A test connects to each, so this limits its use as a port scanner.
+/// The maximum number of servers in a form. A connection test connects to each of them, so this limits its abuse as a port scanner.
 const MAX_SERVERS: usize = 9;
 const MAX_ADDRESS_BYTES: usize = 2_048;
 
 impl Cluster {
-    /// `key` belongs to the client certificate.
+    /// Builds a cluster from the settings of a form. `key` is the private key of the client certificate.
     pub fn from_form(
         settings: &ClusterSettings,
         password: Option<&Secret>,
@@ -157,7 +157,7 @@ fn parse_tls(tls: &Tls, key: Option<&Secret>) -> Result<TlsOptions, ClusterRefus
     Ok(options)
 }
 
-/// The form's name for a key of `[cluster.tls]`.
+/// Returns the name under which the form shows a key of `[cluster.tls]`.
 fn tls_label(key: &str) -> &str {
     match key {
         "ca" => "CA certificate",
@@ -167,7 +167,7 @@ fn tls_label(key: &str) -> &str {
     }
 }
 
-/// The API returns certificates, and PEM files often have the key beside them.
+/// Refuses a certificate field that contains a private key. PEM files often contain both, and the API returns certificates to its callers.
 fn public_pem(field: &str, text: &str) -> Result<Secret, ClusterRefusal> {
     if text.contains("PRIVATE KEY") {
         return Err(invalid(field, "remove the private key from this field"));

@@ -32,7 +32,7 @@ impl Default for KubernetesTable {
     }
 }
 
-/// `key` is that of the cluster.
+/// Parses the settings for looking up the addresses of clients. `key` is the key of the cluster's table, for error messages.
 pub(super) fn parse_directories(
     key: &str,
     has_proxy: bool,
@@ -42,7 +42,7 @@ pub(super) fn parse_directories(
     let kubernetes = kubernetes.map(|table| table.parse(&format!("{key}.kubernetes"), has_proxy));
 
     Ok(Directories {
-        // The addresses behind a proxy mean other machines here.
+        // Behind a proxy, the clients are in another network, so local DNS would name the wrong machines.
         reverse_dns: reverse_dns && !has_proxy,
         kubernetes: kubernetes.transpose()?,
     })
@@ -50,7 +50,7 @@ pub(super) fn parse_directories(
 
 impl KubernetesTable {
     fn parse(self, key: &str, has_proxy: bool) -> Result<Kubernetes, Error> {
-        // The console's own Kubernetes cluster may have other pods with the same addresses.
+        // Behind a proxy, the API server must be named, because the console's own Kubernetes cluster may have other pods with the same addresses.
         if has_proxy && self.api_server.is_none() {
             return invalid(
                 format!("{key}.api_server"),
@@ -114,7 +114,7 @@ mod tests {
 
     #[test]
     fn proxy_needs_an_explicit_api_server() {
-        // The missing token is the next error once the API server is accepted.
+        // The token file is missing, so an error about it shows that the API server was accepted.
         for (keys, key) in [
             ("", "api_server"),
             (", api_server = 'https://api'", "token_file"),
