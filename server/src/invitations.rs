@@ -13,7 +13,7 @@ use crate::access::one_time_keys::draft_invitation;
 use crate::app::App;
 use crate::audit;
 
-/// `url` is the address at which the guest reaches the console.
+/// Creates an invitation, and returns its link. `url` is the address at which the guest reaches the console.
 pub async fn create(
     app: &App,
     author: &Principal,
@@ -24,9 +24,9 @@ pub async fn create(
         .await?;
 
     let page = match app.authenticator.mode {
-        // Previews of links in a chat don't use it up, because the page has a button.
+        // A link preview in a chat cannot use up the key, because the guest has to press a button on the page.
         AuthMode::Static => format!("{url}/login{KEY_FRAGMENT}"),
-        // Without a key, this mode does not even serve the frontend.
+        // The key goes into the query, because this mode does not even serve the frontend without a key.
         AuthMode::Key => format!("{url}/?key="),
         mode => return Err(SignInRefusal::InvitationsDisabled { mode }.into()),
     };
@@ -51,7 +51,7 @@ pub async fn create(
     Ok(InvitationLink { invitation, link })
 }
 
-/// Works without the audit log, because a leaked link must end even if the disk is full.
+/// Revokes an invitation. This works even if the audit log is unwritable, because a leaked link must be revocable on a full disk.
 pub async fn revoke(app: &App, author: &Principal, id: &str) -> Result<(), Refusal> {
     app.require_administrator(author, AuditKind::Invitation)
         .await?;

@@ -1,5 +1,4 @@
-//! The local socket in the data folder on which `zooscope invite` reaches a console in the mode `key`, which has no administrators.
-//! Only the console's own user and root get an answer. Each side sends one line of JSON.
+//! The local socket in the data folder through which `zooscope invite` reaches a console. It is needed in the mode `key`, which has no administrators. Only the console's own user and root get an answer. Each side sends one line of JSON.
 
 use std::io;
 use std::net::Ipv4Addr;
@@ -39,14 +38,14 @@ pub enum Answer {
     Refused(Refusal),
 }
 
-/// Asks the console that runs on this folder.
+/// Sends a request to the console that runs on this data folder, and returns its answer.
 pub async fn ask(data_dir: &Path, request: &Request) -> io::Result<Answer> {
     let mut stream = connect(&data_dir.join(FILE)).await?;
     send(&mut stream, request).await?;
     receive(&mut stream).await
 }
 
-/// Answers until the console stops. The caller must have locked the data folder. `url` is the address of the console in links.
+/// Answers requests until the console stops. The caller must have locked the data folder. `url` is the console's address as it appears in links.
 pub fn listen(app: App, url: String) -> io::Result<()> {
     let mut listener = Listener::bind(&app.config.data_dir.join(FILE))?;
 
