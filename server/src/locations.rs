@@ -1,4 +1,4 @@
-//! Finds the pods and host names behind the addresses of clients, and adds them to the next revision. No request waits for that.
+//! Finds the pods and host names behind the addresses of clients, and adds them to the next revision. No request waits for these look-ups.
 
 mod pods;
 mod schedule;
@@ -24,7 +24,7 @@ use self::sessions::Sessions;
 
 /// Each tick sends at most one request to the API server.
 const TICK: Duration = Duration::from_millis(250);
-/// For the API server, and again for DNS.
+/// The maximum number of concurrent look-ups. It applies separately to the API server and to DNS.
 const MAX_RUNNING: usize = 4;
 /// The pause after a failed request to the API server.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
@@ -43,11 +43,11 @@ struct Locator {
     pod_requests: FuturesUnordered<BoxFuture<'static, (Lookup, Result<PodList, Failure>)>>,
     host_requests: FuturesUnordered<BoxFuture<'static, (Lookup, Option<String>)>>,
     next_request: Instant,
-    /// Since the last answer of the API server.
+    /// The kinds of failure that were logged since the API server last answered.
     logged_failures: Vec<Discriminant<Failure>>,
 }
 
-/// Locates the clients of a cluster until it is dropped. Failures are logged.
+/// Locates the clients of a cluster until this future is dropped. Failures are logged.
 pub async fn follow(directories: Directories, cluster: Cluster) {
     let name = cluster.mirror().current().info.name.clone();
     let api_server = directories.kubernetes.and_then(|kubernetes| {
@@ -69,7 +69,7 @@ pub async fn follow(directories: Directories, cluster: Cluster) {
         logged_failures: Vec::new(),
     };
 
-    // A missing permission is logged at the start, and not only with the first client.
+    // A first look-up of a dummy address reveals a missing permission at the start, before any client appears.
     locator.request_pods(Lookup {
         address: Ipv4Addr::UNSPECIFIED.into(),
         sessions: BTreeSet::new(),
@@ -146,14 +146,14 @@ impl Locator {
     }
 }
 
-/// Asks the system's resolver, which has its own timeouts.
+/// Looks up the host name of an address with the system's resolver, which has its own timeouts.
 async fn host_name(address: IpAddr) -> Option<String> {
-    // The call cannot be cancelled, and the shutdown would wait for a blocking task of Tokio.
+    // The look-up runs on a plain thread, because it cannot be cancelled, and the shutdown would wait for a blocking task of Tokio.
     let (sender, answer) = oneshot::channel();
     let resolve = move || sender.send(dns_lookup::lookup_addr(&address).ok()).ok();
     std::thread::Builder::new().spawn(resolve).ok()?;
 
-    // The owner of an address chooses its name, which could look like another address.
+    // The name is validated, because the owner of an address chooses its name, and could make it look like another address.
     let name = answer.await.ok()??;
     (is_dns_name(&name) && name.parse::<IpAddr>().is_err()).then_some(name)
 }

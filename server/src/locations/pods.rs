@@ -1,4 +1,4 @@
-//! Asks the API server of Kubernetes for the pods at an address, and decides which of them had it at a given time.
+//! Asks the API server of Kubernetes for the pods with an IP address, and decides which of them had that address at a given time.
 
 use std::collections::BTreeSet;
 use std::net::IpAddr;
@@ -17,17 +17,17 @@ use zooscope_protocol::tree::location::{Pod, is_dns_name};
 
 use crate::http_client;
 
-/// Kubernetes and the header `Date` round their times down to whole seconds.
+/// Kubernetes and the HTTP header `Date` round their times down to whole seconds.
 pub(super) const ROUNDING_MS: i64 = 1_000;
-/// The address of a node lists all its pods with `hostNetwork`.
+/// The size limit for an answer. It is large, because a query for a node's address returns all pods on that node that use `hostNetwork`.
 const MAX_ANSWER_BYTES: usize = 8 * 1024 * 1024;
 
 /// How to reach the API server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Kubernetes {
-    /// With `https`.
+    /// The URL of the API server. Its scheme is `https`.
     pub api_server: Url,
-    /// It is read for each request, because the kubelet replaces the token.
+    /// The file with the token. It is read again for each request, because the kubelet replaces the token.
     pub token_file: PathBuf,
     /// The only certificates that are trusted.
     pub ca: Vec<CertificateDer<'static>>,
@@ -54,23 +54,23 @@ pub(super) enum Failure {
     Request(String),
 }
 
-/// The pods that have an address in their status. A finished pod keeps it there.
+/// The pods whose status lists a given address. A finished pod still lists the address that it had.
 #[derive(Debug)]
 pub(super) struct PodList {
-    /// The API server's clock, at some moment between the start of the look-up and `received`.
+    /// The time on the API server's clock, read at some moment between the start of the look-up and `received`.
     pub(super) date: Timestamp,
     pub(super) received: Instant,
     pub(super) items: Vec<PodObject>,
 }
 
-/// Who had an address.
+/// The owner of an IP address at some moment.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Owner {
-    /// With the time of its creation, because a StatefulSet gives the same name to its successor.
+    /// One pod had the address. Its creation time is included, because a StatefulSet gives the same name to a pod's successor.
     Pod(Pod, Timestamp),
-    /// It is no address of a pod, or it is that of a node.
+    /// The address belongs to no pod, or belongs to a node.
     NoPod,
-    /// A pod has it, but may have got it later. DNS would name that pod, too.
+    /// A pod has the address now, but may have got it after the moment in question. DNS would not help, because it would name the same pod.
     Unknown,
     Several,
 }
@@ -110,7 +110,7 @@ struct Status {
     phase: String,
     #[serde(rename = "hostIP")]
     host_ip: String,
-    /// Since Kubernetes 1.29.
+    /// The addresses of the pod's node. Kubernetes reports them since version 1.29.
     #[serde(rename = "hostIPs")]
     host_ips: Vec<Address>,
     #[serde(rename = "podIPs")]
@@ -146,7 +146,7 @@ struct Address {
     ip: String,
 }
 
-/// In RFC 3339.
+/// A time in milliseconds, which is parsed from RFC 3339.
 #[derive(Debug, Clone, Copy, Deserialize)]
 #[serde(try_from = "String")]
 struct Time(i64);
@@ -161,11 +161,11 @@ impl ApiServer {
         })
     }
 
-    /// The selector matches only the first address of a dual-stack pod.
+    /// Lists the pods that have an address. For a dual-stack pod, the field selector matches only its first address.
     pub(super) async fn pods_at(&self, address: IpAddr) -> Result<PodList, Failure> {
         let failed = |error: reqwest::Error| Failure::Request(error_chain(&error.without_url()));
 
-        // With version 0, the API server answers from its cache, and does not read all pods from etcd.
+        // With `resourceVersion=0`, the API server answers from its cache, and does not read all pods from etcd.
         let url = format!(
             "{}?resourceVersion=0&fieldSelector=status.podIP%3D{address}",
             self.pods_url
@@ -213,7 +213,7 @@ impl ApiServer {
 }
 
 impl PodList {
-    /// The owner at a moment that is only known to lie in a range of the API server's milliseconds.
+    /// Returns the owner of the address at a moment. The moment is known only as a range of milliseconds on the API server's clock.
     pub(super) fn owner_at(&self, moment: Option<RangeInclusive<i64>>) -> Owner {
         let (on_node, own): (Vec<&PodObject>, Vec<_>) =
             self.items.iter().partition(|pod| pod.spec.host_network);
@@ -248,7 +248,7 @@ impl PodList {
 }
 
 impl Owner {
-    /// Combines two answers about the same moment. A pod that has ended since the first one still had the address.
+    /// Combines two answers about the same moment. If the first answer named a pod that has ended since, that pod remains the owner.
     pub(super) fn and(self, later: Self) -> Self {
         match (self, later) {
             (Self::Pod(first, _), Self::Pod(second, _))
@@ -311,7 +311,7 @@ impl PodObject {
         self.start() + ROUNDING_MS <= *moment.start() && has_container && has_lasted
     }
 
-    /// The time in its status is from the clock of its node, which may be behind.
+    /// Returns the start of the pod, but no time before its creation. The start time in the status comes from the node's clock, which may be behind.
     fn start(&self) -> i64 {
         let created = self.metadata.creation_timestamp.0;
         let accepted = self.status.start_time.map(|time| time.0);
@@ -353,7 +353,7 @@ pub(super) mod tests {
 
     use super::*;
 
-    /// Seconds since 1970.
+    /// Formats a number of seconds since 1970 in RFC 3339.
     fn time(second: i64) -> String {
         let time = chrono::DateTime::from_timestamp(second, 0).unwrap();
         time.to_rfc3339()

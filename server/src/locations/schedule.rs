@@ -1,4 +1,4 @@
-//! The order of look-ups. Sessions with the same address share one, and an address rests between two of them.
+//! Decides in which order addresses are looked up. Sessions with the same address share one look-up, and there is a pause between two look-ups of the same address.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeSet, HashMap, VecDeque};
@@ -10,21 +10,21 @@ use zooscope_protocol::SessionId;
 pub(super) const REST: Duration = Duration::from_secs(10);
 const MAX_ADDRESSES: usize = 20_000;
 
-/// One question about an address.
+/// One look-up of an address.
 #[derive(Debug)]
 pub(super) struct Lookup {
     pub(super) address: IpAddr,
-    /// They were seen before it started, so its answer is not older than their znodes.
+    /// The sessions that wait for this look-up. They were all seen before it started, so its answer is not older than their znodes.
     pub(super) sessions: BTreeSet<SessionId>,
     pub(super) started: Instant,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Schedule {
-    /// Has an entry for each address that is queued, is being looked up, or rests.
+    /// The sessions that wait for each address. An address has an entry while it is queued, being looked up, or pausing after a look-up.
     waiting: HashMap<IpAddr, BTreeSet<SessionId>>,
     queue: VecDeque<IpAddr>,
-    /// With the end of the rest.
+    /// The addresses that pause after a look-up, each with the end of its pause.
     resting: VecDeque<(Instant, IpAddr)>,
 }
 
@@ -60,7 +60,7 @@ impl Schedule {
         self.queue.make_contiguous().sort_by_cached_key(rank);
     }
 
-    /// The caller must [finish](Self::finish) it.
+    /// Starts the next look-up, if one is due. The caller must [finish](Self::finish) it.
     pub(super) fn start(&mut self, now: Instant) -> Option<Lookup> {
         while let Some((_, address)) = self.resting.pop_front_if(|(end, _)| *end <= now) {
             self.queue.push_back(address);
@@ -80,7 +80,7 @@ impl Schedule {
         None
     }
 
-    /// The sessions that the look-up still has get another one.
+    /// Finishes a look-up. The sessions that are still in `lookup` get another look-up after the pause.
     pub(super) fn finish(&mut self, lookup: Lookup) {
         if let Some(waiting) = self.waiting.get_mut(&lookup.address) {
             waiting.extend(lookup.sessions);
