@@ -1,5 +1,4 @@
-//! Runs the files in `tests/scenarios` through the model, the incidents and the alerts, with a simulated clock. The README there has
-//! their language.
+//! Runs the files in `tests/scenarios` through the model, the incidents and the alerts, with a simulated clock. The README in that folder describes their syntax.
 
 mod clients;
 mod receivers;
@@ -42,7 +41,7 @@ mod heavy {
     }
 }
 
-/// `SCENARIO` selects the files whose path contains it.
+/// Runs the scenarios in a folder. If the variable `SCENARIO` is set, only the files whose path contains its value are run.
 fn run_folder(name: &str) {
     let folder = format!("{}/../tests/scenarios/{name}", env!("CARGO_MANIFEST_DIR"));
     assert!(std::fs::read_dir(&folder).unwrap().next().is_some());
@@ -65,7 +64,7 @@ fn run_folder(name: &str) {
     datadriven::walk_exclusive(&folder, run_file, |file| !file.filename.contains(&wanted));
 }
 
-/// Disturbs the console soon after its first alert, and repeats the script so that its problem flaps.
+/// Runs four variations of a script. Three add a restart, a lost connection or a mute soon after the first alert. The fourth repeats the script, so that its problem flaps.
 fn variations(script: &Script, plain: &Run) -> [String; 4] {
     let at = plain
         .first_alert()
@@ -88,7 +87,7 @@ fn variations(script: &Script, plain: &Run) -> [String; 4] {
         ("flap", script.repeated(3)),
     ];
 
-    // A panic names its thread, and so the variation.
+    // Each thread is named after its variation, so that a panic shows which variation failed.
     std::thread::scope(|scope| {
         let runs = scripts.map(|(name, script)| {
             let run = move || format!("with a {name}: {}", Run::through(&script).alert_summary());

@@ -1,4 +1,4 @@
-//! Threads that take turns at locks and queues. They write the znodes of kazoo 2.11, Curator 5.7 and aiozk 0.32.
+//! Simulated client threads that take turns at locks and queues. They write the same znodes as kazoo 2.11, Curator 5.7 and aiozk 0.32.
 
 use std::collections::{BTreeMap, VecDeque};
 
@@ -24,7 +24,7 @@ pub(super) struct Clients {
 pub(super) struct Shared {
     pub(super) server: Server,
     random: fastrand::Rng,
-    /// By process.
+    /// The session id of each process, by the name of the process.
     sessions: BTreeMap<String, i64>,
     /// The groups or processes whose next hold does not end.
     next_hangs: Vec<String>,
@@ -44,12 +44,12 @@ struct Thread {
     group: Group,
     process: String,
     state: State,
-    /// When its pause, its patience or its work ends.
+    /// The time at which the thread's current pause, wait or work ends.
     until: i64,
     turn_started: i64,
-    /// The locks of this turn, of which it waits for the last or holds it.
+    /// The locks that the thread takes in this turn. It holds the last one, or is waiting for it.
     directories: Vec<ZnodePath>,
-    /// Its ephemeral znodes, the newest last.
+    /// The thread's ephemeral znodes, the newest last.
     znodes: Vec<ZnodePath>,
     item: Option<ZnodePath>,
 }
@@ -107,7 +107,7 @@ impl Clients {
             .all(|thread| thread.state == State::Idle)
     }
 
-    /// Does everything that is due, and what follows from it. Returns the czxids of the znodes whose expiry the servers report.
+    /// Runs all client steps that are due, and the steps that these trigger. Returns the czxids of the znodes whose expiry the servers report.
     pub(super) fn advance(&mut self, now: i64) -> Vec<Zxid> {
         let server = &mut self.shared.server;
         server.now = now;
@@ -130,7 +130,7 @@ impl Clients {
         reported
     }
 
-    /// Returns the znodes that an operator has deleted.
+    /// Applies a command of the script to the named clients. Returns the znodes that an operator has deleted.
     pub(super) fn obey(
         &mut self,
         verb: Verb,
@@ -219,7 +219,7 @@ impl Thread {
         self.state == State::Working && self.until == NEVER
     }
 
-    /// Returns whether it has done anything.
+    /// Runs the thread's next step if it is due, and returns whether it did.
     fn step(&mut self, shared: &mut Shared) -> bool {
         if self.state == State::Waiting && self.acquire(shared) {
             self.work(shared);
@@ -301,7 +301,7 @@ impl Thread {
         line.find(|name| name.starts_with(label)) == Some(own.name())
     }
 
-    /// Returns whether it has got its lock or item.
+    /// Tries to acquire the thread's lock or item, and returns whether it succeeded.
     fn acquire(&mut self, shared: &mut Shared) -> bool {
         let session = self.session(shared);
         let server = &mut shared.server;

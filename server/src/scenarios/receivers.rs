@@ -1,4 +1,4 @@
-//! Stands in for the far end of HTTP. Each receiver knows only the bodies that it has got.
+//! Simulated receivers of alerts, without real HTTP. Each receiver knows only the request bodies that it has received.
 
 use std::cell::RefCell;
 use std::collections::{BTreeMap, BTreeSet};
@@ -20,7 +20,7 @@ use crate::access::policy::{Mask, Policy, RateLimit};
 use crate::alerts::{Addresses, Alerts, Format, Receiver, SendError, Series};
 use crate::metrics::Metrics;
 
-/// The severity of each open alert, by the key that its problem had at the opening.
+/// The severity of each open alert, by the key that its problem had when the alert was opened.
 type OpenAlerts = BTreeMap<String, Severity>;
 
 #[derive(Debug)]
@@ -31,19 +31,19 @@ struct Endpoint {
     config: Receiver,
     status: StatusCode,
     next_delivery: i64,
-    /// Whether its last delivery has failed.
+    /// Whether the last delivery to this receiver has failed.
     is_behind: bool,
     has_failed: bool,
     /// The problem and the severity of each open alert, by the number of its incident.
     open: BTreeMap<u64, (String, Severity)>,
     ended: BTreeSet<u64>,
-    /// Alertmanager's alerts with their ends, by their labels.
+    /// The end time of each alert in Alertmanager, by the alert's labels.
     ends: BTreeMap<BTreeMap<String, String>, Timestamp>,
-    /// Since the last check.
+    /// The request bodies that have arrived since the last check.
     bodies: Vec<Value>,
 }
 
-/// A body that the webhook has got.
+/// A notification that the webhook has received.
 #[derive(Debug)]
 pub(super) struct Delivery {
     pub(super) event: String,
@@ -84,7 +84,7 @@ impl Receivers {
         Self(all.map(Endpoint::new))
     }
 
-    /// The console's side. All data is masked for viewers.
+    /// Creates the console's `Alerts`, which send to these receivers. Its policy masks all data for viewers.
     pub(super) fn connect(&self, data_dir: &Path) -> Alerts {
         let mask = Mask {
             cluster: "*".to_owned(),
@@ -130,7 +130,7 @@ impl Receivers {
         endpoint.expect(host).status = StatusCode::from_u16(status).unwrap();
     }
 
-    /// Does the work of the receivers' tasks.
+    /// Delivers the pending alerts, as the console's task for each receiver would.
     pub(super) fn deliver(&mut self, alerts: &Alerts, now: i64) {
         for (endpoint, channel) in self.0.iter_mut().zip(&alerts.channels) {
             while channel.news.notified().now_or_never().is_some() || endpoint.next_delivery <= now
@@ -147,7 +147,7 @@ impl Receivers {
         }
     }
 
-    /// Checks that the metric and all working receivers agree. Returns what the webhook has got since the last call.
+    /// Checks that the metric and all working receivers agree. Returns the notifications that the webhook has received since the last call.
     pub(super) fn check(&mut self, metric: &[Series], names: &[&str], now: i64) -> Vec<Delivery> {
         let [webhook, slack, alertmanager, pager, other_team] = &self.0;
         let open = metric.iter().map(|series| {
@@ -238,7 +238,7 @@ impl Endpoint {
         Ok(())
     }
 
-    /// Allows one opening, one escalation and one ending, in this order.
+    /// Applies a notification to the open alerts. An alert may be opened, escalated and ended at most once each, in this order.
     fn follow_event(&mut self, body: &Value) {
         let id = body["incident"].as_u64().unwrap();
         let Delivery {
@@ -254,7 +254,7 @@ impl Endpoint {
             ("escalated", Some((problem, earlier))) if severity > earlier => {
                 self.open.extend([(id, (problem, severity))]);
             }
-            // An opening is not delivered after its problem has been resolved.
+            // After a failed delivery, an alert can end without having been opened, because its opening is dropped once the problem is resolved.
             ("resolved" | "unwatched" | "ended_by_setting", open)
                 if open.is_some() || self.has_failed =>
             {
@@ -278,7 +278,7 @@ impl Endpoint {
             expected.remove(&format!("receiver_failing:{}", self.config.host));
         }
 
-        // A receiver that starts at the escalation may first hear of another cause.
+        // Only the counts are compared for a receiver of critical alerts. It first hears of a problem at the escalation, when the problem may have another cause.
         let is_equal = match self.config.min_severity {
             Severity::Critical => open.len() == expected.len(),
             _ => open == expected,
@@ -309,7 +309,7 @@ impl Delivery {
         matches!(self.event.as_str(), "opened" | "escalated")
     }
 
-    /// `opened critical`, or only the event.
+    /// Returns the name of the event. For an opening it adds the severity, as in `opened critical`.
     pub(super) fn summary(&self) -> String {
         match self.event.as_str() {
             "opened" => format!("opened {}", self.severity.word()),

@@ -1,4 +1,4 @@
-//! The clock of a scenario. It moves from one event to the next, and notes what the problems and the webhook say.
+//! Runs a scenario on a simulated clock. It jumps from one event to the next, and records what the problems and the webhook report.
 
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
 use std::sync::Arc;
@@ -23,9 +23,9 @@ use super::script::{Command, Form, MINUTE, SECOND, Script, format_time};
 use super::server::timestamp;
 use crate::alerts::{Alerts, Series, series};
 
-/// The mirror reads a change so much later. Of a shorter hold, it sees only the counters of the directory.
+/// The delay with which the mirror reads a change. If a hold is shorter than this, the mirror sees only that the directory's counters have changed.
 const MIRROR_DELAY: i64 = 20;
-/// The longest time between two samples that the monitor does not take for a gap.
+/// The longest time between two samples that the monitor does not treat as a gap.
 const SLOW_TICK: i64 = 5 * SECOND;
 const FLAP_WINDOW: i64 = 10 * MINUTE;
 
@@ -35,16 +35,16 @@ pub(super) struct Run {
     clock: Arc<AtomicI64>,
     clients: Clients,
     receivers: Receivers,
-    /// `None` while it is stopped.
+    /// The simulated console, or `None` while it is stopped.
     console: Option<Console>,
     folder: TempDir,
     settings: Arc<Declarations>,
     is_connected: bool,
     next_read: Option<i64>,
     next_tick: i64,
-    /// The last start or end of a gap.
+    /// The time at which a gap last started or ended.
     gap_at: Option<i64>,
-    /// Of each open incident, as last noted.
+    /// The last recorded verdict of each open incident.
     verdicts: BTreeMap<u64, Verdict>,
     lines: Vec<(i64, String)>,
     deliveries: Vec<(i64, Delivery)>,
@@ -62,7 +62,7 @@ struct Verdict {
 }
 
 impl Run {
-    /// After the end of the script it removes all clients and znodes, and waits for the last ending.
+    /// Runs a whole script. At its end, all clients and znodes are removed, and the run continues until the last alert has ended.
     pub(super) fn through(script: &Script) -> Self {
         let mut run = Self {
             script: script.clone(),
@@ -147,7 +147,7 @@ impl Run {
             self.publish();
         }
         if self.next_tick == self.now {
-            // Slow samples would miss the short times between two gaps.
+            // Samples are frequent near a gap, because slow samples would miss a short period between two gaps.
             let is_near_gap = self.gap_at.is_some_and(|at| self.now - at < SLOW_TICK);
             self.next_tick = self
                 .tick()
@@ -177,7 +177,7 @@ impl Run {
             console.cluster.publish(tree);
         }
 
-        // Queues are measured at ticks.
+        // Queues are measured only at ticks, so they need frequent ticks.
         let interval = if self.has_queue() || !self.verdicts.is_empty() {
             SECOND
         } else {
@@ -191,7 +191,7 @@ impl Run {
         groups.any(|group| matches!(group.form, Form::Producer | Form::LockingProducer))
     }
 
-    /// Returns the interval of the next tick, or `None` if nothing can happen until a client moves.
+    /// Runs one tick. Returns the time until the next tick, or `None` if nothing can happen until a client acts.
     fn tick(&mut self) -> Option<i64> {
         let Console { cluster, alerts } = self.console.as_mut()?;
         cluster.tick();
@@ -270,7 +270,7 @@ impl Run {
                                 is_recent(until, Timestamp(incident.since.0 - limit))
                             })
                         });
-                    // A returning problem must reach its limit, and then needs ten seconds to become an incident.
+                    // A recurring problem must first reach its limit again, and then needs ten more seconds to become an incident.
                     let is_cooling =
                         has_returned && is_recent(until, timestamp(self.now - limit - 15 * SECOND));
                     assert!(is_cooling, "its alert has not ended: {incident:?}");
@@ -312,7 +312,7 @@ impl Run {
             .cluster
     }
 
-    /// The open rows of the page Problems.
+    /// Returns the open problems, as the page Problems lists them.
     fn problems(&self) -> Vec<ProblemRow> {
         let SimulatedCluster {
             mirror, monitor, ..

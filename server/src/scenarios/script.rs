@@ -12,22 +12,22 @@ pub(super) const MINUTE: i64 = 60 * SECOND;
 pub(super) struct Script {
     pub(super) seed: u64,
     pub(super) groups: Vec<Group>,
-    /// Sorted by time.
+    /// The commands of the script with their times, sorted by time.
     pub(super) steps: Vec<(i64, Command)>,
     pub(super) end: i64,
 }
 
-/// Clients that do the same.
+/// A group of clients that behave alike.
 #[derive(Debug, Clone)]
 pub(super) struct Group {
     pub(super) name: String,
     pub(super) form: Form,
-    /// Taken one inside the other. `{}` stands for a new number in each turn.
+    /// The locks that a client takes, each while it holds the previous ones. `{}` stands for a number that is new in each turn.
     pub(super) paths: Vec<String>,
     pub(super) count: i64,
     pub(super) threads: i64,
     pub(super) from: i64,
-    /// Between the starts of two threads.
+    /// The delay between the start of one thread and the start of the next.
     pub(super) stagger: i64,
     pub(super) hold: Length,
     pub(super) pause: Length,
@@ -43,9 +43,9 @@ pub(super) struct Group {
 #[derive(Debug, Clone)]
 pub(super) enum Length {
     Between(RangeInclusive<i64>),
-    /// Log-normal with this median. One in a hundred is ten times as long.
+    /// A log-normal distribution with this median. One duration in a hundred is ten times as long.
     HeavyTailed(i64),
-    /// At noon and at midnight. It changes smoothly in between.
+    /// One length for noon and one for midnight. In between, the length changes smoothly.
     DayAndNight(Box<[Self; 2]>),
 }
 
@@ -59,7 +59,7 @@ pub(super) enum Form {
     CuratorSemaphore,
     ZnodeLock,
     NumberedLock,
-    /// Like `NumberedLock`, but it waits only for znodes with its own label.
+    /// Like `NumberedLock`, but a client waits only for znodes that have its own label.
     ResourceLock,
     Member,
     Producer,
@@ -79,7 +79,7 @@ pub(super) enum Command {
     StartConsole,
     Disconnect,
     Reconnect,
-    /// For so long. 0 ends the mute.
+    /// Mutes the alerts for this duration. A duration of 0 ends the mute.
     Mute(i64),
     /// The receiver answers with this status from now on.
     Answer {
@@ -87,14 +87,14 @@ pub(super) enum Command {
         status: u16,
     },
     Look,
-    /// Notes the sums of a lock or family in the time before this step, and their explanation.
+    /// Records the sums of a lock or family for the period `length` before this step, and the console's explanation of them.
     Explain {
         path: String,
         length: i64,
     },
     /// An operator says that the newest incident was a fault.
     MarkFault,
-    /// Replaces the only setting.
+    /// Replaces the scenario's path setting. Only one setting is in force at a time.
     Setting(Box<Declaration>),
 }
 
@@ -207,7 +207,7 @@ impl Script {
         script
     }
 
-    /// Everything from the first step on happens several times.
+    /// Returns a script that repeats everything from the first step onwards this many times.
     pub(super) fn repeated(&self, times: i64) -> Self {
         let period = self.end - self.steps.first().expect("`vary` needs a step").0;
         let round = |round| {
@@ -300,7 +300,7 @@ fn parse_time(text: &str) -> i64 {
     humantime::parse_duration(text).expect(text).as_millis() as i64
 }
 
-/// `2m40s`, or `3d12h00m40s`.
+/// Formats a time like `2m40s` or `3d12h00m40s`.
 pub(super) fn format_time(at: i64) -> String {
     let seconds = at / SECOND % 60;
     let minutes = at / MINUTE;

@@ -3,7 +3,7 @@
 use zooscope_model::{Record, Tree};
 use zooscope_protocol::{Stat, Timestamp, ZnodePath, Zxid};
 
-/// A midnight in UTC.
+/// The time at which each scenario starts, which is a midnight in UTC.
 const START_MS: i64 = 20_000 * 86_400_000;
 
 #[derive(Debug, Default)]
@@ -19,12 +19,12 @@ pub(super) fn timestamp(at: i64) -> Timestamp {
 
 impl Server {
     pub(super) fn open_session(&mut self) -> i64 {
-        // Its end is a transaction, too.
+        // A session takes two zxids, because closing it is a transaction too.
         self.zxid += 2;
         self.zxid
     }
 
-    /// Also creates missing parents, and leaves an existing znode alone. The owner 0 makes it persistent.
+    /// Creates a znode and its missing parents. An existing znode is left unchanged. If `owner` is 0, the znode is persistent.
     pub(super) fn create(&mut self, path: &ZnodePath, owner: i64, data: &str) {
         let Some(parent) = path.parent().filter(|_| self.tree.get(path).is_none()) else {
             return;
@@ -72,7 +72,7 @@ impl Server {
         }
     }
 
-    /// The oldest first.
+    /// Returns the names of a directory's children, oldest first.
     pub(super) fn children(&self, directory: &ZnodePath) -> Vec<&str> {
         let mut children: Vec<_> = self
             .tree
