@@ -1,6 +1,6 @@
-//! Subtrees as files. The console writes the format `zooscope.tree.1`, and also reads those of ZooNavigator, zkui and zk-shell.
+//! Exports of subtrees. The console writes the format `zooscope.tree.1`, and also reads the formats of ZooNavigator, zkui and zk-shell.
 //!
-//! A file is gzip-compressed JSON lines: a header, one line for each znode with parents first, and a trailer with a checksum.
+//! A file consists of gzip-compressed JSON lines: a header, one line for each znode with parents first, and a trailer with a checksum.
 
 mod format;
 mod reader;
@@ -20,32 +20,32 @@ pub use reader::{MAX_FILE_BYTES, read};
 /// A file that was read completely and has no errors.
 #[derive(Debug, Default)]
 pub struct TreeFile {
-    /// The znodes at their original paths. A znode without data in the file is not `readable`.
+    /// The znodes at their original paths. A znode whose data is not in the file is not `readable`.
     ///
-    /// Of a stat, only `data_length`, `ephemeral_owner` and `children_created()` are those of the original znode.
+    /// In each stat, only `data_length`, `ephemeral_owner` and `children_created()` have the values of the original znode.
     pub tree: Tree,
     pub top: ZnodePath,
-    /// The cluster that was exported. `None` for other tools.
+    /// The cluster that was exported, or `None` for a file of another tool.
     pub cluster: Option<String>,
     pub exported_at: Option<Timestamp>,
     pub has_acls: bool,
-    /// Whether it has only selected subtrees below its top.
+    /// Whether the file has only selected subtrees below its top znode.
     pub is_partial: bool,
-    /// Set if it was exported from a data directory.
+    /// How certain the exported tree is. It is set only for an export from a data directory.
     pub certainty: Option<Certainty>,
-    /// Whether its format shows ephemeral znodes as persistent.
+    /// Whether the file's format shows ephemeral znodes as persistent.
     pub may_have_ephemerals: bool,
-    /// Set if a file of another tool has any. In `tree` they are ephemeral.
+    /// The members of locks that were found in a file of another tool, if there are any. They are ephemeral in `tree`.
     pub lock_members: Option<LockMembers>,
     /// The data that is too long for the tree, by `czxid`.
     long_data: HashMap<Zxid, Arc<[u8]>>,
-    /// In the order of the file. A znode of the tree finds its entry by its `czxid`, which counts the znodes from 1.
+    /// One entry for each znode, in the order of the file. The `czxid` of a znode in `tree` is its position in this list, counted from 1.
     entries: Vec<Entry>,
-    /// Its share of the memory for uploads, which stays in use while a plan refers to the file.
+    /// The file's share of the memory for uploads. It stays reserved for as long as a plan refers to the file.
     pub(crate) memory: Option<OwnedSemaphorePermit>,
 }
 
-/// What the file says about a znode, and a [`Tree`] has no place for.
+/// The facts about a znode that the file has, but that a [`Tree`] cannot store.
 #[derive(Debug)]
 struct Entry {
     acl: Option<Arc<[AclEntry]>>,
@@ -53,24 +53,24 @@ struct Entry {
 }
 
 impl TreeFile {
-    /// The whole data of a znode of [`Self::tree`]. `None` is null.
+    /// Returns the whole data of a znode of [`Self::tree`], or `None` if the data is null.
     pub fn data(&self, znode: &Znode) -> Option<Arc<[u8]>> {
         let long_data = self.long_data.get(&znode.stat().czxid).cloned();
 
         (!znode.is_null()).then(|| long_data.unwrap_or_else(|| znode.data().into()))
     }
 
-    /// `None` if the file has no ACL for the znode. Password hashes are redacted unless an administrator made the export.
+    /// Returns the ACL of a znode, or `None` if the file has no ACL for it. Password hashes are redacted unless an administrator made the export.
     pub fn acl(&self, znode: &Znode) -> Option<Arc<[AclEntry]>> {
         self.entry(znode)?.acl.clone()
     }
 
-    /// Whether the file has the znode only as a parent or for its ACL. Its data is empty, and equals any other in a comparison.
+    /// Returns whether the file has the znode only as a parent or for its ACL. The data of such a znode is empty, and a comparison treats it as equal to any data.
     pub fn is_placeholder(&self, znode: &Znode) -> bool {
         self.entry(znode).is_none_or(|entry| entry.is_placeholder)
     }
 
-    /// `None` for the ancestors of the top, which are in the tree but not in the file.
+    /// Returns the entry of a znode. The ancestors of the top znode have none, because they are in the tree but not in the file.
     fn entry(&self, znode: &Znode) -> Option<&Entry> {
         let index = usize::try_from(znode.stat().czxid.0 - 1).ok()?;
         self.entries.get(index)

@@ -12,16 +12,16 @@ use zooscope_protocol::cluster::files::Certainty;
 use zooscope_protocol::{AclEntry, Bytes, RevisionId, SessionId, Timestamp, ZnodePath, Zxid};
 
 pub(super) const FORMAT: &str = "zooscope.tree.1";
-/// About the size of the largest data in base64. JSON escapes can make a text six times as long, and its line too long for the reader.
+/// The longest text that is written as a JSON string, after escaping. It is about the size of the largest data in base64. Escapes can make a text six times as long, and its line would then be too long for the reader.
 const MAX_ESCAPED_TEXT_BYTES: usize = SetData::MAX_DATA / 3 * 4;
 const MAX_NAMED_PATHS: usize = 20;
 
-/// The first line, without its key `format`.
+/// The first line of a file, without its key `format`.
 #[derive(Debug, Serialize, Deserialize)]
 pub struct Header {
     pub cluster: String,
     pub path: ZnodePath,
-    /// `None` if the znodes are from the audit log.
+    /// The revision that was exported, or `None` if the znodes come from the audit log.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub revision: Option<RevisionId>,
     pub at: Timestamp,
@@ -29,11 +29,10 @@ pub struct Header {
     /// Whether the file has only selected subtrees below `path`.
     #[serde(default, skip_serializing_if = "std::ops::Not::not")]
     pub partial: bool,
-    /// The last transaction in an export from a data directory. A running cluster has no single one: its mirror shows all writes that
-    /// were confirmed before the export began, and may show later ones.
+    /// The last transaction, in an export from a data directory. An export from a running cluster has no single last transaction: the mirror shows all writes that were confirmed before the export began, and may show later ones.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub zxid: Option<Zxid>,
-    /// Set with `zxid`.
+    /// How certain the tree is at `zxid`. It is set whenever `zxid` is set.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub certainty: Option<Certainty>,
 }
@@ -77,21 +76,21 @@ pub enum Omission {
     NotSaved,
 }
 
-/// The last line.
+/// The last line of a file.
 #[derive(Debug, Serialize, Deserialize)]
 #[serde(deny_unknown_fields)]
 pub struct Trailer {
     pub znodes: u64,
     /// The hash of all lines between the header and the trailer.
     pub(super) sha256: String,
-    /// They are listed, but never imported.
+    /// The number of ephemeral znodes. The file lists them, but they are never imported.
     #[serde(default)]
     pub ephemerals: u64,
     /// The persistent znodes that cannot be imported, because the file lacks their data or the password hashes of their ACLs. Their
     /// descendants cannot be imported either, and may be missing.
     #[serde(default)]
     pub left_out: CountedPaths,
-    /// The tops of the subtrees that the console leaves out.
+    /// The roots of the subtrees that the console leaves out of its mirror.
     #[serde(default, skip_serializing_if = "CountedPaths::is_empty")]
     pub children_left_out: CountedPaths,
 }
@@ -100,7 +99,7 @@ pub struct Trailer {
 #[serde(deny_unknown_fields)]
 pub struct CountedPaths {
     pub count: u64,
-    /// The first twenty.
+    /// The first twenty of the counted paths.
     pub paths: Vec<ZnodePath>,
 }
 
@@ -116,7 +115,7 @@ pub struct FileWriter {
 }
 
 impl ZnodeLine {
-    /// A line without data.
+    /// Creates the line for a znode, without data.
     pub fn new(path: ZnodePath) -> Self {
         Self {
             path,
@@ -131,14 +130,14 @@ impl ZnodeLine {
         }
     }
 
-    /// Long data that is missing because its znode was deleted during the export does not count.
+    /// Returns whether the line lacks the znode's data or a password hash of its ACL. Long data that is missing because the znode was deleted during the export does not count.
     fn is_incomplete(&self) -> bool {
         let mut acl = self.acl.iter().flatten();
         matches!(self.omitted, Some(Omission::Masked | Omission::Unreadable))
             || acl.any(AclEntry::lacks_password_hash)
     }
 
-    /// `None` is null.
+    /// Sets the znode's data. `None` stands for null data.
     pub fn set_data(&mut self, data: Option<&[u8]>) {
         self.omitted = None;
         let Some(data) = data else {
@@ -207,7 +206,7 @@ impl FileWriter {
         })
     }
 
-    /// Returns the length of the line before compression.
+    /// Writes the line of a znode, and returns its length before compression.
     pub fn write(&mut self, znode: &ZnodeLine) -> io::Result<usize> {
         let line = json_line(znode)?;
         self.file.write_all(&line)?;
@@ -226,7 +225,7 @@ impl FileWriter {
         Ok(line.len())
     }
 
-    /// The compressed bytes since the last call.
+    /// Returns the compressed bytes that were produced since the last call.
     pub fn take_output(&mut self) -> Vec<u8> {
         std::mem::take(self.file.get_mut())
     }

@@ -21,10 +21,10 @@ use zooscope_protocol::{AclEntry, Stat, ZnodePath, Zxid};
 use super::format::{FORMAT, Header, Omission, Trailer, ZnodeLine};
 use super::{Entry, TreeFile};
 
-/// The limit before decompression.
+/// The maximum size of a file before it is decompressed.
 pub const MAX_FILE_BYTES: u64 = 256 * 1024 * 1024;
 const MAX_TEXT_BYTES: u64 = 2 * 1024 * 1024 * 1024;
-/// Room for the largest data that the console writes, in base64.
+/// The maximum length of a line. It has room for the largest data that the console writes, encoded in base64.
 const MAX_LINE_BYTES: u64 = 24 * 1024 * 1024;
 const MAX_ZNODES: usize = 2_000_000;
 const MAX_MESSAGE_CHARS: usize = 200;
@@ -33,7 +33,7 @@ const MAX_CLUSTER_CHARS: usize = 100;
 const ZNODE_OVERHEAD_BYTES: usize = 256;
 /// The additional memory of a znode with children: one node of a B-tree.
 const DIRECTORY_OVERHEAD_BYTES: usize = 640;
-/// How much of a file decides its format.
+/// The number of bytes at the start of a file from which its format is detected.
 const FORMAT_BYTES: u64 = 32;
 const GZIP_FIRST_BYTE: u8 = 0x1f;
 const ALL_PERMISSIONS: u32 = 31;
@@ -51,7 +51,7 @@ enum Data {
     Null,
     /// The file has the znode only as a parent, or for its ACL.
     Placeholder,
-    /// The export has left the data out, but has all the children.
+    /// The export has left out the znode's data, but contains all its children.
     Masked,
     /// The export could not read the znode, so its children may be missing too.
     Unread,
@@ -66,26 +66,26 @@ struct FileBuilder<'a> {
 
 struct Lines<R> {
     text: R,
-    /// With its line break.
+    /// The current line, including its line break.
     line: Vec<u8>,
     number: u64,
 }
 
-/// Fails after a number of bytes. `Read::take` would report a normal end.
+/// A reader that fails after a number of bytes. `Read::take` would report a normal end of the file instead.
 struct Limited<R> {
     input: R,
     bytes_left: u64,
 }
 
-/// Fails if one znode is too long, because the JSON parser keeps a whole string in memory.
+/// A reader that fails if a single znode is too long. The limit is needed because the JSON parser keeps a whole string in memory.
 struct ZnodeLimit<'a, R> {
     text: R,
     znode_bytes: &'a Cell<u64>,
 }
 
-/// Reads an export of this console or of another tool, with or without gzip. Blocks.
+/// Reads an export of this console or of another tool, with or without gzip. This call blocks.
 ///
-/// `reserve` is called with the memory in bytes that each znode needs, and returns whether there is that much.
+/// `reserve` is called with the bytes of memory that each znode needs, and returns whether that much is available.
 pub fn read(
     mut input: impl BufRead,
     reserve: &mut dyn FnMut(usize) -> bool,
@@ -103,7 +103,7 @@ pub fn read(
         bytes_left: MAX_TEXT_BYTES,
     };
 
-    // An upload can arrive in pieces of any size.
+    // A single read may not return enough bytes to detect the format, because an upload can arrive in pieces of any size.
     let mut start = Vec::new();
     let read = input.by_ref().take(FORMAT_BYTES).read_to_end(&mut start);
     read.map_err(at_start)?;
@@ -165,7 +165,7 @@ fn read_lines(
         return Err(FileDefect::NoZnodes.into());
     }
 
-    // This also makes gzip compare its own checksum, which covers the header.
+    // Reading to the end also makes gzip verify its own checksum, which covers the header.
     if !lines.text.fill_buf()?.is_empty() {
         lines.number += 1;
         return Err(FileDefect::TextAfterEnd.into());
@@ -192,7 +192,7 @@ fn parse<T: DeserializeOwned>(line: &[u8]) -> Result<T, FileDefect> {
     })
 }
 
-/// The parser's message can quote any amount of the file, and ends with a line number that is wrong for a single line.
+/// Converts an error of the JSON parser. Its message is shortened, because it can quote any amount of the file. Its line number is removed, because the parser saw only a single line.
 fn invalid_json(error: &serde_json::Error) -> FileDefect {
     let message = error.to_string();
     let position = format!(" at line {} column {}", error.line(), error.column());
@@ -213,7 +213,7 @@ impl<R: BufRead> Lines<R> {
         }
     }
 
-    /// Empty at the end.
+    /// Returns the next line, which is empty at the end of the file.
     fn next(&mut self) -> Result<&[u8], ReadError> {
         self.line.clear();
         self.number += 1;
@@ -298,7 +298,7 @@ impl FileBuilder<'_> {
         }
     }
 
-    /// Returns the memory in bytes that the znode adds to its ancestors.
+    /// Checks that a znode fits into the tree read so far. Returns the additional bytes of memory that its ancestors need because of it.
     fn check_position(&self, path: &ZnodePath, is_top: bool) -> Result<usize, FileDefect> {
         Self::check_depth(path)?;
         if !path.is_within(&self.file.top) {
@@ -377,7 +377,7 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
     let counter = i32::try_from(line.children_created).map_err(|_| FileDefect::InvalidCounter)?;
     let stat = Stat {
         czxid: number,
-        // ZooKeeper counts both creations and deletions here. This value gives the right counter as long as `num_children` is 0.
+        // ZooKeeper counts both creations and deletions of children in `cversion`. Twice the counter yields the right `children_created()` as long as `num_children` is 0.
         cversion: counter.wrapping_mul(2),
         ephemeral_owner: line.session.map_or(0, |session| session.0),
         ..Stat::default()
@@ -395,7 +395,7 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
 
     Ok(match data {
         Data::Bytes(bytes) => Record {
-            // A line is much shorter than 2 GiB.
+            // The length fits into an `i32`, because a line is much shorter than 2 GiB.
             stat: Stat {
                 data_length: bytes.len() as i32,
                 ..stat
@@ -412,7 +412,7 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
             readable: false,
             ..empty
         },
-        // Like a private znode in a mirror, it has no stat that would say how many children it has.
+        // An unread znode has no known stat, so its number of children is unknown. A mirror stores a private znode in the same way.
         Data::Unread => Record {
             stat: Stat {
                 version: Stat::UNKNOWN_VERSION,
@@ -425,7 +425,7 @@ fn record(line: &ZnodeLine, data: Data, number: Zxid) -> Result<Record, FileDefe
 }
 
 impl ReadError {
-    /// `znode_bytes` is the count of a [`ZnodeLimit`].
+    /// Converts an error of the JSON parser. `znode_bytes` is the number of bytes that a [`ZnodeLimit`] has counted for the current znode.
     fn of_json(error: serde_json::Error, znode_bytes: u64) -> Self {
         if znode_bytes > MAX_LINE_BYTES {
             let max_bytes = MAX_LINE_BYTES;

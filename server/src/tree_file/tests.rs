@@ -36,7 +36,7 @@ fn with(mut znode: Value, key: &str, value: Value) -> Value {
     znode
 }
 
-/// With a correct trailer.
+/// Returns the text of a file with these znodes and a correct trailer.
 fn text_of(znodes: &[Value]) -> String {
     let lines: String = znodes.iter().map(|znode| format!("{znode}\n")).collect();
     let trailer = json!({"znodes": znodes.len(), "sha256": sha256_hex(lines.as_bytes())});

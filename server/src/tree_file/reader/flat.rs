@@ -17,21 +17,21 @@ use zooscope_protocol::{AclEntry, Bytes, ZnodePath};
 use super::{FileBuilder, Lines, ReadError, ZnodeLimit};
 use crate::tree_file::format::{Omission, ZnodeLine};
 
-/// zkui's users without the role ADMIN get this in place of a password.
+/// The text that zkui exports in place of a password for users without the role ADMIN.
 const ZKUI_MASK: &[u8] = b"SOPA/PIPA BLACKLISTED VALUE";
 
-/// The znodes of a file, until all are known and can be sorted.
+/// Collects the znodes of a file until all are known and can be sorted.
 struct UnsortedZnodes<'a, 'b> {
     builder: &'a mut FileBuilder<'b>,
     lines: HashMap<ZnodePath, ZnodeLine>,
-    /// The closest common ancestor.
+    /// The closest common ancestor of the znodes so far.
     top: Option<ZnodePath>,
 }
 
 #[derive(Deserialize)]
 #[serde(deny_unknown_fields)]
 struct ShellZnode {
-    /// `Some(None)` is null data. A directory of a folder has no content.
+    /// The znode's data. It is `Some(None)` for null data, and `None` for a directory in an uploaded folder.
     #[serde(default, deserialize_with = "present")]
     content: Option<Option<Bytes>>,
     #[serde(default)]
@@ -53,7 +53,7 @@ struct ShellIdentity {
 struct ShellFile<'z, 'a, 'b> {
     znodes: &'z mut UnsortedZnodes<'a, 'b>,
     znode_bytes: &'z Cell<u64>,
-    /// The cause of a custom error, which serde can only pass on as text.
+    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom error only as text.
     error: &'z mut Option<ReadError>,
 }
 
@@ -72,7 +72,7 @@ pub(super) fn read_zkui(
         }
 
         if let Some(znode) = parse_property(line)? {
-            // A file with one property still stands for its directory.
+            // The parent is included, so that a file with a single property still has that property's directory as its top.
             znodes.include(&znode.path.parent().unwrap_or_default());
             znodes.add(znode)?;
         }
@@ -83,7 +83,7 @@ pub(super) fn read_zkui(
     znodes.finish().map_err(|error| error.at(1))
 }
 
-/// `None` for a comment or an empty line.
+/// Parses a line of a zkui export. Returns `None` for a comment or an empty line.
 fn parse_property(line: &[u8]) -> Result<Option<ZnodeLine>, FileDefect> {
     let line = line.strip_suffix(b"\n").unwrap_or(line);
     let line = line.strip_suffix(b"\r").unwrap_or(line);

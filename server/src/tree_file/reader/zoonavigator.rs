@@ -43,7 +43,7 @@ enum AclPermission {
 struct Parser<'a, 'b> {
     builder: &'a mut FileBuilder<'b>,
     znode_bytes: &'a Cell<u64>,
-    /// The cause of a custom error, which serde can only pass on as text.
+    /// The error that has stopped the parser. It is kept here, because serde can pass on a custom error only as text.
     error: Option<ReadError>,
 }
 
@@ -53,7 +53,7 @@ struct Siblings<'p, 'a, 'b> {
     parent: Option<&'p ZnodePath>,
 }
 
-/// One of these trees.
+/// One tree in a list of sibling trees.
 struct Subtree<'p, 'a, 'b>(Siblings<'p, 'a, 'b>);
 
 pub(super) fn read(text: impl BufRead, builder: &mut FileBuilder<'_>) -> Result<(), FileRefusal> {
@@ -97,7 +97,7 @@ impl Parser<'_, '_> {
             }
             Some(_) => {}
             None if file.entries.is_empty() => file.top = znode.path.clone(),
-            // Several znodes were selected for the export. Their parent becomes the top.
+            // A second tree with the same parent means that several znodes were selected for the export. Their parent becomes the top.
             None if znode.path.parent() == file.top.parent() => {
                 file.top = file.top.parent().unwrap_or_default();
             }
