@@ -15,13 +15,13 @@ use crate::audit;
 use crate::clusters::{accepted, saved};
 use crate::recipes::Recipes;
 
-/// Has the version of the folder's layout. Raise it for a new file that an older program must not ignore.
+/// The file that holds the version of the folder's layout. Raise that version when you add a file that an older program must not ignore.
 const LAYOUT_FILE: &str = "format";
 const LAYOUT: u32 = 6;
-/// The oldest layout whose stores have steps.
+/// The oldest layout that this program can upgrade.
 const FIRST_LAYOUT: u32 = 5;
 
-/// The JSON files, by a pattern for their names.
+/// The JSON files of the folder: a pattern for each name, and its schema.
 const DOCUMENTS: [(&str, DocumentSchema); 7] = [
     (accepted::FILE, accepted::SCHEMA),
     (freeze::FILE, freeze::SCHEMA),
@@ -41,16 +41,16 @@ pub enum Error {
     Storage(#[from] storage::Error),
 }
 
-/// Locks the folder until the returned file is dropped, and marks it with this layout. Each store then upgrades itself when it is opened.
+/// Locks the folder until the returned file is dropped, and writes the current layout version into it. Each store then upgrades itself when it is opened.
 ///
 /// # Errors
-/// Those of [`storage::check_owners`] and [`check_versions`], before anything is changed. Also if another console has the lock, or the folder is not writable.
+/// If [`storage::check_owners`] or [`check_versions`] fails, in which case nothing is changed. Also if another console has the lock, or the folder is not writable.
 pub fn open(data_dir: &Path) -> Result<File, Error> {
     storage::check_owners(data_dir)?;
     check_versions(data_dir)?;
     let lock = lock_data_dir(data_dir)?;
 
-    // This comes first, so that an older program refuses a folder whose upgrade was interrupted.
+    // The layout version is written before any store is upgraded, so that an older program refuses a folder whose upgrade was interrupted.
     if read_layout(data_dir) != Some(LAYOUT.into()) {
         failpoint::reach_blocking(UPGRADE_FAILPOINT);
         let written = write_atomic(
@@ -62,7 +62,7 @@ pub fn open(data_dir: &Path) -> Result<File, Error> {
     Ok(lock)
 }
 
-/// Changes nothing. Missing and damaged files pass, because each store deals with those itself.
+/// Checks the versions of the folder and its stores, without changing anything. Missing and damaged files are not errors here, because each store deals with them itself.
 ///
 /// # Errors
 /// If the folder or one of its stores is newer than this program, or too old to be upgraded.
@@ -87,7 +87,7 @@ pub fn check_versions(data_dir: &Path) -> Result<(), Error> {
     check().map_err(Error::Version)
 }
 
-/// `None` if the file is missing or damaged.
+/// Returns the version of the folder's layout, or `None` if its file is missing or damaged.
 fn read_layout(data_dir: &Path) -> Option<i64> {
     let text = std::fs::read_to_string(data_dir.join(LAYOUT_FILE)).ok()?;
     text.trim().parse().ok()

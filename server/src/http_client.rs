@@ -7,12 +7,11 @@ use reqwest::{ClientBuilder, Url};
 use tokio_rustls::rustls::pki_types::CertificateDer;
 use zooscope_host::{certificates, error_chain};
 
-/// Uses the proxy of `http_proxy`, `https_proxy` or `all_proxy`, unless `url` is on this machine. Trusts the certificates in
-/// `SSL_CERT_FILE`, or else those of the system.
+/// Returns a client for requests to `url`. It uses the proxy in `http_proxy`, `https_proxy` or `all_proxy`, unless `url` is on this machine. It trusts the certificates in `SSL_CERT_FILE`, or else the system's certificates.
 pub fn for_url(url: &str) -> Result<reqwest::Client, String> {
     let mut builder = ClientBuilder::new();
 
-    // A proxy cannot reach our loopback, and would read the keys that are sent there without TLS.
+    // A proxy cannot reach this machine's loopback address, and it could read the keys that are sent to that address without TLS.
     if Url::parse(url).is_ok_and(|url| url.host_str().is_some_and(is_loopback)) {
         builder = builder.no_proxy();
     }
@@ -22,7 +21,7 @@ pub fn for_url(url: &str) -> Result<reqwest::Client, String> {
     build(builder)
 }
 
-/// Ignores proxies and the certificates of the system, because the API server is within the cluster's own network.
+/// Returns a client for the API server of Kubernetes. It ignores proxies and the system's certificates, because the API server is within the cluster's own network.
 pub fn for_kubernetes(ca: &[CertificateDer<'_>]) -> Result<reqwest::Client, String> {
     build(trust_only(ClientBuilder::new().no_proxy(), ca)?)
 }

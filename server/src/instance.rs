@@ -1,4 +1,4 @@
-//! Describes the running console in a file of its data folder, so that a second start can tell whether that console would do.
+//! Describes the running console in a file in its data folder, so that a second start can tell whether the running console is the one that the user wants.
 
 use std::net::SocketAddr;
 use std::path::Path;
@@ -12,7 +12,7 @@ use crate::app::App;
 use crate::build_info::version_with_commit;
 use crate::config::{Config, Fingerprint};
 
-/// It describes one run, so it has no schema and is never upgraded.
+/// The file describes only the current run, so it has no schema and is never upgraded.
 const FILE: &str = "console-instance";
 
 #[derive(Debug, Serialize, Deserialize)]
@@ -20,31 +20,31 @@ struct Instance {
     version: String,
     address: SocketAddr,
     url: String,
-    /// The settings in force, which a reload changes.
+    /// The fingerprint of the settings in force. A reload updates it.
     fingerprint: Fingerprint,
 }
 
-/// Why the console that has locked a data folder is not the one that a second start asks for.
+/// Why a second start cannot reuse the console that has locked the data folder.
 #[derive(Debug)]
 pub enum Mismatch {
-    /// It is starting or stopping, or runs on another machine that shares the folder.
+    /// The console is starting or stopping, or runs on another machine that shares the folder.
     NotListening,
     OtherUser,
     Version {
         url: String,
         version: String,
     },
-    /// `keys` are those of the configuration.
+    /// The console has other settings. `keys` are the configuration keys that differ.
     Settings {
         url: String,
         keys: Vec<String>,
     },
 }
 
-/// The address of the console that has locked the data folder of `config`.
+/// Returns the address of the console that has locked the data folder of `config`.
 ///
 /// # Errors
-/// Unless that console is this user's, and has this version and this configuration.
+/// If that console belongs to another user, is not listening, or has another version or configuration.
 pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     let instance = read(&config.data_dir).ok_or(Mismatch::NotListening)?;
     let file = config.data_dir.join(FILE);
@@ -67,7 +67,7 @@ pub fn find_same(config: &Config) -> Result<SocketAddr, Mismatch> {
     Ok(instance.address)
 }
 
-/// Describes this console until it begins to stop.
+/// Writes the description of this console to the data folder, where it stays until the console begins to stop.
 pub(crate) fn publish(app: &App, address: SocketAddr) {
     let config = &app.config;
     let instance = Instance {
@@ -105,7 +105,7 @@ fn write(folder: &Path, instance: &Instance) {
     let json = serde_json::to_vec(instance).unwrap_or_default();
 
     if let Err(error) = write_atomic_unsynced(&folder.join(FILE), &json) {
-        // The previous description may be outdated.
+        // The previous description is removed, because it may be outdated.
         remove(folder);
         tracing::warn!(error = %error_chain(&error), "a second start will not find this console");
     }

@@ -17,9 +17,9 @@ pub struct Metrics {
     pub stream_stalled: Counter,
     pub actions: Family<Labels, Counter>,
     pub alerts_delivered: Counter,
-    /// Failed attempts, and alerts that were dropped.
+    /// The number of failed delivery attempts and dropped alerts.
     pub alerts_failed: Counter,
-    /// Of all clusters together.
+    /// The counts of session queries, summed over all clusters.
     pub session_queries: Arc<QueryCounts>,
 }
 

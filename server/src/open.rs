@@ -13,10 +13,10 @@ use zooscope_replay::{DataDirectory, DirectoryListing, LoadError, LoadOptions, M
 
 pub use needs::{Shortage, shortages};
 
-/// The name of the only cluster of a console that shows files.
+/// The name of the only cluster of a console that shows a data directory.
 pub const CLUSTER: &str = "files";
 
-/// A data folder for one run of a console. It is private, because the recording has the data of locks and queues.
+/// Creates a temporary data folder for one run of a console. The folder is private, because the recording contains the data of locks and queues.
 ///
 /// # Errors
 /// If the folder for temporary files is missing or not writable.
@@ -36,7 +36,7 @@ pub fn select_all() -> LoadOptions {
     }
 }
 
-/// The files that one moment needs. Blocks while it reads a log or two.
+/// Selects the files that are needed to show one moment. Blocks while it reads one or two logs.
 pub fn select_moment(outline: &Outline<'_>, moment: Moment) -> LoadOptions {
     outline.select(moment, Files::RECENT_TRANSACTIONS, select_all())
 }
@@ -58,7 +58,7 @@ pub fn load(
     DataDirectory::load_moment(listing, moment, options, &mut progress).map(Arc::new)
 }
 
-/// The returned function takes the finished and the total work. The bar disappears when it is dropped.
+/// Creates a progress bar, and returns a function that updates it with the finished and the total work. The bar disappears when that function is dropped.
 pub(crate) fn progress_bar(label: &'static str) -> impl FnMut(u64, u64) {
     let style = ProgressStyle::with_template("{msg} {wide_bar} {percent}%")
         .unwrap_or_else(|_| ProgressStyle::default_bar());

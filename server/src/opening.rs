@@ -1,4 +1,4 @@
-//! Reads a data directory behind a console that already listens. Each stage builds a more complete cluster, which replaces the last.
+//! Reads a data directory in the background while the console already listens. Each stage builds a more complete cluster, which replaces the previous one.
 
 use std::io::Write as _;
 use std::ops::ControlFlow;
@@ -18,7 +18,7 @@ use crate::app::App;
 use crate::clusters::ClusterManager;
 use crate::open;
 
-/// The timelines of this fraction at the end are shown before the rest. Problems depend on all that came before, so it is computed twice.
+/// The timelines of the last 1/40 of the transactions are shown first, as a preview. That part is computed twice, because its problems depend on everything that came before.
 const PREVIEW_DIVISOR: usize = 40;
 const RECENT: usize = Files::RECENT_TRANSACTIONS as usize;
 const REPORT_INTERVAL: Duration = Duration::from_millis(250);
@@ -41,12 +41,12 @@ struct Stages<'a> {
     shown: Mutex<Cluster>,
 }
 
-/// A cluster that is not shown yet.
+/// A cluster that one stage has built, and that is not shown yet.
 struct Stage {
     cluster: Cluster,
 }
 
-/// Blocks until all is read. It fails only if nothing can be shown: later errors appear on the pages.
+/// Reads a data directory, and blocks until all of it is read. Fails only if nothing can be shown; errors in later stages appear on the pages instead.
 pub(crate) fn read_files(
     app: &App,
     clusters: &ClusterManager,
@@ -128,7 +128,7 @@ impl Stages<'_> {
         directory.map(Arc::new)
     }
 
-    /// Shows the newest timelines meanwhile.
+    /// Computes all timelines, and meanwhile shows a preview with the newest ones.
     fn compute_all(&self, directory: &Arc<DataDirectory>) -> Result<Stage, OpenFilesError> {
         std::thread::scope(|scope| {
             let all = scope.spawn(|| {
@@ -147,7 +147,7 @@ impl Stages<'_> {
         })
     }
 
-    /// With the timelines of the last transactions.
+    /// Builds a cluster with timelines for the given number of transactions at the end of the files.
     fn compute(
         &self,
         directory: &Arc<DataDirectory>,
@@ -190,7 +190,7 @@ impl Stages<'_> {
         });
     }
 
-    /// The returned function takes the finished and the total work, and breaks if the console stops.
+    /// Returns a function that reports the progress of a stage. It takes the finished and the total work, and returns `Break` if the console is stopping.
     fn reporter(&self, stage: OpeningStage) -> impl FnMut(u64, u64) -> ControlFlow<()> {
         let stop = self.app.stop.clone();
         let started = Instant::now();
@@ -202,7 +202,7 @@ impl Stages<'_> {
                 let share = done as f64 / total.max(1) as f64;
                 let seconds_left = started.elapsed().as_secs_f64() * (1.0 - share) / share;
 
-                // The stage also says what the shown cluster lacks, so it changes only with that.
+                // The reported stage also tells users what the shown cluster lacks, so it changes only when that cluster is replaced.
                 let mirror = self.shown.lock().mirror().clone();
                 let shown = mirror
                     .current()
@@ -230,7 +230,7 @@ impl Stages<'_> {
     }
 }
 
-/// Ignores a closed standard output, and replaces the control characters that file names can have.
+/// Prints lines on the standard output, and ignores errors if it is closed. Control characters, which file names can contain, are replaced.
 fn print_lines(lines: impl IntoIterator<Item = impl ToString>) {
     for line in lines {
         writeln!(

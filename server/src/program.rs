@@ -233,7 +233,7 @@ pub fn main(build: BuildInfo) -> ExitCode {
     build_info::init(build);
     terminal::enable_colours();
 
-    // Exits with 2 if a flag is wrong.
+    // Parsing exits the process with code 2 if a flag is wrong.
     let cli = help::with_pages(Cli::command())
         .try_get_matches()
         .and_then(|matches| Cli::from_arg_matches(&matches))
@@ -317,7 +317,7 @@ fn load_config(flags: &config::Flags) -> Result<Config, config::Error> {
     Config::load(flags)
 }
 
-/// Another user or a cloned repository may have put a file into the current folder, so it is read only on request.
+/// Tells the user if the current folder has a configuration file that is not used. Such a file is read only on request, because another user or a cloned repository may have put it there.
 fn note_unused_file(chosen: Option<&Path>) {
     if chosen.is_none() && Path::new("zooscope.toml").exists() {
         note!(
@@ -336,7 +336,7 @@ fn describe_config_file(config: &Config) -> String {
 }
 
 fn check_config(config: &Config) -> Result<(), Failure> {
-    // Root may be checking the folder of a service, and must not be told to take it over.
+    // Root may be checking the data folder of a service user, and must not be advised to take over that folder.
     if let Err(storage::Error::Foreign(path)) = storage::check_owners(&config.data_dir) {
         note!(
             "`{}` belongs to another user, so only that user can start this console.",
@@ -385,7 +385,7 @@ fn check_config(config: &Config) -> Result<(), Failure> {
     Ok(())
 }
 
-/// One or two lines.
+/// Describes a cluster in one line, with a second line if its password is sent unencrypted.
 fn describe_cluster(cluster: &config::Cluster) -> String {
     let origin = match cluster.origin {
         ClusterOrigin::Saved => ", saved in the browser",
@@ -433,7 +433,7 @@ fn print_settings(config: &Config) -> Result<(), Failure> {
     print(lines.collect::<String>()).map(drop)
 }
 
-/// The source is a comment beside the setting, or above a long one.
+/// Formats a setting, with its source as a comment. The comment stands beside the setting, or above it if the setting is long.
 fn setting_lines(Setting { key, value, source }: &Setting, columns: usize) -> String {
     const COMMENT_COLUMN: usize = 60;
 
@@ -518,7 +518,7 @@ async fn test_alert(config: &Config) -> anyhow::Result<()> {
 
 fn block_on<E: Into<Failure>>(work: impl Future<Output = Result<(), E>>) -> Result<(), Failure> {
     let runtime = tokio::runtime::Runtime::new().context("cannot start threads")?;
-    // The box leaves one copy of Tokio's `block_on` for all commands.
+    // The future is boxed, so that Tokio's `block_on` is compiled only once for all commands.
     runtime.block_on(work.err_into().boxed_local())
 }
 
@@ -561,7 +561,7 @@ fn run_open(flags: OpenFlags) -> Result<(), Failure> {
     let options = crate::open::select_all();
     cli::warn_of_shortages(&listing, &options);
 
-    // The folder must outlive all tasks, which could create it again.
+    // The temporary folder must outlive all tasks, because a task could create it again after it was deleted.
     let mut folder = None;
     block_on(serve_files(config, listing, flags.browser, &mut folder))
 }
@@ -580,7 +580,7 @@ async fn serve_files(
 
     let serving = async {
         let created = crate::open::create_data_dir()?;
-        // A user without a home has no saved recipes.
+        // An error is ignored, because a user without a home directory has no saved recipes.
         if let Ok(saved) = Config::load_data_dir(&config.flags) {
             Recipes::copy_saved(&saved, created.path());
         }
@@ -592,7 +592,7 @@ async fn serve_files(
     serve_unless_interrupted(&listening, Box::pin(serving)).await
 }
 
-/// The server handles signals only when it listens. An earlier one must not end the process before its folder is removed.
+/// Runs the server, and handles interrupts until it listens. The server handles signals itself only from then on, and an earlier signal must not end the process before the temporary folder is removed.
 async fn serve_unless_interrupted(
     listening: &CancellationToken,
     serving: impl Future<Output = Result<(), Failure>>,
@@ -604,10 +604,9 @@ async fn serve_unless_interrupted(
     }
 }
 
-/// mimalloc 3 returns free memory to the system only while it frees a page, and an idle console frees none.
+/// Makes mimalloc return free memory to the system. mimalloc 3 does that only while it frees a page, and an idle console frees none, so this task frees one every second.
 ///
-/// Version 3.3.2 can also lose its timer for that, if one thread frees a page while another clears the timer (`mi_arenas_try_purge`).
-/// Then it returns nothing until a thread ends, so one does every minute.
+/// Version 3.3.2 can also lose its purge timer, if one thread frees a page while another clears the timer (`mi_arenas_try_purge`). It then returns no memory until a thread ends, so this task also starts a short-lived thread every minute.
 async fn purge_free_memory() {
     /// An allocation of this size gets a page of its own.
     const PAGE_BYTES: usize = 1024 * 1024;
@@ -650,7 +649,7 @@ fn announce(app: &App, address: SocketAddr, browser: BrowserFlag) {
     browser.open_own(app, address);
 }
 
-/// The key lasts, so it must not get into a log.
+/// Returns the link with the access key for a terminal, and otherwise the command that prints this link. The key stays valid, so it must not end up in a log.
 fn describe_access_key(app: &App, url: &str, key: &Secret) -> String {
     if std::io::stdout().is_terminal() {
         return format!("\n  Open {}\n\n", access_key::link(url, key));
@@ -732,7 +731,7 @@ async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(
     note!("Waiting up to {START_TIMEOUT_MINUTES} minutes for three ZooKeeper servers to start.");
     let options = zookeeper::Options {
         home: flags.zookeeper_home,
-        // ZooKeeper's default, so that the console has a limit to compare each host with.
+        // This is ZooKeeper's default value. It is set so that the console has a limit with which to compare each host's connections.
         extra: vec!["maxClientCnxns=60".to_owned()],
         start_timeout: Duration::from_secs(START_TIMEOUT_MINUTES * 60),
         ..zookeeper::Options::default()
@@ -784,7 +783,7 @@ async fn serve_demo(flags: DemoFlags, listening: &CancellationToken) -> Result<(
     Ok(result?)
 }
 
-/// The console has then seen all that the clients do.
+/// Starts the demo's clients once the mirror is live, so that the console sees everything they do.
 async fn start_workload_when_live(
     cluster: MirroredCluster,
     options: workload::Options,

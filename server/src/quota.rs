@@ -13,7 +13,7 @@ use crate::access::Principal;
 #[derive(Debug, Clone)]
 pub struct Quota<K>(Arc<Mutex<HashMap<K, usize>>>);
 
-/// Counts until it is dropped.
+/// One unit of a quota, which is in use until this value is dropped.
 #[derive(Debug)]
 pub struct Permit<K: Eq + Hash> {
     quota: Quota<K>,
@@ -45,18 +45,18 @@ impl<K: Clone + Eq + Hash> Quota<K> {
     }
 }
 
-/// Limits expensive requests in total and for each user, so that one user cannot take all.
+/// Limits expensive requests in total and for each user, so that one user cannot use up the whole quota.
 #[derive(Debug, Default, Clone)]
 pub struct SharedQuota(Quota<Option<String>>);
 
-/// Counts until it is dropped.
+/// The permits that one request holds until they are dropped: one for its user, and one for the total.
 pub type SharedPermit = [Permit<Option<String>>; 2];
 
 impl SharedQuota {
     const MAX_OPEN: usize = 4;
     const MAX_OPEN_PER_USER: usize = 2;
 
-    /// Without authentication, all callers are one user, so only the total is limited.
+    /// Returns a permit unless a limit is reached. Without authentication all callers count as one user, so only the total is limited.
     pub fn acquire(&self, principal: &Principal) -> Option<SharedPermit> {
         let is_signed_in = principal.mode != AuthMode::None;
         let user = is_signed_in.then(|| Some(principal.subject.clone()));

@@ -1,4 +1,4 @@
-//! The settings of paths: those of the configuration, and those that were saved in the console, in `recipes.toml` in the data folder.
+//! The settings of paths. They come from the configuration, or were saved in the console. The saved ones are in `recipes.toml` in the data folder.
 
 use std::collections::{BTreeMap, HashMap};
 use std::path::{Path, PathBuf};
@@ -13,7 +13,7 @@ use zooscope_model::{DeclarationError, Declarations, DeclaredRecipe};
 use zooscope_protocol::Declaration;
 use zooscope_protocol::api::settings::Author;
 
-/// The version is the key `version` of the file. Version 1 lacks only optional fields.
+/// The schema of `recipes.toml`, whose key `version` holds the version. Version 1 differs only in that it lacks some optional fields.
 const SCHEMA: DocumentSchema = DocumentSchema {
     steps: &[std::convert::identity],
 };
@@ -25,13 +25,13 @@ pub struct Recipes {
     /// The mirrors that recognise the recipes, by cluster.
     mirrors: Mutex<HashMap<String, Mirror>>,
     active: Mutex<Active>,
-    /// Held from reading a setting until its change is saved, so that no change undoes another.
+    /// This mutex is held from reading a setting until its change is saved, so that concurrent changes don't overwrite each other.
     pub changing: tokio::sync::Mutex<()>,
 }
 
 #[derive(Debug, Clone)]
 struct Active {
-    /// The configured ones, followed by the saved ones.
+    /// The configured settings, followed by the saved ones.
     declarations: Declarations,
     authors: BTreeMap<String, Author>,
 }
@@ -40,7 +40,7 @@ struct Active {
 #[serde(default, deny_unknown_fields)]
 struct SavedFile {
     recipe: Vec<Declaration>,
-    /// By the name of the setting.
+    /// The author of each setting, by the name of the setting.
     author: BTreeMap<String, Author>,
 }
 
@@ -132,7 +132,7 @@ impl Recipes {
         }
     }
 
-    /// Copies the saved settings to the folder of a console for files, whose cluster is unknown. A failure is only logged.
+    /// Copies the saved settings into the data folder of a console that shows a data directory. The copies apply to any cluster, because it is unknown which cluster wrote the directory. A failure is only logged.
     pub fn copy_saved(from: &Path, to: &Path) {
         let copied = read_file(&from.join(Self::FILE)).and_then(|mut file| {
             file.recipe
@@ -145,7 +145,7 @@ impl Recipes {
         }
     }
 
-    /// Those of one cluster, by their rank.
+    /// Returns the settings that apply to one cluster, in the order of their precedence.
     pub fn declarations(&self, cluster: &str) -> Arc<Declarations> {
         self.ranked(&self.active.lock(), cluster)
     }
@@ -169,7 +169,7 @@ impl Recipes {
         self.mirrors.lock().remove(cluster);
     }
 
-    /// Those of all clusters.
+    /// Returns the settings of all clusters.
     pub fn active(&self) -> Vec<Declaration> {
         self.active.lock().declarations.iter().cloned().collect()
     }
@@ -195,7 +195,7 @@ impl Recipes {
         self.saved(&self.active.lock()).find(is_same).cloned()
     }
 
-    /// Removes a saved setting, adds one, or both, and publishes the result to the mirrors. Blocks. After an error nothing has changed.
+    /// Removes a saved setting, adds one, or both, and publishes the result to the mirrors. This call blocks. After an error, nothing has changed.
     pub fn change(
         &self,
         removed: Option<&str>,
@@ -209,7 +209,7 @@ impl Recipes {
             changed.authors.remove(name);
         }
         if let Some((mut recipe, author)) = added {
-            // An earlier version may have saved two for one path.
+            // A path must not get a second setting. The counts are compared, because an earlier version may already have saved two settings for one path.
             let count = |all: &Active| {
                 self.saved(all)
                     .filter(|other| {
@@ -221,7 +221,7 @@ impl Recipes {
                 return Err(DeclarationError::NameTaken.into());
             }
 
-            // The configuration may have a setting for the same path, with the default name.
+            // The default name may be taken by a configured setting for the same path, so a free name is chosen.
             if recipe.name.is_empty() {
                 let stem = DeclaredRecipe::new(recipe.clone())?
                     .declaration()

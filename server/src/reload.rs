@@ -16,7 +16,7 @@ use crate::clusters::ClusterManager;
 use crate::config::Config;
 use crate::instance;
 
-/// Handles the signal from this call on, not only when the future is polled. An unhandled `SIGHUP` ends the process.
+/// Returns a future that reloads the configuration on each `SIGHUP`. The handler is installed by this call, not by the first poll, because an unhandled `SIGHUP` ends the process.
 pub fn reload_on_sighup(app: App, clusters: Arc<ClusterManager>) -> impl Future<Output = ()> {
     reload_on(ReloadRequests::listen(), app, clusters)
 }
@@ -58,7 +58,7 @@ async fn reload(
         Config::load
     };
 
-    // It reads files and checks password hashes.
+    // Loading runs on another thread, because it reads files and checks password hashes.
     let config = tokio::task::spawn_blocking(move || load(&flags)).await;
     let mut config = config
         .map_err(|error| error.to_string())?
@@ -69,7 +69,7 @@ async fn reload(
 
     let needs_restart = settings_needing_restart(&app.config, &config);
     if config.read_only && !app.config.read_only {
-        // This configuration has not loaded the credentials for actions, so they cannot go on until the restart.
+        // The new configuration is read-only, so it has not loaded the credentials for actions. The clusters therefore become read-only now, without waiting for the restart.
         config
             .clusters
             .iter_mut()

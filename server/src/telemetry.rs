@@ -14,12 +14,12 @@ use tracing_subscriber::EnvFilter;
 
 use crate::clock;
 
-/// The ZooKeeper client would log each failed attempt with the address of the internal relay.
+/// The default log filter. It silences the ZooKeeper client's warnings, because the client would log each failed connection attempt with the address of the internal relay.
 const DEFAULT_FILTER: &str = "warn,zooscope=info,zookeeper_client=error";
 
 static IS_ALL_JSON: AtomicBool = AtomicBool::new(false);
 
-/// `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`. A quiet program logs nothing by default. Returns whether the log is JSON.
+/// Starts logging, and returns whether the log is JSON. `ZOOSCOPE_LOG` sets the filter, such as `info,zooscope=debug`. If `is_quiet` is set, nothing is logged by default.
 pub fn start(is_quiet: bool) -> bool {
     let default = if is_quiet { "off" } else { DEFAULT_FILTER };
     let filter =
@@ -29,7 +29,7 @@ pub fn start(is_quiet: bool) -> bool {
         .with_env_filter(filter)
         .with_ansi(colours)
         .with_writer(std::io::stderr)
-        // Reporting that the log cannot be written would panic.
+        // Errors of the logger itself are not reported, because reporting that the log cannot be written would panic.
         .log_internal_errors(false);
 
     let is_json = std::env::var("ZOOSCOPE_LOG_FORMAT").is_ok_and(|format| format == "json");
@@ -41,7 +41,7 @@ pub fn start(is_quiet: bool) -> bool {
     is_json
 }
 
-/// Makes panics and all texts that pass [`as_json`] fit into a JSON log. A container's log has both streams of a server.
+/// Formats panics, and all texts that go through [`as_json`], as JSON log lines from now on. A container's log combines the standard output and the standard error, so both must be JSON.
 pub(crate) fn make_all_output_json() {
     IS_ALL_JSON.store(true, Ordering::Relaxed);
 
@@ -57,7 +57,7 @@ pub(crate) fn make_all_output_json() {
     }));
 }
 
-/// Each line of a text as a line of the log, whatever its filter is. `None` unless all output is JSON.
+/// Formats each line of a text as a JSON log line, regardless of the log filter. Returns `None` unless all output is JSON.
 pub(crate) fn as_json(level: Level, text: &str) -> Option<String> {
     let entry = |message: &str| {
         let time = DateTime::from_timestamp_millis(clock::now().0).unwrap_or_default();

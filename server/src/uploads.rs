@@ -1,4 +1,4 @@
-//! Keeps uploaded exports in memory, within `[limits] upload_mib`, until they were not used for a while.
+//! Keeps uploaded exports in memory, within `[limits] upload_mib`. A file is dropped when it has not been used for a while.
 
 use std::collections::HashMap;
 use std::io::{self, BufReader, Read};
@@ -23,12 +23,12 @@ const ID_BYTES: usize = 16;
 
 #[derive(Debug)]
 pub struct Uploads {
-    /// An upload must not push a mirror out of the memory.
+    /// The memory budget of the console, which keeps an upload from taking memory that a mirror needs.
     budget: Arc<MemoryBudget>,
-    /// One permit for each free block.
+    /// A semaphore with one permit for each free block of memory.
     memory: Arc<Semaphore>,
     files: Mutex<HashMap<String, StoredFile>>,
-    /// Part of each ID, so that an ID cannot be used to guess the data in its file.
+    /// A random text that goes into each file's ID, so that an ID cannot be used to guess the data in its file.
     salt: String,
 }
 
@@ -55,9 +55,9 @@ impl Uploads {
         }
     }
 
-    /// Reads and stores a file. If memory is short, it replaces earlier files of the same owner. Blocks.
+    /// Reads and stores a file. If memory is short, earlier files of the same owner are dropped. This call blocks.
     ///
-    /// The same file of the same owner gets the same ID, so that a repeated command finds its approved plan.
+    /// The same file from the same owner gets the same ID, so that a repeated command finds its approved plan.
     pub fn add(&self, owner: &str, input: impl Read) -> Result<Upload, FileRefusal> {
         let mut memory = self
             .reserve_block(owner)
@@ -101,7 +101,7 @@ impl Uploads {
         Ok(upload)
     }
 
-    /// Extends the lifetime of the file. Without an `owner`, the files of all users are found.
+    /// Returns an uploaded file, and extends its lifetime. If `owner` is `None`, the file may belong to any user.
     pub fn get(&self, id: &str, owner: Option<&str>) -> Result<Arc<TreeFile>, FileRefusal> {
         let mut files = self.files.lock();
         let stored = files
@@ -135,7 +135,7 @@ impl Uploads {
         }
     }
 
-    /// Skips files that a plan or a comparison is using, because removing them would free nothing.
+    /// Removes the oldest file of an owner. Files that a plan or a comparison is using are skipped, because removing them would free no memory.
     fn remove_oldest(&self, owner: &str) -> Option<StoredFile> {
         let mut files = self.files.lock();
         let (oldest, _) = files
@@ -160,7 +160,7 @@ impl<R: Read> Read for HashingReader<R> {
 mod tests {
     use super::*;
 
-    /// Needs more than half a MiB.
+    /// Uploads a file that takes more than half a MiB of memory.
     fn add(uploads: &Uploads, owner: &str, path: &str) -> Result<Upload, FileRefusal> {
         let acl = r#"[{"scheme":"world","id":"anyone","permissions":["read"]}]"#;
         let data = "AAAA".repeat(200_000);

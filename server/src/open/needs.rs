@@ -1,4 +1,4 @@
-//! Estimates the memory and the disk that a data directory needs. The factors are from the directory of `make bench`.
+//! Estimates the memory and the disk space that opening a data directory needs. The factors were measured on the directory of `make bench`.
 
 use std::fmt;
 use std::path::PathBuf;
@@ -10,7 +10,7 @@ use zooscope_protocol::text::size::format_size;
 use zooscope_replay::{DataFile, Detail, DirectoryListing, LoadOptions, Snapshot};
 
 const MEMORY_PER_ZNODE: u64 = 600;
-/// The smallest znode in a snapshot that is not packed.
+/// The minimum size of a znode in an uncompressed snapshot, in bytes.
 const MIN_STORED_ZNODE: u64 = 80;
 const USUAL_PACKING_RATIO: u64 = 8;
 
@@ -28,7 +28,7 @@ pub enum Shortage {
     },
 }
 
-/// Reads a snapshot only if its size leaves a doubt.
+/// Returns the resources that will probably run out. A snapshot is read only if its size alone cannot show that there is enough memory.
 pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Shortage> {
     let snapshots = listing
         .snapshots()
@@ -37,7 +37,7 @@ pub fn shortages(listing: &DirectoryListing, options: &LoadOptions) -> Vec<Short
     let largest = snapshots.max_by_key(|file| unpacked_bytes(file));
     let snapshot_bytes = largest.map_or(0, unpacked_bytes);
 
-    // Members have the same transactions.
+    // All members of an ensemble log the same transactions, so only the member with the largest logs counts.
     let logs: Vec<_> = listing.logs_between(options.since, options.until).collect();
     let by_member = logs
         .chunk_by(|a, b| a.member == b.member)
