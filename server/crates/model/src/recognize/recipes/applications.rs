@@ -87,7 +87,7 @@ pub(crate) struct KnownApplication {
     /// Whether it owns only `children` at any other root, too. Otherwise it owns the root with everything below it.
     shares_root: bool,
     /// The siblings of the root that it owns, too.
-    beside: &'static [&'static str],
+    owned_siblings: &'static [&'static str],
     /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and begin with `../`.
     secrets: &'static [&'static str],
     /// The signatures of the znode that has `secrets`, if that is not a root of the application.
@@ -198,7 +198,7 @@ impl KnownApplication {
         signatures: &[],
         children: &[],
         shares_root: false,
-        beside: &[],
+        owned_siblings: &[],
         secrets: &[],
         secret_signatures: &[],
         extent: Extent::Root,
@@ -269,7 +269,7 @@ impl KnownApplication {
         };
 
         if let Some(parent) = root.parent() {
-            subtrees.extend(pattern::paths(tree, &parent, self.beside));
+            subtrees.extend(pattern::paths(tree, &parent, self.owned_siblings));
         }
         subtrees
     }

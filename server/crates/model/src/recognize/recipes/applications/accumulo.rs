@@ -39,7 +39,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "zlock#*",
     ],
     // Clients find an instance by its name there.
-    beside: &["instances"],
+    owned_siblings: &["instances"],
     secrets: &["users/*", "delegation_token_keys/*"],
     fix: Guidance::Untried {
         known: "It belongs to Accumulo, which keeps the state of its tables and servers here.",

@@ -1,4 +1,11 @@
-//! The index of the roots of applications. A znode that is no mark of an application costs only a test of the names in its path.
+//! An index of the roots of known applications, which tells which application owns a path.
+//!
+//! - A *mark* is a znode that is typical of an application. A *root* is a znode that has all the marks of one signature below it.
+//! - The *owner* of a path is the application at the nearest root that claims the path. A few applications also own siblings of their root.
+//! - A *possible root* lacks some marks, but they may be in a subtree that the mirror leaves out. Its application is a *possible owner*.
+//! - A *neighbour* is an application whose root is `/`, seen from a path that it does not own.
+//!
+//! For a znode that is not a mark, an update only compares the names in its path.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::LazyLock;
@@ -14,20 +21,22 @@ use crate::recognize::recipes::{Recipe, Structure};
 use crate::set_entry;
 use crate::tree::{Difference, LeaveOut, Tree, Znode};
 
-/// The start of a mark.
+/// The first segment of a mark's pattern. A name is compared with it to rule out most marks cheaply.
 struct Anchor {
     /// The first segment of `pattern`.
     segment: &'static str,
     pattern: &'static str,
-    /// The index in `APPLICATIONS`.
+    /// The index of the mark's application in `APPLICATIONS`.
     application: usize,
 }
 
-/// Anchors by the first byte of their patterns.
+/// A lookup table of anchors, indexed by the first byte of their patterns.
 struct Anchors(Vec<Vec<Anchor>>);
 
+/// The anchors of all marks. An update needs all of them, because any mark may appear or disappear.
 static ALL_MARKS: LazyLock<Anchors> =
     LazyLock::new(|| Anchors::of_marks(|application| signatures(application).flatten().collect()));
+/// The anchors of the first mark of each signature. These are enough for the first scan, which sees every znode.
 static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| {
     Anchors::of_marks(|application| {
         signatures(application)
@@ -35,14 +44,16 @@ static FIRST_MARKS: LazyLock<Anchors> = LazyLock::new(|| {
             .collect()
     })
 });
+/// The anchors of the marks that identify a znode with secrets below it.
 static MARKS_OF_SECRETS: LazyLock<Anchors> = LazyLock::new(|| {
     Anchors::of_marks(|application| application.signatures_of_secrets().flatten().collect())
 });
 
-static NAMES_BESIDE: LazyLock<Vec<&str>> = LazyLock::new(|| {
+/// The `owned_siblings` of all applications.
+static OWNED_SIBLING_NAMES: LazyLock<Vec<&str>> = LazyLock::new(|| {
     let names = APPLICATIONS
         .iter()
-        .flat_map(|application| application.beside);
+        .flat_map(|application| application.owned_siblings);
     names.copied().collect()
 });
 
@@ -81,27 +92,38 @@ fn first_byte(name: &str) -> usize {
     name.bytes().next().map_or(0, usize::from)
 }
 
-/// The roots, each with the indexes of its applications in `APPLICATIONS`. A clone costs a pointer.
+/// The roots of the known applications in one tree. Each application is stored as its index in `APPLICATIONS`. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ApplicationRoots {
-    all: OrdMap<ZnodePath, BTreeSet<usize>>,
-    /// The roots of the applications that keep secrets. Each request asks for them.
+    /// The roots whose marks are all present, each with its applications.
+    recognized: OrdMap<ZnodePath, BTreeSet<usize>>,
+    /// The roots of the applications that keep secrets. They have a set of their own because every request needs them.
     with_secrets: OrdSet<(ZnodePath, usize)>,
-    /// The znodes that may be roots, each with its applications and the left-out subtrees that may have their marks.
+    /// The possible roots. Each maps its applications to the left-out subtree that may contain the missing marks.
     possible: OrdMap<ZnodePath, BTreeMap<usize, ZnodePath>>,
 }
 
-/// An application that may own a path. It is protected like a recognised one, but no verdict rests on it.
+/// An application that may own a path, but cannot be recognised because a subtree is left out. The path is protected as if the application were recognised, but no verdict relies on this guess.
 pub(crate) struct PossibleOwner {
-    /// `None` if the root itself is left out, so that it can be any application.
+    /// The application, or `None` if the root itself is left out and so may belong to any application.
     application: Option<&'static KnownApplication>,
-    /// The top of the subtree that it would own.
+    /// The top of the subtree that the application would own.
     pub(crate) top: ZnodePath,
-    /// The top of the left-out subtree that may have its marks.
+    /// The top of the left-out subtree that may contain the application's marks.
     left_out: ZnodePath,
 }
 
 impl PossibleOwner {
+    /// Returns an unknown owner for a path in a left-out subtree, because such a subtree may contain the root of any application.
+    fn of_left_out_path(tree: &Tree, path: &ZnodePath) -> Option<Self> {
+        let top = tree.left_out_at(path).filter(LeftOut::may_have_children)?;
+        Some(Self {
+            application: None,
+            top: top.path.clone(),
+            left_out: top.path,
+        })
+    }
+
     pub(crate) fn protection(&self) -> Protection {
         Protection::PossibleApplication {
             application: self.application.map(|known| Verbatim::new(known.name)),
@@ -111,29 +133,30 @@ impl PossibleOwner {
 }
 
 impl ApplicationRoots {
-    /// Adds the applications that a child with this name may show. The first scan calls it for each znode.
+    /// Adds to `candidates` each application that has a mark beginning with this name. The first scan calls this for every znode.
     pub(crate) fn add_candidates(name: &str, candidates: &mut BTreeSet<usize>) {
         for anchor in FIRST_MARKS.matching(name) {
             candidates.insert(anchor.application);
         }
     }
 
-    /// Adds a znode if it is the root of one of the candidates.
+    /// Checks whether a znode is the root of any of the candidate applications, and adds it to the index if so.
     pub(crate) fn add(&mut self, path: &ZnodePath, znode: &Znode, candidates: BTreeSet<usize>) {
         for application in candidates {
             self.examine(path, Some(znode), application);
         }
     }
 
-    /// Returns the subtrees in which an application has appeared or disappeared.
+    /// Updates the index after a change of the tree. Returns the tops of the subtrees in which an application has appeared or disappeared.
     pub(crate) fn update(
         &mut self,
         tree: &Tree,
         differences: &[Difference],
     ) -> BTreeSet<ZnodePath> {
+        // A changed znode matters only if it is a mark, or lies on the way to one. Each of its ancestors may be the root of that mark.
         let mut candidates = BTreeSet::new();
         for Difference { path, .. } in differences {
-            for (root, below) in splits(path) {
+            for (root, below) in ancestors_with_rest(path) {
                 let name = pattern::segments(below).next().unwrap_or_default();
                 let anchors = ALL_MARKS.matching(name);
                 let marks = anchors.filter(|anchor| pattern::leads_to(anchor.pattern, below));
@@ -141,12 +164,14 @@ impl ApplicationRoots {
             }
         }
 
+        // Examine each candidate once, however many of its marks have changed.
         let mut changed = BTreeSet::new();
         for (root, application) in candidates {
             if let Ok(root) = ZnodePath::parse(root)
                 && self.examine(&root, tree.get(&root), application)
             {
-                let has_siblings = !APPLICATIONS[application].beside.is_empty();
+                // If the application also owns siblings of its root, the change affects the whole parent.
+                let has_siblings = !APPLICATIONS[application].owned_siblings.is_empty();
                 changed.insert(match root.parent() {
                     Some(parent) if has_siblings => parent,
                     _ => root,
@@ -156,24 +181,37 @@ impl ApplicationRoots {
         changed
     }
 
-    /// Returns whether the index has changed.
+    /// Decides whether a znode is a root or a possible root of an application, and stores the result. `znode` is `None` if it was deleted. Returns whether either answer has changed.
     fn examine(&mut self, path: &ZnodePath, znode: Option<&Znode>, application: usize) -> bool {
-        let entry = (path.clone(), application);
-        if !znode.is_some_and(|znode| APPLICATIONS[application].keeps_secrets_in(path, znode)) {
+        let description = APPLICATIONS[application];
+
+        let has_secrets = znode.is_some_and(|znode| description.keeps_secrets_in(path, znode));
+        self.set_has_secrets(path, application, has_secrets);
+
+        let is_root = znode.is_some_and(|znode| description.is_root(znode));
+        let left_out = znode
+            .filter(|_| !is_root)
+            .and_then(|znode| description.left_out_marks(path, znode));
+
+        let possible_changed = self.set_possible(path, application, left_out);
+        let recognized_changed = self.set_recognized(path, application, is_root);
+        possible_changed || recognized_changed
+    }
+
+    fn set_has_secrets(&mut self, root: &ZnodePath, application: usize, has_secrets: bool) {
+        let entry = (root.clone(), application);
+        if !has_secrets {
             self.with_secrets.remove(&entry);
         } else if !self.with_secrets.contains(&entry) {
             self.with_secrets.insert(entry);
         }
+    }
 
-        let is_root = znode.is_some_and(|znode| APPLICATIONS[application].is_root(znode));
-        let left_out = znode
-            .filter(|_| !is_root)
-            .and_then(|znode| APPLICATIONS[application].left_out_marks(path, znode));
-        let has_changed = self.set_possible(path, application, left_out);
-
-        let known = self.all.get(path);
+    /// Stores whether a path is a root of an application. Returns whether the index has changed.
+    fn set_recognized(&mut self, path: &ZnodePath, application: usize, is_root: bool) -> bool {
+        let known = self.recognized.get(path);
         if is_root == known.is_some_and(|applications| applications.contains(&application)) {
-            return has_changed;
+            return false;
         }
 
         let mut applications = known.cloned().unwrap_or_default();
@@ -183,15 +221,12 @@ impl ApplicationRoots {
             applications.remove(&application);
         }
 
-        set_entry(
-            &mut self.all,
-            path,
-            (!applications.is_empty()).then_some(applications),
-        );
+        let applications = (!applications.is_empty()).then_some(applications);
+        set_entry(&mut self.recognized, path, applications);
         true
     }
 
-    /// Returns whether the index has changed.
+    /// Stores whether a path is a possible root of an application. `left_out` is the subtree that may contain the missing marks, or `None` if the path is not a possible root. Returns whether the index has changed.
     fn set_possible(
         &mut self,
         root: &ZnodePath,
@@ -219,7 +254,7 @@ impl ApplicationRoots {
         &'a self,
         top: &'a ZnodePath,
     ) -> impl Iterator<Item = (&'a ZnodePath, &'static KnownApplication)> {
-        within(&self.all, top).flat_map(|(root, applications)| {
+        within(&self.recognized, top).flat_map(|(root, applications)| {
             applications
                 .iter()
                 .map(move |application| (root, APPLICATIONS[*application]))
@@ -231,42 +266,44 @@ impl ApplicationRoots {
         self.owner(path).is_some() || self.possible_owner(tree, path).is_some()
     }
 
-    /// The roots that are not part of another one, such as the locks in an instance of Accumulo. Parents come first.
+    /// Returns the roots that are not part of another root, parents first. For example, it omits the locks inside an instance of Accumulo.
     pub(crate) fn outermost(&self) -> Vec<(ZnodePath, &'static KnownApplication)> {
-        let is_part = |root: &ZnodePath, application: &KnownApplication| {
-            self.around(root).any(|(outer, below, other)| {
-                let is_related =
-                    other.name == application.name || other.embedded.contains(&application.name);
-                outer != *root && is_related && other.owns(&outer, below)
-            })
-        };
-
         let top = ZnodePath::root();
-        let roots = self
-            .within(&top)
-            .filter(|(root, application)| !is_part(root, application));
-        roots
-            .map(|(root, application)| (root.clone(), application))
-            .collect()
+        let mut outermost = Vec::new();
+        for (root, application) in self.within(&top) {
+            if !self.is_inner_root(root, application) {
+                outermost.push((root.clone(), application));
+            }
+        }
+        outermost
     }
 
-    /// The znodes in which the applications keep keys or passwords. They need not exist yet.
+    /// Whether a root lies within another root of the same application, or of an application that embeds it.
+    fn is_inner_root(&self, root: &ZnodePath, application: &KnownApplication) -> bool {
+        self.enclosing_roots(root).any(|(outer, below, other)| {
+            let is_related =
+                other.name == application.name || other.embedded.contains(&application.name);
+            outer != *root && is_related && other.owns(&outer, below)
+        })
+    }
+
+    /// Returns patterns for the znodes in which the applications keep keys or passwords. These znodes need not exist yet.
     pub(crate) fn secrets(&self) -> impl Iterator<Item = PathPattern> {
         let roots = self.with_secrets.iter();
         roots.flat_map(|(root, application)| secrets_at(root, APPLICATIONS[*application]))
     }
 
-    /// The secrets of the applications whose roots may be at or below the tops of left-out subtrees. The audit log and the recording can
-    /// have data from the time when these were mirrored.
+    /// Returns patterns for the secrets of any application whose root may be in a left-out subtree. The audit log and the recording may still have data from the time when that subtree was mirrored.
     pub(crate) fn left_out_secrets(leave_out: &LeaveOut) -> impl Iterator<Item = PathPattern> {
         leave_out.tops().iter().flat_map(|top| {
             let top = top.to_string();
             let top = top.trim_end_matches("/**");
             let (parent, _) = top.rsplit_once('/').unwrap_or_default();
 
+            // If the top is itself a root, its application may also keep secrets in siblings of the top.
             let secrets = APPLICATIONS.iter().flat_map(|known| known.secrets);
-            let beside = secrets.filter_map(|secret| secret.strip_prefix("../"));
-            let patterns = beside.map(|secret| format!("{parent}/{secret}"));
+            let in_siblings = secrets.filter_map(|secret| secret.strip_prefix("../"));
+            let patterns = in_siblings.map(|secret| format!("{parent}/{secret}"));
             let patterns = patterns.chain([format!("{top}/*/**")]);
             Vec::from_iter(patterns.filter_map(|pattern| PathPattern::parse(&pattern).ok()))
         })
@@ -280,10 +317,10 @@ impl ApplicationRoots {
     }
 
     pub(crate) fn contains(&self, root: &ZnodePath) -> bool {
-        self.all.contains_key(root)
+        self.recognized.contains_key(root)
     }
 
-    /// Adds the directories of the recipes of the applications at or below a path. They may have no children.
+    /// Adds to `found` the directories in which the applications at or below `top` have locks or queues, including empty directories.
     pub(crate) fn add_directories(
         &self,
         tree: &Tree,
@@ -301,27 +338,28 @@ impl ApplicationRoots {
         }
     }
 
-    /// The application that owns a path, which need not exist. The nearest root decides.
+    /// Returns the application that owns a path. The nearest root decides, and the path need not exist.
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&'static KnownApplication> {
         self.owner_with_top(path)
             .map(|(application, _)| application)
     }
 
-    /// The registrations of the members, if only the leader of an application consumes this queue. Empty while the application is
-    /// stopped. `None` for other queues, and if the console cannot list the members.
+    /// Returns the registration znodes of an application's members, if only the application's leader consumes this queue. The list is empty while the application is stopped. Returns `None` for other queues, and if the console cannot list the members.
     pub(crate) fn possible_consumers<'a>(
         &self,
         tree: &'a Tree,
         queue: &ZnodePath,
     ) -> Option<Vec<&'a Znode>> {
-        let (root, _, application) = self.around(queue).find(|(_, below, application)| {
-            let mut tops = application.leaderships.iter().flat_map(|it| it.queues);
-            tops.any(|top| {
-                below
-                    .strip_prefix(top)
-                    .is_some_and(|it| it.starts_with('/'))
-            })
-        })?;
+        let (root, _, application) =
+            self.enclosing_roots(queue)
+                .find(|(_, below, application)| {
+                    let mut tops = application.leaderships.iter().flat_map(|it| it.queues);
+                    tops.any(|top| {
+                        below
+                            .strip_prefix(top)
+                            .is_some_and(|it| it.starts_with('/'))
+                    })
+                })?;
 
         let registries = pattern::paths(tree, &root, application.registries);
         let registry = tree.get(registries.first()?)?;
@@ -329,7 +367,7 @@ impl ApplicationRoots {
         registry.shows_children().then(|| members.collect())
     }
 
-    /// Why the [owner](Self::owner) of a path protects it, in its present mode, or else its [possible one](Self::possible_owner).
+    /// Returns the reason why a path is protected. It comes from the path's [owner](Self::owner) in its present mode, or else from its [possible owner](Self::possible_owner).
     pub(crate) fn protection(
         &self,
         tree: &Tree,
@@ -340,51 +378,60 @@ impl ApplicationRoots {
             return Some(self.possible_owner(tree, path)?.protection());
         };
 
-        let mut roots = self.around(path);
+        let mut roots = self.enclosing_roots(path);
         let root = roots.find(|(root, below, other)| other.owns(root, below));
         let mode = root.and_then(|(root, ..)| application.mode(tree, &root, at));
 
-        let is_leader_znode = |(_, recipe): (_, &Recipe)| {
+        // A leader's znode should be ephemeral. If it is persistent and no known mode explains that, the usual advice may be wrong.
+        let is_persistent = tree.get(path).is_some_and(Znode::is_persistent);
+        if mode.is_none() && is_persistent && self.is_leader_znode(path) {
+            let known = "It names the leader of its application, but it is persistent instead of ephemeral.";
+            return Some(application.protection_with(application.unknown_mode(known)));
+        }
+
+        Some(application.protection(mode))
+    }
+
+    /// Whether an application holds an election at this path in which the leader creates a single znode.
+    fn is_leader_znode(&self, path: &ZnodePath) -> bool {
+        self.recipes_at(path).any(|(_, recipe)| {
             matches!(
                 recipe.structure,
                 Structure::Lock(LockKind::Election, HolderRule::Znode { .. })
             )
-        };
-
-        let is_persistent = tree.get(path).is_some_and(Znode::is_persistent);
-        Some(
-            if mode.is_none() && is_persistent && self.recipes_at(path).any(is_leader_znode) {
-                let known = "It names the leader of its application, but it is persistent instead of ephemeral.";
-                application.protection_with(application.unknown_mode(known))
-            } else {
-                application.protection(mode)
-            },
-        )
+        })
     }
 
-    /// Also returns the application's root. For the root `/` and for a znode beside the root, it returns the top of the owned subtree.
+    /// Returns the [owner](Self::owner) of a path and the top of the owned subtree. That top is usually the application's root. If the root is `/`, it is the child that leads to the path. For a path in an owned sibling of the root, it is that sibling.
     pub(crate) fn owner_with_top(
         &self,
         path: &ZnodePath,
     ) -> Option<(&'static KnownApplication, ZnodePath)> {
-        let mut around = self.around(path);
+        let mut roots = self.enclosing_roots(path);
         let Some((root, below, application)) =
-            around.find(|(root, below, application)| application.owns(root, below))
+            roots.find(|(root, below, application)| application.owns(root, below))
         else {
-            return self.owner_beside(path);
+            return self.owner_by_sibling(path);
         };
 
         Some((application, owned_top(root, below)))
     }
 
-    /// The application that would own a path if its marks were in a left-out subtree. The path need not exist.
+    /// Returns the application that may own a path although it is not recognised, because its marks may be in a left-out subtree. The path need not exist.
     pub(crate) fn possible_owner(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
         if !tree.root().is_partial() {
             return None;
         }
 
+        self.possible_owner_by_ancestor(path)
+            .or_else(|| PossibleOwner::of_left_out_path(tree, path))
+            .or_else(|| self.possible_owner_by_sibling(tree, path))
+    }
+
+    /// Finds the nearest possible root at or above a path whose application would own that path.
+    fn possible_owner_by_ancestor(&self, path: &ZnodePath) -> Option<PossibleOwner> {
         let mut ancestors = std::iter::successors(Some(path.clone()), ZnodePath::parent);
-        let around = ancestors.find_map(|root| {
+        ancestors.find_map(|root| {
             let below = path.as_str()[root.as_str().len()..].trim_start_matches('/');
             let mut applications = self.possible.get(&root)?.iter();
             let (application, left_out) = applications
@@ -395,28 +442,19 @@ impl ApplicationRoots {
                 left_out: left_out.clone(),
                 top: owned_top(root, below),
             })
-        });
-
-        let any_application = || {
-            let top = tree.left_out_at(path).filter(LeftOut::may_have_children)?;
-            Some(PossibleOwner {
-                application: None,
-                top: top.path.clone(),
-                left_out: top.path,
-            })
-        };
-        around
-            .or_else(any_application)
-            .or_else(|| self.possible_owner_beside(tree, path))
+        })
     }
 
-    fn possible_owner_beside(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
-        splits(path).find_map(|(parent, below)| {
+    /// Like [`Self::owner_by_sibling`], but the sibling only needs to be a possible root, or to be left out.
+    fn possible_owner_by_sibling(&self, tree: &Tree, path: &ZnodePath) -> Option<PossibleOwner> {
+        ancestors_with_rest(path).find_map(|(parent, below)| {
+            // Look for a name in the path that an application uses for a sibling of its root.
             let name = pattern::segments(below).next();
-            let name = name.filter(|name| NAMES_BESIDE.contains(name))?;
+            let name = name.filter(|name| OWNED_SIBLING_NAMES.contains(name))?;
             let mut applications = APPLICATIONS.iter();
-            let index = applications.position(|known| known.beside.contains(&name))?;
+            let index = applications.position(|known| known.owned_siblings.contains(&name))?;
 
+            // Then look for a sibling that may be that root, because all or part of it is left out.
             let parent = ZnodePath::parse(parent).ok()?;
             let siblings = tree.get(&parent)?.children();
             let mut partial = siblings.filter(|(_, sibling)| sibling.is_partial());
@@ -436,26 +474,28 @@ impl ApplicationRoots {
         })
     }
 
-    fn owner_beside(&self, path: &ZnodePath) -> Option<(&'static KnownApplication, ZnodePath)> {
-        let mut named = splits(path).filter_map(|(parent, below)| {
+    /// Finds the application that owns a path because the path is at or below one of its `owned_siblings`. Also returns the path of that sibling.
+    fn owner_by_sibling(&self, path: &ZnodePath) -> Option<(&'static KnownApplication, ZnodePath)> {
+        let mut named = ancestors_with_rest(path).filter_map(|(parent, below)| {
             let name = pattern::segments(below).next()?;
-            NAMES_BESIDE.contains(&name).then_some((parent, name))
+            OWNED_SIBLING_NAMES
+                .contains(&name)
+                .then_some((parent, name))
         });
 
         named.find_map(|(parent, name)| {
             let parent = ZnodePath::parse(parent).ok()?;
-            let is_sibling = |root: &ZnodePath| root.depth() == parent.depth() + 1;
             let mut roots = self.within(&parent);
             let (_, application) = roots.find(|(root, application)| {
-                application.beside.contains(&name) && is_sibling(root)
+                application.owned_siblings.contains(&name) && root.depth() == parent.depth() + 1
             })?;
             Some((application, parent.child(name).ok()?))
         })
     }
 
-    /// An application at `/` that would own this path at any other root. Its list of children may be incomplete.
+    /// Returns the application whose root is `/`, if the path has no owner. At `/` an application owns only the children that its description lists. That list may be incomplete, so the path may belong to the application after all.
     pub(crate) fn neighbour(&self, path: &ZnodePath) -> Option<&'static KnownApplication> {
-        let at_top = self.all.get(&ZnodePath::root())?.iter();
+        let at_top = self.recognized.get(&ZnodePath::root())?.iter();
         let mut applications = at_top.map(|application| APPLICATIONS[*application]);
         applications.find(|application| !application.shares_root && self.owner(path).is_none())
     }
@@ -465,39 +505,41 @@ impl ApplicationRoots {
         &'a self,
         path: &'a ZnodePath,
     ) -> impl Iterator<Item = (&'static KnownApplication, &'static Recipe)> {
-        self.around(path).flat_map(|(_, below, application)| {
-            let recipes = application.recipes.iter();
-            let here = recipes.filter(move |(directories, _)| pattern::matches(directories, below));
-            here.map(move |(_, recipe)| (application, *recipe))
-        })
+        self.enclosing_roots(path)
+            .flat_map(|(_, below, application)| {
+                let recipes = application.recipes.iter();
+                let here =
+                    recipes.filter(move |(directories, _)| pattern::matches(directories, below));
+                here.map(move |(_, recipe)| (application, *recipe))
+            })
     }
 
-    /// The roots at or above a path, the nearest first, each with the rest of the path.
-    fn around<'a>(
+    /// Returns the roots at or above a path, the nearest first. Each comes with the rest of the path below it, and with its application.
+    fn enclosing_roots<'a>(
         &'a self,
         path: &'a ZnodePath,
     ) -> impl Iterator<Item = (ZnodePath, &'a str, &'static KnownApplication)> {
-        let start = (!self.all.is_empty()).then(|| path.clone());
+        let start = (!self.recognized.is_empty()).then(|| path.clone());
         std::iter::successors(start, ZnodePath::parent).flat_map(move |root| {
             let below = path.as_str()[root.as_str().len()..].trim_start_matches('/');
-            let applications = self.all.get(&root).into_iter().flatten();
+            let applications = self.recognized.get(&root).into_iter().flatten();
             applications.map(move |application| (root.clone(), below, APPLICATIONS[*application]))
         })
     }
 }
 
-/// The root, or for `/` its child that leads to the path `below` it.
+/// Returns the top of the subtree that an application owns: its root, or if the root is `/`, the first segment of `below`.
 fn owned_top(root: ZnodePath, below: &str) -> ZnodePath {
     let first = pattern::segments(below).next().filter(|_| root.is_root());
     first.and_then(|name| root.child(name).ok()).unwrap_or(root)
 }
 
-/// Whether an application with secrets could be recognised by this znode. It only compares names.
+/// Whether a znode at this path may be a mark of an application that keeps secrets. Only the names are compared.
 pub fn may_mark_secrets(path: &ZnodePath) -> bool {
     marked_roots(path).next().is_some()
 }
 
-/// The secrets of the applications that a znode of this tree helps to recognise. They may become unrecognisable when it is deleted.
+/// Returns the secrets of the applications for which this znode is a mark. Once the znode is deleted, the console may no longer recognise these secrets.
 pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     let secrets = marked_roots(path).filter_map(|(root, application)| {
         let root = ZnodePath::parse(root).ok()?;
@@ -508,8 +550,9 @@ pub fn secrets_marked_by(tree: &Tree, path: &ZnodePath) -> Vec<PathPattern> {
     secrets.flatten().collect()
 }
 
+/// Returns each ancestor for which this path is a mark of secrets, together with the application. The other marks are not checked.
 fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static KnownApplication)> {
-    splits(path).flat_map(|(root, below)| {
+    ancestors_with_rest(path).flat_map(|(root, below)| {
         let name = pattern::segments(below).next().unwrap_or_default();
         let anchors = MARKS_OF_SECRETS.matching(name);
         let marks = anchors.filter(move |anchor| pattern::matches(anchor.pattern, below));
@@ -517,18 +560,19 @@ fn marked_roots(path: &ZnodePath) -> impl Iterator<Item = (&str, &'static KnownA
     })
 }
 
+/// Returns the patterns for the secrets of an application that has this root.
 fn secrets_at(
     root: &ZnodePath,
     application: &'static KnownApplication,
 ) -> impl Iterator<Item = PathPattern> + use<> {
-    // A star in a name would be part of the pattern.
+    // A `*` in a name would be read as a wildcard, so such a name is replaced by a wildcard for the whole segment.
     let names = root
         .segments()
         .map(|name| if name.contains('*') { "*" } else { name });
     secrets_below(names.flat_map(|name| ["/", name]).collect(), application)
 }
 
-/// `root` is a pattern, and empty for `/`.
+/// Returns the patterns for an application's secrets below `root`, which is itself a pattern. The empty string stands for `/`.
 fn secrets_below(
     root: String,
     application: &'static KnownApplication,
@@ -543,19 +587,19 @@ fn secrets_below(
     })
 }
 
-/// Each ancestor of a path with the rest of the path.
-fn splits(path: &ZnodePath) -> impl Iterator<Item = (&str, &str)> {
+/// Splits a path at each slash, into an ancestor and the rest of the path below that ancestor.
+fn ancestors_with_rest(path: &ZnodePath) -> impl Iterator<Item = (&str, &str)> {
     let text = path.as_str();
     let slashes = text.bytes().enumerate().filter(|(_, byte)| *byte == b'/');
     slashes.map(|(index, _)| (&text[..index.max(1)], &text[index + 1..]))
 }
 
-/// The entries at or below a path.
+/// Returns the entries of a map whose keys are at or below `top`.
 pub(crate) fn within<'a, T>(
     map: &'a OrdMap<ZnodePath, T>,
     top: &'a ZnodePath,
 ) -> impl Iterator<Item = (&'a ZnodePath, &'a T)> {
-    // No valid name sorts before a space.
+    // No valid name sorts before a space, so the range of descendants starts at the child with that name.
     let later = top
         .child(" ")
         .into_iter()
