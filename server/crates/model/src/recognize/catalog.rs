@@ -40,12 +40,12 @@ use sizes::Sizes;
 #[derive(Debug, Clone, Default, PartialEq)]
 pub struct Catalog {
     pub(crate) declarations: Arc<Declarations>,
-    /// By directory, with the transaction that created it. It outlasts the directory's index, which has a copy.
+    /// What the watches have shown about each directory, with the directory's czxid. The member index has a copy, but this entry survives when that index is removed.
     pub(crate) evidence: OrdMap<ZnodePath, (Zxid, WatchEvidence)>,
     pub(crate) roles: Roles,
     pub(crate) claim_places: ClaimPlaces,
     pub(crate) member_indexes: MemberIndexes,
-    /// The directories with members whose names leave open whether they contend for a lock.
+    /// The directories whose members may or may not contend for a lock, as far as their names tell.
     pub(crate) undecided: OrdMap<ZnodePath, ()>,
     pub(crate) locks: OrdMap<ZnodePath, Arc<DetectedLock>>,
     pub(crate) queues: OrdMap<ZnodePath, Arc<DetectedQueue>>,
@@ -64,8 +64,7 @@ impl Catalog {
         catalog
     }
 
-    /// Builds the catalogue of a recorded tree, which has only znodes of locks and sessions. `locks` are the locks with the names of their
-    /// recipes. `has_held` says whether a znode was recorded as a holder, which it may be out of turn.
+    /// Builds the catalogue of a recorded tree, which contains only the znodes of locks and sessions. `locks` lists the recorded locks with the names of their recipes. `has_held` tells whether a znode was recorded as a holder, even if its position would make it a waiter.
     pub(crate) fn recorded<'a>(
         tree: &Tree,
         declarations: Arc<Declarations>,
@@ -83,6 +82,7 @@ impl Catalog {
             };
             let mut lock = detect(&catalog);
 
+            // A recorded holder of a read/write lock may be a waiter by its position. Mark it as holding out of turn, and detect the lock again.
             let waiters = match (&lock, catalog.directory(tree, path)) {
                 (Some(lock), Some(directory)) if lock.kind == LockKind::ReadWrite => {
                     lock.rule.waiters(&directory, MAX_WAITERS)
@@ -105,7 +105,7 @@ impl Catalog {
         catalog
     }
 
-    /// A catalogue without locks and queues, and the directories to examine for them.
+    /// Scans the tree and builds all indexes, but detects no locks or queues yet. Also returns the directories that must be examined for them.
     fn indexed(tree: &Tree, declarations: Arc<Declarations>) -> (Self, BTreeSet<ZnodePath>) {
         let mut catalog = Self {
             declarations,
@@ -168,7 +168,9 @@ impl Catalog {
         before.len() == 1 && after.len() > 1_000
     }
 
-    /// Updates the catalogue of the tree `before` to the tree `after`. Returns the directories that were examined again.
+    /// Updates the catalogue from the tree `before` to the tree `after`. Returns the directories that were examined again.
+    ///
+    /// The indexes of sessions, members and applications are updated first, and each step collects the directories that it affects. Locks and queues are detected last, because a recipe may read the indexes of other directories than its own.
     pub(crate) fn update(
         &mut self,
         before: &Tree,
@@ -176,24 +178,17 @@ impl Catalog {
         differences: &[Difference],
     ) -> BTreeSet<ZnodePath> {
         if Self::is_first_scan(before, after) {
-            let roles = self.roles.clone();
-            *self = Self::of(after, self.declarations.clone());
-            self.set_roles(after, &roles);
-            return self
-                .locks
-                .keys()
-                .chain(self.queues.keys())
-                .cloned()
-                .chain(self.declarations.directories(after))
-                .collect();
+            return self.rebuild(after);
         }
 
+        // Collect the directories that each difference can affect, and update the ephemeral znodes of the sessions.
         let mut changed = BTreeSet::new();
         let mut children = names_by_parent(differences);
         for Difference { path, .. } in differences {
             dependent_directories(after, path, &mut changed);
             self.ephemerals.update(path, before, after);
 
+            // Evidence from watches is dropped when its directory is deleted or created again.
             if self.evidence.contains_key(path) && self.evidence_at(path, after.get(path)).is_none()
             {
                 self.evidence.remove(path);
@@ -205,8 +200,9 @@ impl Catalog {
             }
         }
 
+        // Update the member index of each directory whose children have changed.
         for (directory, names) in &children {
-            // The usual small change has its directory among the differences.
+            // In a typical small change, the directory is itself the first difference, so the loop above has already added its dependents.
             if differences
                 .first()
                 .is_none_or(|first| first.path != *directory)
@@ -221,6 +217,7 @@ impl Catalog {
             );
         }
 
+        // When an application appears or disappears, all locks and queues in its subtree must be recognised again.
         for root in self.applications.update(after, differences) {
             changed.extend(within(&self.locks, &root).map(|(path, _)| path.clone()));
             changed.extend(within(&self.queues, &root).map(|(path, _)| path.clone()));
@@ -233,7 +230,21 @@ impl Catalog {
         changed
     }
 
-    /// Examines only the directories that the old or the new declarations match. Returns those that may have changed.
+    /// Builds the catalogue from scratch, but keeps the learned roles. Returns all locks, queues and declared directories.
+    fn rebuild(&mut self, tree: &Tree) -> BTreeSet<ZnodePath> {
+        let roles = self.roles.clone();
+        *self = Self::of(tree, self.declarations.clone());
+        self.set_roles(tree, &roles);
+
+        self.locks
+            .keys()
+            .chain(self.queues.keys())
+            .cloned()
+            .chain(self.declarations.directories(tree))
+            .collect()
+    }
+
+    /// Replaces the declarations, and examines the directories that the old or the new ones match. Returns the directories that may have changed.
     pub(crate) fn set_declarations(
         &mut self,
         tree: &Tree,
@@ -264,17 +275,17 @@ impl Catalog {
             .filter(|path| kinds(&self.declarations, path) != kinds(&declarations, path));
         changed.extend(restated.cloned());
 
-        let has_new_claims =
-            |path: &&ZnodePath| self.declarations.claims_of(path) != declarations.claims_of(path);
         let queues = directories.iter().chain(self.claim_places.by_queue.keys());
-        changed.extend(queues.filter(has_new_claims).cloned());
+        let with_new_claims =
+            queues.filter(|path| self.declarations.claims_of(path) != declarations.claims_of(path));
+        changed.extend(with_new_claims.cloned());
 
         self.declarations = declarations;
         self.detect_at(tree, &mut changed);
         changed
     }
 
-    /// Examines only the families whose role has changed, and their parents. Returns those paths.
+    /// Replaces the learned roles, and examines the families whose role has changed and their parents. Returns the examined paths.
     pub(crate) fn set_roles(&mut self, tree: &Tree, roles: &Roles) -> BTreeSet<ZnodePath> {
         let earlier = std::mem::replace(&mut self.roles, roles.clone());
         let patterns = earlier.diff(roles).map(|change| match change {
@@ -345,16 +356,15 @@ impl Catalog {
         changed
     }
 
-    /// The directories with members in which one report has shown another pattern of watches.
+    /// Returns the directories for which one report has shown a new pattern of watches that a second report has yet to confirm.
     pub(crate) fn unconfirmed_patterns(&self) -> impl Iterator<Item = &ZnodePath> {
-        let is_unconfirmed = |path: &&ZnodePath| {
+        self.evidence.keys().filter(|path| {
             let index = self.member_indexes.get(*path);
             index.is_some_and(|index| index.evidence.unconfirmed.is_some())
-        };
-        self.evidence.keys().filter(is_unconfirmed)
+        })
     }
 
-    /// `None` if the directory was deleted or created again since then.
+    /// Returns the stored evidence about a directory, unless the directory has since been deleted or created again.
     fn evidence_at(&self, path: &ZnodePath, znode: Option<&Znode>) -> Option<&WatchEvidence> {
         let (czxid, evidence) = self.evidence.get(path)?;
         (*czxid == znode?.stat().czxid).then_some(evidence)
@@ -369,18 +379,16 @@ impl Catalog {
     }
 
     pub(crate) fn symptoms(&self, tree: &Tree, at: Timestamp) -> Vec<Symptom> {
-        let leader_session = |election: &ZnodePath| {
-            let lock = self.locks.get(election)?;
-            let directory = self.directory(tree, election)?;
-            lock.rule.holders(&directory, 1).pop()?.session
-        };
-
         symptoms(
             tree,
             &self.applications,
             &self.member_indexes,
             at,
-            leader_session,
+            |election: &ZnodePath| {
+                let lock = self.locks.get(election)?;
+                let directory = self.directory(tree, election)?;
+                lock.rule.holders(&directory, 1).pop()?.session
+            },
         )
     }
 
@@ -394,6 +402,8 @@ impl Catalog {
     ) {
         let known = self.member_indexes.get(path);
         let mut index = known.map_or_else(MemberIndex::default, |index| MemberIndex::clone(index));
+
+        // The index has copies of the declaration and of the evidence, so bring those up to date first.
         let declared = self.declarations.of(path).cloned();
         let is_declared = declared.is_some() && after.is_some();
         let evidence = self.evidence_at(path, after).cloned().unwrap_or_default();
@@ -401,6 +411,7 @@ impl Catalog {
         index.declared = if is_declared { declared.clone() } else { None };
         index.evidence = evidence;
 
+        // Classify each changed child in both trees, and move it in the index if the results differ.
         for name in names {
             let classify = |directory: Option<&Znode>| {
                 let (name, znode) = directory?.named_child(name)?;
@@ -435,7 +446,7 @@ impl Catalog {
         self.claim_places.contains(path) || self.roles.get(path) == Some(&Role::Claims)
     }
 
-    /// A declaration outranks what was learned. A znode that never had children needs neither.
+    /// Returns the directory in which consumers claim the items of a queue. A declared directory takes precedence over a learned one. Returns `None` if the queue has never had children.
     fn claim_place(&self, tree: &Tree, queue: &ZnodePath) -> Option<ZnodePath> {
         let place =
             self.declarations
@@ -449,7 +460,7 @@ impl Catalog {
         (znode.child_count() > 0 || znode.stat().children_created() > 0).then_some(place)
     }
 
-    /// Adds the queues and the directories of claims that depend on the changed directories.
+    /// Updates the links between queues and their directories of claims. Adds to `changed` the queues and directories that are affected through these links.
     fn update_claim_places(&mut self, tree: &Tree, changed: &mut BTreeSet<ZnodePath>) {
         let mut places = BTreeSet::new();
         for path in changed.iter() {
@@ -467,14 +478,14 @@ impl Catalog {
         changed.extend(queues);
     }
 
-    /// Adds what the queue's own directory does not show.
+    /// Adds the facts that the queue's own directory does not show: the claims that are kept elsewhere, and whether its items were seen to leave in order.
     fn complete_queue(&self, mut queue: DetectedQueue, directory: &Directory<'_>) -> DetectedQueue {
         if !queue.item_kind.may_be_claimed_anywhere() || queue.has_claims_beside_items() {
             return queue;
         }
 
         if let Some(claims) = self.claim_places.of(directory.path) {
-            // The entry of the place in `locks` may not be updated yet.
+            // The directory of claims is detected again here, because its entry in `locks` may not be up to date yet.
             let place = Directory::at(directory.tree, &self.member_indexes, claims);
             let detected = place.and_then(|place| {
                 detect(&place, &self.applications, &self.roles, &self.declarations)
@@ -503,7 +514,7 @@ impl Catalog {
         queue
     }
 
-    /// Also examines the directories that are linked to these by claims, and adds them.
+    /// Detects the lock or queue at each directory, and stores the result. It first extends `directories` by the paths that are linked to them through claims.
     fn detect_at(&mut self, tree: &Tree, directories: &mut BTreeSet<ZnodePath>) {
         self.update_claim_places(tree, directories);
 
@@ -522,6 +533,7 @@ impl Catalog {
                     &self.roles,
                     &self.declarations,
                 )?;
+                // A directory of claims can look like a lock. It counts as one only if its members cannot be claims.
                 let is_real_lock =
                     matches!(&detection, Detection::Lock(lock) if !lock.may_be_claims());
                 (is_real_lock || !self.holds_claims(path)).then_some((detection, directory))
@@ -542,7 +554,7 @@ impl Catalog {
     }
 }
 
-/// Keeps the allocation of an equal value, so that pointers can be compared.
+/// Stores or removes a value. An equal value keeps its old allocation, so that callers can detect changes by comparing pointers.
 fn store<T: PartialEq>(map: &mut OrdMap<ZnodePath, Arc<T>>, path: &ZnodePath, value: Option<T>) {
     if map.get(path).map(Arc::as_ref) != value.as_ref() {
         set_entry(map, path, value.map(Arc::new));

@@ -36,13 +36,13 @@ pub(crate) struct MemberIndex {
     pub(crate) members: Vec<(MemberKind, Members)>,
 }
 
-/// What the servers' watches show about the children of a directory. It lasts until they show otherwise, or the directory is deleted.
+/// What the servers' watches have shown about the children of a directory. The evidence is kept until the watches show something else, or the directory is deleted.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct WatchEvidence {
     pub(crate) pattern: WatchPattern,
-    /// Another pattern that only one report has shown, with the time of that report.
+    /// A different pattern that only one report has shown so far, with the time of that report.
     pub(crate) unconfirmed: Option<(WatchPattern, Timestamp)>,
-    /// The children that were watched like a lock of one znode. The next holder uses the same name.
+    /// The children that other sessions have watched as if each were a single-znode lock. A name stays here after its znode is deleted, because the next holder uses the same name.
     pub(crate) watched_znodes: OrdSet<Name>,
     /// The contenders that watched an earlier contender of another library.
     pub(crate) waiters_across_libraries: OrdSet<Name>,
@@ -53,7 +53,7 @@ pub(crate) struct WatchEvidence {
 /// How the members of a directory watch each other.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) enum WatchPattern {
-    /// It is unknown, or none of the others.
+    /// The pattern is unknown, or is none of those below.
     #[default]
     Other,
     /// Each member watches an earlier one, like the contenders of a lock.
@@ -64,14 +64,15 @@ pub(crate) enum WatchPattern {
     Barrier,
 }
 
+/// The members of one kind in one directory, sorted in each order that the recipes need.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Members {
     pub(crate) ordered: SmallSet<Position>,
-    /// Only for kinds with priorities. For others, `ordered` has this order.
+    /// The members in the order of their creation. This set is filled only for kinds with priorities, because `ordered` already has that order for all other kinds.
     by_sequence: SmallSet<(i32, Name)>,
-    /// Only for contenders.
+    /// The members sorted by their owning session. This set is filled only for kinds that contend.
     pub(crate) by_session: SmallSet<(SessionId, Position)>,
-    /// Only for locks that can have readers.
+    /// The writers of a lock that can also have readers.
     pub(crate) writers: SmallSet<Position>,
     /// The number of readers before the first writer.
     pub(crate) leading_readers: usize,
@@ -80,7 +81,7 @@ pub(crate) struct Members {
 }
 
 impl MemberIndex {
-    /// The index of a directory. `None` if it has no members and is not declared.
+    /// Builds the index of a directory. Returns `None` if the directory has no members and is not declared.
     pub(crate) fn of(
         path: &ZnodePath,
         directory: &Znode,
@@ -94,6 +95,7 @@ impl MemberIndex {
             .collect();
         children.sort_unstable_by_key(|child| child.kind);
 
+        // The index stays sorted by kind, because `members_mut` uses a binary search.
         let kinds = children.chunk_by(|first, second| first.kind == second.kind);
         let mut members: Vec<_> = kinds.map(|all| (all[0].kind, Members::of(all))).collect();
         members.shrink_to_fit();
@@ -120,7 +122,7 @@ impl MemberIndex {
         self.members.is_empty() && self.declared.is_none()
     }
 
-    /// Whether it has members whose names leave open whether they contend for a lock, or are locks themselves.
+    /// Whether the directory has members whose names do not tell if they contend for a lock, or are locks themselves.
     pub(crate) fn has_undecided_members(&self) -> bool {
         self.members.iter().any(|(kind, _)| {
             MemberKind::REGISTRATIONS.contains(kind) || *kind == MemberKind::LockZnode
@@ -169,14 +171,31 @@ pub(crate) fn classify_child(
     };
 
     declared.classify(name, znode).or_else(|| {
+        // The child matches no declared name. It is an item if the directory is declared as a queue without names. Otherwise its name decides.
         let by_name = names::classify(directory, name, znode);
         let kind = by_name.as_ref().map(|child| child.kind);
         declared.classify_any_item(name, znode, kind).or(by_name)
     })
 }
 
+/// Whether a child is unrelated to a recipe whose members have the `own` kinds. The recipe's companion and its claims are not foreign.
+fn is_foreign_child(
+    declared: Option<&DeclaredRecipe>,
+    directory: &ZnodePath,
+    own: &[MemberKind],
+    name: &Name,
+    znode: &Znode,
+) -> bool {
+    let is_companion = own
+        .iter()
+        .any(|kind| kind.companion_name() == Some(&**name));
+    let child = classify_child(declared, directory, name, znode).map(|child| child.kind);
+    let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
+    !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
+}
+
 impl Members {
-    /// Builds each set at once. That takes half the memory of a set that grows at its end.
+    /// Builds each set in one step, which takes half as much memory as appending the members one by one.
     fn of(children: &[ClassifiedChild]) -> Self {
         let all = || children.iter();
         let mut members = Self {
@@ -215,6 +234,7 @@ impl Members {
         &self,
         session: SessionId,
     ) -> impl DoubleEndedIterator<Item = &Position> {
+        // The set is sorted by session first, so the range runs from the lowest possible position of this session to that of the next session.
         let lower_bound = Position {
             primary: i64::MIN,
             sequence: i32::MIN,
@@ -257,6 +277,7 @@ impl Members {
     }
 
     fn add(&mut self, child: &ClassifiedChild) {
+        // Adjust `leading_readers` first, while the sets still have the old first writer. A new first writer blocks the readers between itself and the old one.
         let first = self.first_writer();
         let is_leading = first.is_none_or(|first| child.position < *first);
         match child.position.mode {
@@ -274,6 +295,8 @@ impl Members {
         let position = &child.position;
         let first = self.first_writer().cloned();
         self.update(child, false);
+
+        // When the first writer leaves, the readers between it and the next writer become leading readers.
         if position.mode == LockMode::Read && first.as_ref().is_none_or(|first| position < first) {
             self.leading_readers = self.leading_readers.saturating_sub(1);
         } else if first.as_ref() == Some(position) {
@@ -311,6 +334,7 @@ impl Members {
     /// Counts the readers between two positions. The cost is amortized: a reader is counted once, when the writer before it leaves.
     fn count_readers(&self, from: Option<&Position>, to: Option<&Position>) -> usize {
         let positions: Box<dyn Iterator<Item = &Position>> = match (from, to) {
+            // With no bounds there is no writer, so either all members are readers or none is.
             (None, None)
                 if self
                     .first()
@@ -352,7 +376,7 @@ fn writer_key(child: &ClassifiedChild) -> Option<Position> {
 /// The member indexes of all directories that have one.
 pub(crate) type MemberIndexes = OrdMap<ZnodePath, Arc<MemberIndex>>;
 
-/// The waiters of a kazoo semaphore queue in a sibling of its directory, whose name has this suffix.
+/// A kazoo semaphore keeps its waiters in a sibling directory, which has the semaphore's name plus this suffix.
 pub(crate) const INNER_LOCK_SUFFIX: &str = "-__lock__";
 
 pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
@@ -362,7 +386,7 @@ pub(crate) fn inner_lock_path(semaphore: &ZnodePath) -> Option<ZnodePath> {
         .ok()
 }
 
-/// The usual suffixes of the lock path of a Curator queue, after the name of the queue.
+/// The suffixes that applications commonly append to the name of a Curator queue to name its lock path.
 pub(crate) const LOCK_PATH_SUFFIXES: [&str; 8] = [
     "-locks", "-lock", "_locks", "_lock", ".locks", ".lock", "Locks", "Lock",
 ];
@@ -376,6 +400,7 @@ pub(crate) fn is_claim_directory(path: &ZnodePath) -> bool {
             .any(|suffix| name.ends_with(suffix))
 }
 
+/// A borrowed view of one znode with its member index. Recipes use it to examine a directory and the znodes around it.
 #[derive(Clone, Copy, Debug)]
 pub(crate) struct Directory<'a> {
     pub(crate) tree: &'a Tree,
@@ -429,7 +454,7 @@ impl<'a> Directory<'a> {
         self.znode.child(&self.members(kind)?.first()?.name)
     }
 
-    /// Those of the names that a child has.
+    /// Returns those of `names` for which the directory has a child.
     pub(crate) fn existing(&self, names: &OrdSet<Name>) -> OrdSet<Name> {
         let names = names.iter().filter(|name| self.znode.child(name).is_some());
         names.cloned().collect()
@@ -458,7 +483,7 @@ impl<'a> Directory<'a> {
         (members > 0 || others == 0).then_some((members, others))
     }
 
-    /// Both [parts](Self::part) of a recipe. Also `None` if both are empty and have further siblings.
+    /// Counts the children of both [parts](Self::part) of a recipe. Returns `None` if either part is missing or foreign, or if both are empty and the directory has other children too.
     pub(crate) fn parts(&self, parts: [(&str, MemberKind); 2]) -> Option<[(usize, usize); 2]> {
         let [first, second] = parts.map(|(name, kind)| self.part(name, kind));
 
@@ -480,7 +505,7 @@ impl<'a> Directory<'a> {
             .any(|segment| segment == name)
     }
 
-    /// Whether all children are of a kind, except those that the recipe creates beside the members.
+    /// Whether all children are members of this kind, apart from the companion and the claims that the recipe creates beside them.
     pub(crate) fn all_are(&self, kind: MemberKind) -> bool {
         let members = self.member_count(kind);
         members > 0 && members + self.companions(kind) == self.znode.child_count()
@@ -497,7 +522,7 @@ impl<'a> Directory<'a> {
         claims + usize::from(companion.is_some_and(|znode| kind.is_companion(znode)))
     }
 
-    /// The number of children that are of none of these kinds, and the name of one of them if [`Self::foreign_names`] finds one.
+    /// Counts the children that belong to none of these kinds. Also returns the name of one such child, if [`Self::foreign_names`] finds one.
     pub(crate) fn foreign_children(
         &self,
         kinds: &[MemberKind],
@@ -515,7 +540,7 @@ impl<'a> Directory<'a> {
         (foreign > 0).then(|| (foreign, self.foreign_names(kinds).next()))
     }
 
-    /// The names of children of other kinds. Samples both ends of the directory and the first member of each other kind.
+    /// Returns the names of some children that belong to none of these kinds. To bound the cost, it looks only at both ends of the directory and at the first contender of each other kind.
     pub(crate) fn foreign_names(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a str> {
         const MAX_SCANNED: usize = 256;
 
@@ -523,38 +548,28 @@ impl<'a> Directory<'a> {
         let path = self.path;
         let own = kinds.to_vec();
 
-        let is_foreign = move |name: &Name, znode: &Znode| {
-            let is_companion = own
-                .iter()
-                .any(|kind| kind.companion_name() == Some(&**name));
-            let child = classify_child(declared.map(Arc::as_ref), path, name, znode)
-                .map(|child| child.kind);
-            let is_claim = child.is_some() && own.iter().any(|kind| kind.claim_kind() == child);
-            !is_companion && !is_claim && child.is_none_or(|child| !own.contains(&child))
-        };
-
         let children = self.znode.child_map();
         let ends = children
             .iter()
             .take(MAX_SCANNED)
             .chain(children.iter().rev().take(MAX_SCANNED));
         let ends = ends
-            .filter(move |(name, child)| is_foreign(name, child.znode()))
+            .filter(move |(name, child)| {
+                is_foreign_child(declared.map(Arc::as_ref), path, &own, name, child.znode())
+            })
             .map(|(name, _)| &**name);
         let others = self.other_members(kinds).filter_map(Members::first);
         ends.chain(others.map(|position| &*position.name))
     }
 
-    /// The numbered contenders of other kinds.
+    /// Returns the members of each kind of numbered contender that is not among `kinds`.
     pub(crate) fn other_members(&self, kinds: &[MemberKind]) -> impl Iterator<Item = &'a Members> {
         let own = kinds.to_vec();
         let all = self
             .member_index
             .into_iter()
             .flat_map(|index| &index.members);
-        let is_other =
-            move |kind: &MemberKind| !own.contains(kind) && kind.contends() && kind.is_numbered();
-        all.filter(move |(kind, _)| is_other(kind))
+        all.filter(move |(kind, _)| !own.contains(kind) && kind.contends() && kind.is_numbered())
             .map(|(_, members)| members)
     }
 
@@ -617,7 +632,7 @@ impl<'a> MemberDirectory<'a> {
         (kind == self.kind).then_some(position)
     }
 
-    /// See [`WatchEvidence::holders_out_of_turn`].
+    /// Returns the positions of the contenders in [`WatchEvidence::holders_out_of_turn`].
     pub(crate) fn holders_out_of_turn(&self) -> impl Iterator<Item = Position> {
         let names = self.member_index.evidence.holders_out_of_turn.iter();
         names.filter_map(|name| self.position(&self.path.child(name).ok()?))
