@@ -1,8 +1,6 @@
-//! What is ordinary for the holds, the claims or the pauses at one path: a duration that has ended by itself on two separate occasions.
+//! Learns how long the holds, claims or pauses at one path ordinarily last. A duration is *ordinary* once it has ended by itself on two separate occasions.
 //!
-//! A baseline has the last durations, whose median is the *usual* time, and the long ones as *examples*. A duration that breaks the
-//! usual time and all examples begins an *incident*, and those that follow it belong to the same one. An incident is one example, counts
-//! only after it is over, and does not change the usual time.
+//! A baseline keeps the last durations, whose median is the *usual* time. It also keeps the long durations as *examples*. A duration that exceeds the usual time and the ordinary time begins an *incident*, and the long durations that follow belong to the same incident. A whole incident counts as one example, counts only after it is over, and does not change the usual time.
 
 mod examples;
 mod schedule;
@@ -26,18 +24,18 @@ use crate::tree::thresholds::Thresholds;
 pub(super) const HOUR_MS: u64 = 3_600_000;
 pub(super) const DAY_MS: u64 = 24 * HOUR_MS;
 pub(super) const MEMORY_MS: u64 = schedule::MAX_DAYS as u64 * DAY_MS;
-/// Overdue durations that are closer than this are one incident, even with usual ones between them.
+/// Overdue durations that are less than this far apart belong to one incident, even if usual durations lie between them.
 const INCIDENT_GAP_MS: u64 = 600_000;
-/// Times that are closer than this may have the same cause.
+/// Two events that are less than this far apart may have the same cause.
 const SAME_MOMENT_MS: u64 = 2_000;
 
 /// A duration is overdue at this multiple of the ordinary time.
 pub(crate) const WARN_FACTOR: u64 = 2;
 
 const MAX_RECENT: usize = 15;
-/// Fewer durations give no usual time.
+/// The minimum number of durations from which a usual time is computed.
 pub(super) const MIN_RECENT: usize = 5;
-/// An election has a few short terms now and then, for example while its candidates start.
+/// The number of short holds that tell a lock from an election. Even an election has a few short terms now and then, for example while its candidates start.
 const MIN_SHORT_HOLDS: usize = 10;
 const MAX_SIBLINGS_WITH_PAST: usize = 1_000;
 
@@ -46,11 +44,11 @@ pub(crate) enum Measure {
     Hold,
     /// How long a consumer has an item.
     Claim,
-    /// How long no item leaves although one is due.
+    /// How long no item leaves a queue although an item is due.
     Pause,
 }
 
-/// Stands for one lock of a family. It is a hash of the path, so it takes little room and reveals no name.
+/// Identifies one lock within its family. The value is a hash of the path, so it takes little room and reveals no name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Serialize, Deserialize)]
 pub(crate) struct Sibling(u32);
 
@@ -60,7 +58,7 @@ pub(crate) struct BaselineKey {
     /// The queue, or the pattern of the lock's family.
     pub(crate) path: ZnodePath,
     pub(crate) measure: Measure,
-    /// `None` unless a lock belongs to a family.
+    /// The lock within its family. It is `None` for a queue, and for a lock that has no family.
     pub(super) sibling: Option<Sibling>,
 }
 
@@ -69,31 +67,31 @@ pub(crate) struct BaselineKey {
 pub(crate) struct Baseline {
     /// The last durations outside incidents, however they ended. The oldest is first.
     recent_ms: Vec<u32>,
-    /// When the newest of them ended.
+    /// The time at which the newest duration in `recent_ms` ended.
     pub(super) at: Timestamp,
-    /// When enough holds were known to tell a lock from an election.
+    /// The time since which enough holds have been known to tell a lock from an election.
     pub(crate) known_since: Option<Timestamp>,
-    /// Whether the same clients have come back for short holds over an hour. A leader in a crash loop does not, so no outage undoes this.
+    /// Whether the same clients have kept coming back for short holds for over an hour. A leader in a crash loop never does that, so this flag stays set through any outage.
     has_proved_lock: bool,
-    /// When any duration last ended, to within an hour. Earlier versions did not save this.
+    /// The time at which the last duration of any kind ended, accurate to an hour. Earlier versions of Zooscope did not save this field.
     used_at: Option<Timestamp>,
     deferred: Option<Deferred>,
     /// The newest incident, which may be over.
     incident: Option<Incident>,
-    /// The longest is first.
+    /// The long durations, sorted with the longest first.
     examples: Arc<Vec<Example>>,
-    /// The locks of the family that have had several holds outside incidents. The one that was added last is last.
+    /// The locks of the family that have a *past*: several holds outside incidents. They are in the order in which they were added.
     siblings_with_past: Arc<Vec<Sibling>>,
 }
 
-/// The long durations since the last usual one. They become the recent ones only if that lasts for a day.
+/// The long durations since the last usual one. They are held back from the recent durations until they have gone on for a day.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 struct Deferred {
     span: Span,
     durations_ms: Vec<u32>,
 }
 
-/// For how long successive long durations have gone on. A pause between two of them counts as half a day at most.
+/// The time for which a series of long durations has gone on. A pause between two of them counts as half a day at most.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 struct Span {
     ms: u64,
@@ -106,25 +104,25 @@ struct Incident {
     span: Span,
     /// The incident is not over before this time.
     until: Timestamp,
-    /// Whether a usual duration has followed its last one.
+    /// Whether a usual duration has followed the last long duration of the incident.
     has_recovered: bool,
 }
 
-/// What a duration may teach, apart from showing whether an incident goes on.
+/// The ways in which a baseline may use a duration. Every duration is also used to decide whether an incident goes on.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Uses {
     pub(super) as_recent: bool,
     pub(super) as_example: bool,
 }
 
-/// What the examples of one period do to the ordinary time.
+/// How the examples from one period affect the ordinary time.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct Effect {
     pub(crate) without: Option<OrdinaryTime>,
     pub(crate) present: Option<OrdinaryTime>,
-    /// The time once the incident is over.
+    /// The ordinary time that will apply once the incident is over.
     pub(crate) when_over: Option<OrdinaryTime>,
-    /// The time if its holders also return, or its consumers catch up.
+    /// The ordinary time that will apply if the holders also take another turn, or the consumers catch up.
     pub(crate) if_confirmed: Option<OrdinaryTime>,
 }
 
@@ -162,9 +160,10 @@ impl BaselineKey {
 impl Span {
     /// Extends a span to the start of the next duration, or begins one there.
     fn until(earlier: Option<Self>, start: Timestamp) -> Self {
-        let ms = |span: Self| span.ms + span.last_start.millis_until(start).min(DAY_MS / 2);
         Self {
-            ms: earlier.map_or(0, ms),
+            ms: earlier.map_or(0, |span| {
+                span.ms + span.last_start.millis_until(start).min(DAY_MS / 2)
+            }),
             last_start: start,
         }
     }
@@ -186,14 +185,14 @@ impl Baseline {
         self.examples.len()
     }
 
-    /// `None` while too few durations are known.
+    /// Returns the median of the recent durations, or `None` while too few are known.
     pub(crate) fn median_ms(&self) -> Option<u32> {
         let mut durations = self.recent_ms.clone();
         durations.sort_unstable();
         (durations.len() >= MIN_RECENT).then(|| durations[durations.len() / 2])
     }
 
-    /// The longest recent duration but one, which may be an outlier.
+    /// Returns the second-longest recent duration. The longest is skipped because it may be an outlier.
     pub(crate) fn second_longest_ms(&self) -> Option<u32> {
         let mut durations = self.recent_ms.clone();
         durations.sort_unstable();
@@ -228,7 +227,7 @@ impl Baseline {
         short.count() >= MIN_SHORT_HOLDS
     }
 
-    /// Returns the ordinary time for a duration that begins at `since`, or `None` if that time is short. In Rewind, `now` is in the past.
+    /// Returns the ordinary time for a duration that begins at `since`, or `None` if too few long examples apply. Only examples that ended by `now` count, because `now` is in the past in Rewind.
     pub(crate) fn ordinary(
         &self,
         key: &BaselineKey,
@@ -238,7 +237,7 @@ impl Baseline {
         let mut examples = self.examples_for(key, since);
         examples.retain(|example| example.until() <= now);
 
-        // The examples of earlier incidents tell which of them still lasted at a time in the past.
+        // An incident does not count while it lasts. For a time in the past, the examples that ended after `since` show which incidents were still open.
         let unfinished = self.examples.iter().filter(|it| it.until() > since);
         let present = self.incident.filter(|incident| incident.lasts_at(since));
         let open: Vec<Timestamp> = unfinished
@@ -250,7 +249,7 @@ impl Baseline {
         self.time_by(&examples, key, Slot::Next(since))
     }
 
-    /// Copies the examples, as they stand for one lock or queue at a time.
+    /// Returns a copy of the examples, adjusted for one lock or queue and for the time `at`.
     fn examples_for(&self, key: &BaselineKey, at: Timestamp) -> Vec<Example> {
         let idle_ms = self.idle_ms(at);
         let is_newcomer = !self.examples.is_empty() && !self.has_past(key.sibling);
@@ -259,7 +258,7 @@ impl Baseline {
         for example in &mut examples {
             example.idle_ms = example.idle_ms.saturating_add(idle_ms);
 
-            // A new lock whose siblings work as usual has no outage. Its holds are long from the start.
+            // If a new lock has long holds from the start while its siblings work as usual, that is not an outage. Its examples therefore belong to no incident.
             if is_newcomer && example.sibling == key.sibling && self.at > example.since {
                 example.incident = None;
             }
@@ -267,13 +266,14 @@ impl Baseline {
         examples
     }
 
-    /// A lock with a past of its own takes over a time from its family only if at least two of its siblings have shown that time.
+    /// Computes the ordinary time from a list of examples. A lock that has a past of its own adopts a time from its family only if at least two of its siblings have reached that time.
     fn time_by(&self, examples: &[Example], key: &BaselineKey, slot: Slot) -> Option<OrdinaryTime> {
         let shared = ordinary_time(examples, key.measure, slot)?;
         if key.sibling.is_none() || !self.has_past(key.sibling) {
             return Some(shared);
         }
 
+        // `applicable` yields the longest example first. So the first example of a second sibling has the longest time that two siblings have reached.
         let is_own = |example: &Example| example.sibling.is_none_or(|it| Some(it) == key.sibling);
         let own: Vec<Example> = examples.iter().copied().filter(is_own).collect();
 
@@ -297,7 +297,7 @@ impl Baseline {
         }
     }
 
-    /// A pause in the use of the path counts as half a day, if it lasts a day or more.
+    /// Returns how much of the time since the path's last use does not age the examples. A break of a day or more ages them by only half a day.
     fn idle_ms(&self, until: Timestamp) -> u64 {
         match self.used_at.map_or(0, |at| at.millis_until(until)) {
             ms @ DAY_MS.. => ms - DAY_MS / 2,
@@ -316,6 +316,7 @@ impl Baseline {
         uses: Uses,
         thresholds: &Thresholds,
     ) -> bool {
+        // Judge the duration by the baseline as it was before.
         let is_long = ended.ms >= thresholds.long_pause_ms().max(1);
         let exceeded_ms = is_long
             .then(|| self.exceeded_ms(key, &ended, thresholds))
@@ -339,6 +340,7 @@ impl Baseline {
             self.add_recent(&ended, exceeded_ms.is_some() || would_hide_lock);
         }
 
+        // A regular worker that takes a short turn, an hour or more after the lock became known, proves that it is not an election.
         let known_ms = self.known_since.map(|at| at.millis_until(ended.since));
         let is_usual_turn = is_lock && !would_hide_lock && ended.awaits.is_some();
         self.has_proved_lock |= is_usual_turn && known_ms >= Some(HOUR_MS);
@@ -350,7 +352,7 @@ impl Baseline {
         exceeded_ms.is_some()
     }
 
-    /// Returns the ordinary time if a long duration breaks both that and the usual time.
+    /// Returns the ordinary time if a long duration exceeds both the ordinary and the usual time. Returns `None` if the duration is no surprise.
     fn exceeded_ms(
         &self,
         key: &BaselineKey,
@@ -361,7 +363,7 @@ impl Baseline {
             Some(median_ms) => ended.ms >= WARN_FACTOR * u64::from(median_ms),
             None => self.incident.is_some_and(|it| !it.has_recovered),
         };
-        // The busiest lock sets the usual time of a family, so one with a past of its own also goes by its limit.
+        // The busiest lock dominates the usual time of a family. So a lock with a past of its own is also compared with its own limit.
         let has_own_limit = key.sibling.is_some()
             && self.has_past(key.sibling)
             && ended.ms >= thresholds.min_overdue_ms();
@@ -391,7 +393,7 @@ impl Baseline {
         }
     }
 
-    /// Assigns a duration to its incident. If that has lasted a whole day, all its durations become ordinary instead.
+    /// Assigns a duration to the current incident, or begins a new one. If the incident has lasted a whole day, all its durations become ordinary instead.
     fn continue_incident(&mut self, ended: &mut Example, is_overdue: bool) {
         let earlier = self.incident.take().filter(|it| it.lasts_at(ended.since));
         let since = earlier.map_or(ended.since, |incident| incident.since);
@@ -405,7 +407,7 @@ impl Baseline {
             return;
         }
 
-        // Frequent long durations may be part of a path's normal work. The gap therefore grows during its first day.
+        // Frequent long durations may be part of a path's normal work. So the gap that still joins them into one incident starts at zero, and grows during the first day on which the path is known.
         let known_ms = self.known_since.map_or(0, |at| at.millis_until(since));
         let gap_ms = match is_overdue {
             true => known_ms.min(DAY_MS) * INCIDENT_GAP_MS / DAY_MS,
@@ -422,7 +424,7 @@ impl Baseline {
         ended.incident = Some(since);
     }
 
-    /// A queue has not recovered before its consumers have caught up.
+    /// Marks the current incident as recovered. A queue recovers only when its consumers have caught up with the backlog.
     fn note_recovery(&mut self, at: Timestamp) {
         let Some(incident) = self.incident.as_mut().filter(|it| !it.has_recovered) else {
             return;
@@ -437,13 +439,14 @@ impl Baseline {
         }
     }
 
-    /// Holds of siblings that overlap and end together count as one: a process that leads many shards ends all its terms when it stops.
+    /// Adds a duration to the recent ones, or defers it. Holds of siblings that overlap and end together count as one, because a process that leads many shards ends all its terms when it stops.
     fn add_recent(&mut self, ended: &Example, is_deferred: bool) {
         let at = ended.until();
         if !self.recent_ms.is_empty() && self.at.millis_until(at) < ended.ms.min(SAME_MOMENT_MS) {
             return;
         }
 
+        // A deferred duration joins the earlier deferred ones, and any other duration discards them. They all become recent durations once they have gone on for a day.
         let earlier = self.deferred.take().filter(|_| is_deferred);
         let mut new = Deferred {
             span: Span::until(earlier.as_ref().map(|it| it.span), ended.since),
@@ -467,7 +470,7 @@ impl Baseline {
         }
     }
 
-    /// The examples are copied only if one of them matches.
+    /// Applies `change` to the matching examples. The shared list is copied only if at least one example matches.
     fn change_examples(
         &mut self,
         matches: impl Fn(&Example) -> bool,
@@ -488,7 +491,7 @@ impl Baseline {
         examples.any(|example| example.awaits == Some(session))
     }
 
-    /// A znode from before the end of a hold belongs to another thread, and may vanish with the same session a moment later.
+    /// Confirms the examples that were waiting for this session to take another turn. A znode that was `queued` before the long hold ended does not count: it belongs to another thread, and may vanish with the same session a moment later.
     pub(super) fn note_return(&mut self, session: SessionId, queued: Timestamp) {
         self.change_examples(
             |example| {
@@ -507,7 +510,7 @@ impl Baseline {
         );
     }
 
-    /// The examples that lasted during a period, and the others of their incidents.
+    /// Returns the examples that overlap a period, together with all other examples from the same incidents.
     fn examples_during(
         &self,
         key: &BaselineKey,
@@ -525,7 +528,7 @@ impl Baseline {
             .collect()
     }
 
-    /// Compares the ordinary time at the end of a period with and without its examples. `None` if it has left none.
+    /// Compares the ordinary time at the end of a period with and without the examples from that period. Returns `None` if the period has left no examples.
     pub(crate) fn effect(
         &self,
         key: &BaselineKey,
@@ -550,10 +553,14 @@ impl Baseline {
         let mut all = self.examples_for(key, until);
         all.retain(|example| is_own(example) || example.until() <= until);
         let open = self.incident.filter(|incident| incident.lasts_at(now));
-        let is_open = |example: &Example| open.is_some_and(|it| example.incident == Some(it.since));
 
+        // Each field of the result is computed from its own selection of the examples.
         let others: Vec<Example> = all.iter().copied().filter(|it| !is_own(it)).collect();
-        let finished: Vec<Example> = all.iter().copied().filter(|it| !is_open(it)).collect();
+        let finished: Vec<Example> = all
+            .iter()
+            .copied()
+            .filter(|example| open.is_none_or(|it| example.incident != Some(it.since)))
+            .collect();
         let mut confirmed = all.clone();
         for example in confirmed.iter_mut().filter(|example| is_own(example)) {
             example.awaits = None;
@@ -569,8 +576,7 @@ impl Baseline {
         })
     }
 
-    /// Forgets the examples of a period. Later examples go too if their length is among the `excused_ms`, which passed only because
-    /// of that period.
+    /// Forgets the examples from a period. Later examples are forgotten too if their length is within `excused_ms`, because such lengths were accepted only on account of that period.
     pub(super) fn forget(
         &mut self,
         key: &BaselineKey,
@@ -585,7 +591,7 @@ impl Baseline {
             !is_excused && !own.contains(example)
         });
 
-        // If they have become the usual time, the fault may go on. The usual time of a family also rests on the other locks.
+        // If the excused durations have become the usual time, the fault may still be going on. So they are removed, and an incident begins. A family is exempt, because its usual time also comes from its other locks.
         let is_excused = |ms: &u32| excused_ms.contains(&u64::from(*ms));
         if key.sibling.is_none() && self.recent_ms.iter().any(is_excused) {
             self.recent_ms.retain(|ms| !is_excused(ms));
@@ -598,7 +604,7 @@ impl Baseline {
         }
     }
 
-    /// Applies this version's rule to a baseline that an earlier one has saved: its successive long durations become one incident.
+    /// Converts a baseline that an earlier version of Zooscope saved, by grouping its successive long durations into incidents.
     pub(super) fn upgrade(&mut self) {
         let Some(newest) = self.examples.iter().map(Example::until).max() else {
             return;

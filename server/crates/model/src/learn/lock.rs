@@ -1,4 +1,4 @@
-//! Updates the record of each lock. Its holders are compared once in each change, and all its parts follow from that step.
+//! Updates the record of each lock. For each change, the old and the new holders are compared once, as a `LockStep`. All parts of the record are then derived from that step.
 
 use std::collections::BTreeSet;
 use std::sync::Arc;
@@ -39,38 +39,37 @@ pub(super) mod table;
 pub(super) mod turns;
 mod watchers;
 
-/// Further holders of a shared lock are followed from when they move up.
+/// The maximum number of holders of one lock that are tracked. A further holder is tracked once it moves up among these.
 pub(crate) const MAX_TENURES: usize = 16;
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct LockTrack {
-    /// Of its first holders, in their order.
+    /// The tenures of the lock's first holders, in their order.
     pub(crate) tenures: Vec<Tenure>,
-    /// The contenders up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of
-    /// them leads briefly, which shows neither a lock nor an unstable election.
+    /// The contenders created up to this transaction have waited through a long hold, so they may be standbys. In a rolling restart each of them leads briefly. Such short terms are no evidence of a lock or of an unstable election.
     pub(crate) standbys_until: Option<Zxid>,
-    /// Since when it has had waiters, if the console saw the first one arrive.
+    /// The time since which the lock has had waiters, if the console saw the first one arrive.
     pub(crate) contended_since: Option<Timestamp>,
-    /// Whether its counters have told it from an election during the first tenure.
+    /// Whether the directory's counters have shown, during the tenure of the first holder, that this is a lock and not an election.
     pub(crate) has_estimate: bool,
-    /// During the first tenure.
+    /// The attempts that have failed during the tenure of the first holder.
     pub(crate) attempts: Option<Box<FailedAttempts>>,
     pub(crate) stalled_waiter: Option<Box<StalledWaiter>>,
-    /// The readers that may hold it behind a writer.
+    /// The readers that may hold the lock after a downgrade, although a writer is ahead of them.
     pub(crate) possible_downgrades: Option<OrdSet<Name>>,
-    /// Only for a hand-written lock.
+    /// What is known about the labels in the contenders' names. This is tracked only for hand-written locks.
     pub(crate) labels: Option<Box<Labels>>,
     pub(crate) sharing: Option<Box<Sharing>>,
-    /// Only a lock of one znode has watchers.
+    /// The former holders that watch the lock. This is tracked only for single-znode locks.
     pub(crate) watchers: Option<Box<Watchers>>,
-    /// `None` if its acquisitions cannot be counted, or may include hidden ones.
+    /// The counter of the lock's turns. It is `None` if the acquisitions cannot be counted, or may include hidden ones.
     pub(crate) turns: Option<TurnCounter>,
     pub(crate) overload: Option<Box<Overload>>,
     /// Whether the console could not read one of its holders.
     pub(crate) has_had_private_members: bool,
 }
 
-/// One holder's hold.
+/// The period during which one znode holds a lock.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Tenure {
     pub(crate) holder: ZnodePath,
@@ -78,42 +77,42 @@ pub(crate) struct Tenure {
     pub(crate) session: Option<SessionId>,
     pub(crate) mode: LockMode,
     queued: Timestamp,
-    /// When it acquired the lock, or when it queued if `seen` is false.
+    /// The time at which the holder acquired the lock. If the console has not `seen` that happen, it is the time at which the holder queued.
     pub(crate) since: Timestamp,
     pub(crate) seen: bool,
-    /// When the console first saw it hold the lock. `None` in a recording.
+    /// The time at which the console first saw this znode as a holder. It is `None` in a recording.
     pub(crate) noticed: Option<Timestamp>,
 }
 
-/// The first waiter of a semaphore, while it should get a lease within milliseconds.
+/// The first waiter of a semaphore, at a time when it ought to get a lease within milliseconds.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct StalledWaiter {
     pub(crate) znode: ZnodePath,
-    /// Whether the znode is a pending lease of Curator. Otherwise it is in the inner lock.
+    /// Whether the znode is a pending lease of Curator. Otherwise it is a request in the semaphore's inner lock.
     pub(crate) is_pending: bool,
     pub(crate) czxid: Zxid,
-    /// When this was first seen.
+    /// The time at which the console first saw the waiter in this state.
     pub(crate) since: Timestamp,
 }
 
-/// What one change has done to one lock.
+/// The effect of one change of the tree on one lock: its holders before and after.
 pub(super) struct LockStep<'a> {
     pub(super) change: &'a Change<'a>,
     pub(super) path: &'a ZnodePath,
-    /// `None` if it was idle or unknown.
+    /// The lock before the change, or `None` if it was idle or unknown.
     pub(super) old_lock: Option<&'a DetectedLock>,
-    /// `None` if it is idle or gone.
+    /// The lock after the change, or `None` if it is idle or gone.
     pub(super) lock: Option<&'a DetectedLock>,
     pub(super) directory: Option<Directory<'a>>,
     pub(super) before: &'a [Tenure],
     pub(super) after: Vec<Tenure>,
-    /// Those whose znode is gone. Others may only have lost their place, because the directory is recognised differently.
+    /// The tenures in `before` whose znodes were deleted. Other tenures can be missing from `after` merely because the directory is now recognised differently.
     pub(super) released: Vec<&'a Tenure>,
     has_private_holder: bool,
 }
 
 impl LockTrack {
-    /// An upper bound for the present waits.
+    /// Returns for how long the lock has had waiters, which is an upper bound for any current wait. Returns `u64::MAX` if that is unknown.
     pub(crate) fn contended_ms(&self, now: Timestamp) -> u64 {
         self.contended_since
             .map_or(u64::MAX, |since| since.millis_until(now))
@@ -128,7 +127,7 @@ impl LockTrack {
 }
 
 impl Tenure {
-    /// `seen_at` is when the console saw it acquire the lock.
+    /// Starts a tenure. `seen_at` is the time at which the console saw the holder acquire the lock, if it did.
     pub(crate) fn new(holder: Member, seen_at: Option<Timestamp>) -> Self {
         Self {
             since: seen_at.unwrap_or(holder.created),
@@ -147,7 +146,7 @@ impl Tenure {
     }
 
     fn is_of(&self, holder: &Member) -> bool {
-        // Znodes without a czxid differ in the time at which the console first saw them.
+        // A private znode has no czxid, so two with the same name are told apart by the time at which the console first saw them.
         let may_be_same =
             holder.has_stat() || holder.czxid != Zxid(0) || self.since >= holder.created;
         may_be_same && self.czxid == holder.czxid && self.holder == holder.path
@@ -159,6 +158,7 @@ impl Tenure {
 }
 
 impl<'a> LockStep<'a> {
+    /// Compares the present holders of a lock with the tenures in `known`, its track before the change.
     fn new(path: &'a ZnodePath, known: Option<&'a LockTrack>, change: &'a Change<'a>) -> Self {
         let lock = change.catalog.locks.get(path).map(Arc::as_ref);
         let directory = lock.and_then(|_| change.catalog.directory(change.tree, path));
@@ -170,36 +170,41 @@ impl<'a> LockStep<'a> {
                 .holders(&directory, if is_group { 1 } else { MAX_TENURES })
         });
 
-        let tenure = |holder: Member| {
-            if let Some(same) = before.iter().find(|tenure| tenure.is_of(&holder)) {
-                return Tenure {
+        let holders = holders.unwrap_or_default();
+        let has_private_holder = !holders.iter().all(Member::has_stat);
+
+        // A holder that held the lock before keeps its times. Every other holder begins a new tenure.
+        let mut after: Vec<Tenure> = Vec::with_capacity(holders.len());
+        for holder in holders {
+            let same = before.iter().find(|tenure| tenure.is_of(&holder));
+            if let Some(same) = same {
+                after.push(Tenure {
                     since: same.since,
                     seen: same.seen,
                     noticed: same.noticed,
                     ..Tenure::new(holder, None)
-                };
+                });
+                continue;
             }
 
-            // No event reports a private holder, so a new lock may have been held for a while.
-            // A group is recognised only with its second member, and may turn out to be a lock.
+            // If the lock is new to the console, two kinds of holder may have held it for a while already. No event reports a private holder. A group is recognised only when its second member appears, and may turn out to be a lock.
             let is_seen = change.is_complete && (holder.has_stat() && !is_group || known.is_some());
-            Tenure {
+            after.push(Tenure {
                 noticed: Some(change.at),
                 ..Tenure::new(holder, is_seen.then_some(change.at))
-            }
-        };
-        let holders = holders.unwrap_or_default();
-        let has_private_holder = !holders.iter().all(Member::has_stat);
-        let mut after: Vec<Tenure> = holders.into_iter().map(tenure).collect();
-        after.shrink_to_fit();
+            });
+        }
 
-        let has_left = |tenure: &&Tenure| {
-            !after.iter().any(|other| other.is_same(tenure))
-                && change
-                    .tree
-                    .get(&tenure.holder)
-                    .is_none_or(|znode| znode.stat().czxid != tenure.czxid)
-        };
+        // A tenure counts as released only if its znode was deleted or replaced.
+        let released: Vec<&Tenure> = before
+            .iter()
+            .filter(|tenure| !after.iter().any(|other| other.is_same(tenure)))
+            .filter(|tenure| {
+                let znode = change.tree.get(&tenure.holder);
+                znode.is_none_or(|znode| znode.stat().czxid != tenure.czxid)
+            })
+            .collect();
+
         Self {
             change,
             path,
@@ -207,7 +212,7 @@ impl<'a> LockStep<'a> {
             lock,
             directory,
             before,
-            released: before.iter().filter(has_left).collect(),
+            released,
             after,
             has_private_holder,
         }
@@ -242,7 +247,9 @@ impl<'a> LockStep<'a> {
 }
 
 impl Observations {
-    /// `idle` is the lock that the console remembers at the path, if the tree shows none.
+    /// Updates the record of one lock after a change. `idle` is the lock that the console remembers at the path, if the tree shows none.
+    ///
+    /// It first compares the old and the new holders, and derives the turn events from that step. Then it builds the new track from the step and the events. The record is stored last, because its status depends on what was learned along the way.
     pub(super) fn observe_lock(
         &mut self,
         path: &ZnodePath,
@@ -259,12 +266,14 @@ impl Observations {
             (None, None, None) => return,
         };
 
+        // The short terms and the vacancy of an election outlast its directory, so they are copied even from a lock that was gone.
         let mut record = LockRecord::new(path, detected, presence);
         if let Some(earlier) = &earlier {
             record.short_terms = earlier.short_terms;
             record.vacancy.clone_from(&earlier.vacancy);
         }
 
+        // Compare the holders, and derive the events of this change from the result.
         let without_past = LockTrack::default();
         let old = known.map_or(&without_past, |record| &record.track);
         let step = LockStep::new(path, known.map(|record| &record.track), change);
@@ -272,6 +281,7 @@ impl Observations {
         let gave_up = count_with(&events, TurnOutcome::GaveUp);
         self.clients.observe(&step, &events);
 
+        // Correct the events. At a shared lock, a waiter that left may have held the lock. After a gap, the single turns are unknown.
         let sharing = Sharing::after(old.sharing.as_deref(), &step, &events, &mut self.lessons);
         if sharing.is_some() && self.lessons.is_shared(path) {
             doubt_give_ups(&mut events);
@@ -281,6 +291,7 @@ impl Observations {
             events = Vec::from_iter(has_contenders.then_some(TurnEvent::Reinterpreted));
         }
 
+        // Each part of the new track follows from its old value and the step.
         let acquired = count_with(&events, TurnOutcome::Acquired);
         let acquired = turns.is_some().then_some(acquired);
         let track = LockTrack {
@@ -308,12 +319,13 @@ impl Observations {
 
         self.set_lock(path, Some(record), scene);
         self.add_turns(path, events);
+        // The acquisitions are counted last, because storing the record may have created the family.
         if let Some(count) = acquired {
             self.families.count(path, count, change.at);
         }
     }
 
-    /// Stores a record with its present status, and updates its family. A lock that is gone and has left nothing behind is removed.
+    /// Computes the status of a record, stores the record, and updates its family. The record of a lock that is gone is removed, unless it still has short terms or a vacancy.
     pub(crate) fn set_lock(
         &mut self,
         path: &ZnodePath,
@@ -337,6 +349,7 @@ impl Observations {
             return;
         }
 
+        // If the kind of the lock has changed, announce that together with the turns.
         let [old, new] = [earlier.as_deref(), record.as_ref()].map(|it| {
             let record = it.filter(|it| it.exists())?;
             Some((record.status.kind, record.may_be_election()))
@@ -348,6 +361,7 @@ impl Observations {
         let record = record.map(Arc::new);
         self.locks.set(path, record.as_ref());
 
+        // The family is updated after the table, from which it takes its size.
         let [old, new] = [&earlier, &record].map(|it| it.as_ref()?.family.as_ref());
         if old != new {
             if let Some(pattern) = old {
@@ -359,7 +373,7 @@ impl Observations {
         }
     }
 
-    /// Does nothing if the path has no record.
+    /// Applies `change` to a copy of a lock's record, and stores the result. Does nothing if the path has no record.
     pub(crate) fn change_lock(
         &mut self,
         path: &ZnodePath,
@@ -377,7 +391,7 @@ impl Observations {
         }
     }
 
-    /// Removes the record of a free lock. Its directory stays, so its family has not lost a lock.
+    /// Removes the record of a free lock. The lock's directory still exists, so its family does not count the lock as removed.
     pub(crate) fn forget_lock(&mut self, path: &ZnodePath, scene: &Scene<'_>) {
         let family = self.locks.get(path).and_then(|it| it.family.clone());
         self.locks.set(path, None);
@@ -387,7 +401,7 @@ impl Observations {
         }
     }
 
-    /// Renews the statuses that the time, or the lessons since `earlier`, have changed. Returns the paths of those locks.
+    /// Recomputes the statuses that are outdated, either because time has passed or because the lessons differ from `earlier`. Returns the paths of those locks.
     pub(crate) fn renew_statuses(
         &mut self,
         earlier: &Lessons,
@@ -396,6 +410,7 @@ impl Observations {
         let mut paths: BTreeSet<ZnodePath> = self.locks.outdated(scene.at).cloned().collect();
         let mut with_other_estimates = BTreeSet::new();
 
+        // A status depends on two verdicts of the baseline: whether the holds show a lock, and whether they are usually long.
         for (key, lessons) in self.lessons.changes_since(earlier) {
             let old = earlier.baseline(key, Measure::Hold);
             let new = lessons.map(|lessons| &lessons.hold);
@@ -421,6 +436,7 @@ impl Observations {
             paths.extend(affected.cloned());
         }
 
+        // Storing a record computes its status again, so the record needs no other change.
         for path in &paths {
             self.change_lock(path, scene, |_| {});
         }
@@ -434,7 +450,7 @@ impl Observations {
             && self.lessons.is_shared(lock)
     }
 
-    /// That of the first holder.
+    /// Returns the tenure of a lock's first holder.
     pub(crate) fn tenure(&self, lock: &ZnodePath) -> Option<&Tenure> {
         self.locks.track(lock)?.tenures.first()
     }
@@ -448,13 +464,14 @@ impl Observations {
     }
 }
 
-/// Selects the baseline for the hold of a znode. Each resource of a shared directory has its own.
+/// Selects the baseline for the hold of a znode. If several resources share one directory, each resource has its own baseline.
 pub(crate) fn hold_key(path: &ZnodePath, lock: &DetectedLock, holder: &ZnodePath) -> BaselineKey {
     let resource = Some(lock.rule.resource(holder)).filter(|label| !label.is_empty());
     let resource = resource.and_then(|label| path.child(label).ok());
     BaselineKey::of_lock(resource.as_ref().unwrap_or(path))
 }
 
+/// Returns the first waiter of a semaphore if nothing keeps it from getting a lease, so that it should not be waiting.
 fn stalled_waiter(
     directory: &Directory<'_>,
     lock: &DetectedLock,
@@ -477,7 +494,7 @@ fn stalled_waiter(
         let leases = directory.tree.get(&first.path.parent()?)?.stat();
         is_curator && leases.pzxid > first.czxid
     } else {
-        // Curator creates a lease as soon as it is first. kazoo does if one is free, and counts every child as a lease.
+        // A Curator client creates its lease as soon as it is first in line. A kazoo client does so only if a lease is free, and it counts every child as a lease.
         let leases = saturating_u32(directory.znode.child_count());
         let has_turn =
             is_curator || lowest_limit(directory, lock).is_some_and(|limit| leases < limit);
@@ -492,7 +509,7 @@ fn stalled_waiter(
     })
 }
 
-/// The lowest limit that a client of a kazoo semaphore may have. After an edit, running clients keep the old one, which is unknown.
+/// Returns the lowest limit that any client of a kazoo semaphore may be using. If the limit was edited, running clients still use the old value, which is unknown.
 fn lowest_limit(directory: &Directory<'_>, lock: &DetectedLock) -> Option<u32> {
     /// kazoo writes the limit right after it has created the directory.
     const MAX_SETUP_MS: u64 = 2_000;
