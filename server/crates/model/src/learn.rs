@@ -1,4 +1,4 @@
-//! The second step to a verdict: follows each lock and queue from one tree to the next, and learns what is ordinary for it.
+//! Follows each lock and queue from one tree to the next, and learns what is ordinary for it. This is the second step towards a verdict, after `recognize`.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -51,13 +51,13 @@ pub(crate) use queue::{QueueFlow, QueueRecord};
 use queue_roles::QueueRoles;
 use zxid_ages::ZxidAges;
 
-/// A clone costs a few pointers.
+/// Everything that the console has learned by comparing successive trees. A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Observations {
     pub(crate) locks: LockTable,
-    /// The number of free locks beyond the limit that could not be forgotten last time.
+    /// The number of free locks above the limit that the last cleanup had to keep.
     pub(crate) spared_locks: usize,
-    /// One for each queue, empty or not.
+    /// The record of each queue, including empty queues.
     pub(crate) queues: OrdMap<ZnodePath, Arc<QueueRecord>>,
     pub(crate) lessons: Lessons,
     pub(crate) endings: Endings,
@@ -66,18 +66,18 @@ pub(crate) struct Observations {
     pub(crate) queue_roles: QueueRoles,
     pub(crate) families: Families,
     pub(crate) acquisitions: Acquisitions,
-    /// What the step to this revision has done at each lock.
+    /// The turn events at each lock between the previous revision and this one.
     pub(crate) turns: Arc<Vec<(ZnodePath, Vec<TurnEvent>)>>,
-    /// Why the clients of some overloaded locks wait.
+    /// The reason why clients wait, for some of the overloaded locks.
     pub(crate) wait_causes: Arc<BTreeMap<ZnodePath, WaitCause>>,
     pub(crate) missing_sessions: Arc<MissingSessions>,
-    /// `None` while the mirror is not live.
+    /// The recent changes in each directory. This is `None` while the mirror is not live.
     pub(crate) change_counts: Option<ChangeCounts>,
     /// The faults of applications at the last tick.
     pub(crate) symptoms: Arc<Vec<ObservedSymptom>>,
-    /// When the first scan was complete.
+    /// The time at which the first scan of the tree was complete.
     pub(crate) first_live: Option<Timestamp>,
-    /// The result of the last query for watches, which outlasts its report. `None` if there was none since the last outage.
+    /// Whether the last query found that the servers hide their watches. The answer is kept after its report has expired. It is `None` if there has been no query since the last outage.
     pub(crate) are_watches_hidden: Option<bool>,
     pub(crate) zxid_ages: ZxidAges,
 }
@@ -85,20 +85,19 @@ pub(crate) struct Observations {
 #[derive(Debug, Clone)]
 pub(crate) struct ObservedSymptom {
     pub(crate) symptom: Symptom,
-    /// Before the console's start if the tree shows that.
+    /// The time at which the symptom began. This can be before the console started, if the tree shows how old the symptom is.
     pub(crate) first_seen: Timestamp,
     pub(crate) last_seen: Timestamp,
 }
 
 impl ObservedSymptom {
-    /// Whether the short terms of its election are only attempts to take over: a candidate has left while the old leader stayed
-    /// published. In Solr 9.10.1 the next candidate queues up again 80 times a second.
+    /// Whether this symptom explains the short terms of its election. They are only failed attempts to take over if a candidate has left while the old leader was still published. In Solr 9.10.1, the next candidate then queues up again 80 times a second.
     pub(crate) fn explains(&self, terms: &ShortTerms, tree: &Tree) -> bool {
         self.symptom.blocks_takeover(tree) && terms.until > self.first_seen
     }
 }
 
-/// The parts of one revision from which the status of a lock follows.
+/// The parts of one revision that are needed to compute the status of a lock.
 pub(crate) struct Scene<'a> {
     pub(crate) tree: &'a Tree,
     pub(crate) catalog: &'a Catalog,
@@ -128,7 +127,7 @@ impl Observations {
         let Change {
             catalog, changed, ..
         } = *change;
-        // A free lock of one znode is in no difference when its parent is deleted.
+        // A free single-znode lock has no znode, so it appears in no difference when its parent is deleted. Such locks are looked up below each deleted path.
         let deleted = change
             .differences
             .iter()
@@ -185,8 +184,7 @@ impl Observations {
         (record.presence == Presence::Idle).then_some(&record.detected)
     }
 
-    /// The lock or queue whose directory is empty. The tree does not show it, so the console remembers it until the directory is deleted
-    /// or recognised again. `remembered` is the idle lock before this change.
+    /// Returns the idle lock or queue at a path, if its directory is empty. The tree no longer shows what such a directory is, so the console remembers that until the directory is deleted or recognised again. `remembered` is the idle lock before this change.
     fn idle_at(
         &self,
         path: &ZnodePath,
@@ -212,12 +210,12 @@ impl Observations {
             !is_known && !is_part && !catalog.holds_claims(path) && znode.shows_children()
         });
 
-        // A declared directory is recognised even if it is empty.
+        // A declared lock need not be remembered, because its directory is recognised even when it is empty.
         let lock = before
             .locks
             .get(path)
             .filter(|lock| lock.recipe.declared.is_none());
-        // A single znode that still exists is not a free lock. Its watches no longer show that it is one.
+        // A guessed single-znode lock whose znode still exists has not become free. Its watches have merely stopped showing that it is a lock.
         let lock = lock.filter(|lock| {
             !matches!(
                 lock.recipe.confidence,
@@ -241,7 +239,7 @@ impl Observations {
             .map(|queue| queue.idle());
         let queue = queue.filter(|_| znode.is_some_and(|znode| znode.child_count() == 0));
 
-        // What the console remembers may rest on a setting that has changed.
+        // The remembered lock or queue may be based on a setting that has just changed.
         let is_restated = !Arc::ptr_eq(&before.declarations, &catalog.declarations)
             && before.declarations.stated_kind(path) != catalog.declarations.stated_kind(path);
         let stated = || {
@@ -261,14 +259,14 @@ impl Observations {
         }
     }
 
-    /// A lock of one znode stays listed between two holders. In a large family its name may never be used again.
+    /// Returns a single-znode lock as idle while its znode is missing, so that it stays listed between two holders. Members of a large family are not kept, because their names may never be used again.
     fn free_single_lock(
         &self,
         path: &ZnodePath,
         remembered: Option<&Arc<DetectedLock>>,
         change: &Change<'_>,
     ) -> Option<DetectedLock> {
-        /// A declaration may cover any number of names that form no family.
+        /// The maximum number of free locks that are kept under one parent. A limit is needed because a declaration may cover any number of names that form no family.
         const MAX_FREE_SIBLINGS: usize = 100;
 
         let lock = change.old_catalog.locks.get(path).or(remembered)?;
@@ -292,7 +290,7 @@ impl Observations {
         (is_free && is_listed).then(|| lock.idle())
     }
 
-    /// Starts the clocks of symptoms and empty directories at the times that the tree shows. Linear in its size, so it runs only once.
+    /// Dates the symptoms and the empty directories that exist at startup, using the times in the tree. This takes time linear in the size of the tree, so it runs only once.
     pub(crate) fn observe_first_scan(&mut self, scene: &Scene<'_>) {
         let Scene {
             catalog,
@@ -394,7 +392,7 @@ impl Observations {
 
     /// Whether a tick at `now` may change anything, if the last revision was made at `before`.
     pub(crate) fn is_due(&self, before: Timestamp, now: Timestamp) -> bool {
-        /// The page of a free lock shows its limit, which changes when a job becomes due or an example expires.
+        /// The longest time without a tick while any baseline has examples. The page of a free lock shows its limit, which changes when a job becomes due or an example expires.
         const MAX_LIMIT_AGE_MS: u64 = 60_000;
 
         let counts = self.change_counts.as_ref();

@@ -1,4 +1,4 @@
-//! Counts the changes in each directory, from the versions in the stats. So changes count even if the mirror saw several as one.
+//! Counts the changes in each directory. The counts come from the versions in the stats, so they are right even if the mirror saw several changes as one.
 
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, ZnodePath};
@@ -39,7 +39,7 @@ impl ChangeCounts {
         }
     }
 
-    /// Whether the rates change although the tree does not.
+    /// Whether the rates need an update at this time, even though the tree has not changed.
     pub(crate) fn are_outdated(&self, at: Timestamp) -> bool {
         let is_empty = self.earlier.counts.is_empty() && self.current.counts.is_empty();
         !is_empty && self.current.since.millis_until(at) >= WINDOW_MS
@@ -51,7 +51,7 @@ impl ChangeCounts {
             self.earlier = std::mem::replace(&mut self.current, Window::new(at));
         }
 
-        // After a pause, the first changes would be spread over all of it.
+        // After a quiet period, the empty window is shortened. Otherwise the first new changes would be averaged over that whole period.
         if age >= 2 * WINDOW_MS && self.earlier.counts.is_empty() {
             self.earlier.since = Timestamp(at.0.saturating_sub_unsigned(WINDOW_MS));
         }
@@ -64,7 +64,7 @@ impl ChangeCounts {
         differences: &[Difference],
         applications: &ApplicationRoots,
     ) {
-        // The children of these may belong to different applications, so each counts for itself.
+        // The children of `/` and of an application's root may belong to different applications, so each child is counted separately.
         let is_shared = |path: &ZnodePath| path.is_root() || applications.contains(path);
 
         for Difference { path, kind } in differences {
@@ -97,7 +97,7 @@ impl ChangeCounts {
         }
     }
 
-    /// The changes a second. A path may occur twice.
+    /// Returns the changes per second for each path. A path may occur twice, once for each window.
     pub(crate) fn rates(&self, at: Timestamp) -> impl Iterator<Item = (&ZnodePath, f64)> {
         let seconds = self.earlier.since.millis_until(at).max(1_000) as f64 / 1_000.0;
 
@@ -106,7 +106,7 @@ impl ChangeCounts {
     }
 }
 
-/// The writes to a znode, and the creations and deletions of its children.
+/// Returns the number of writes to a znode, and the number of creations and deletions of its children.
 fn changes(before: Option<&Znode>, after: Option<&Znode>) -> (u32, u32) {
     let Some(new) = after.map(Znode::stat) else {
         return (0, saturating_u32(before.map_or(0, Znode::child_count)));

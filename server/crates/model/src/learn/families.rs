@@ -1,6 +1,6 @@
-//! Families of locks: siblings whose names differ only in a number or an id. Lists show a large family as one row.
+//! Families of locks: siblings whose names differ only in a number or an id. Lists *fold* a large family into one row.
 //!
-//! The table of locks has the present members of each family. This module has what outlasts them.
+//! The `LockTable` has the present members of each family. This module keeps the facts about a family that outlast its members.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::recipes::DetectedLock;
 use crate::saturating_u32;
 
-/// How long a removed lock still counts for folding. ZooKeeper removes all empty containers at once, by default each minute.
+/// How long a removed lock still counts towards the size at which its family is folded. ZooKeeper removes all empty containers at once, by default each minute.
 const REMEMBER_MS: u64 = 600_000;
 /// Limits the memory if an application uses a new parent for each lock.
 const MAX_EMPTY_FAMILIES: usize = 1_000;
-/// A family whose directories are left does not expire, and is the last to make room.
+/// The `emptied` time of a family that has no members but still has empty directories. Such a family never expires, and is evicted last.
 const NEVER: Timestamp = Timestamp(i64::MAX);
 
 /// The families of a cluster. A clone costs a few pointers, and a change takes logarithmic time.
@@ -36,11 +36,11 @@ pub(crate) struct Families {
 pub(crate) struct Family {
     /// The last [`MIN_FOLDED`] locks that were removed and have not come back, the oldest first.
     pub(crate) removed: Vec<(Timestamp, ZnodePath)>,
-    /// When it lost its last member, or [`NEVER`]. `None` while it has any.
+    /// The time at which the family lost its last member, or [`NEVER`]. It is `None` while the family has members.
     pub(crate) emptied: Option<Timestamp>,
-    /// How the newest member was recognised.
+    /// The newest member, as it was recognised.
     pub(crate) example: Arc<DetectedLock>,
-    /// `None` if the acquisitions of its locks cannot be counted.
+    /// The rate of acquisitions across the family, or `None` if they cannot be counted.
     pub(crate) acquisitions: Option<RateMeter>,
 }
 
@@ -69,7 +69,7 @@ impl Families {
 }
 
 impl Observations {
-    /// Notes that a lock has joined its family. The table must have it already.
+    /// Records that a lock has joined its family. The lock must already be in the `LockTable`.
     pub(super) fn add_to_family(
         &mut self,
         pattern: &ZnodePath,
@@ -95,7 +95,7 @@ impl Observations {
         self.update_foldable(pattern, catalog);
     }
 
-    /// Notes that a lock has left its family. `removed` is `None` if its empty directory still counts.
+    /// Records that a lock has left its family. `removed` is the lock's path, or `None` if its empty directory still exists and counts towards the family.
     pub(super) fn remove_from_family(
         &mut self,
         pattern: &ZnodePath,
@@ -137,7 +137,7 @@ impl Observations {
         };
     }
 
-    /// Lets the locks of a later state count for folding, as if they had just been removed. Linear in the number of families.
+    /// Makes the locks of a `later` state count towards folding here, as if they had just been removed. Takes time linear in the number of families.
     pub(crate) fn remember_families(&mut self, later: &Self, catalog: &Catalog, at: Timestamp) {
         for (pattern, known) in &later.families.by_pattern {
             let Some(family) = self.families.by_pattern.get_mut(pattern) else {
@@ -189,7 +189,7 @@ impl Observations {
         (size >= MIN_FOLDED).then_some(family)
     }
 
-    /// The folded family to which a path would belong.
+    /// Returns the family to which a path would belong, if lists show that family as one row.
     pub(crate) fn folded_family_at(
         &self,
         path: &ZnodePath,

@@ -1,6 +1,6 @@
-//! Finds locks by what they do: clients take turns at a path, and come back for more. That needs no name and no report from the servers.
+//! Finds locks by their behaviour: clients take turns at a path, and come back for more. This needs neither a telling name nor a report from the servers.
 //!
-//! A restart does not look like that, because the new process has a new session.
+//! Restarting processes are not mistaken for a lock, because each new process has a new session.
 
 use std::collections::BTreeMap;
 
@@ -19,26 +19,26 @@ use crate::recognize::recipes::{
 use crate::recognize::roles::Role;
 use crate::tree::{Difference, Tree, Znode};
 
-/// Each handover adds 1 to the score of its family, which is a lock from this score on, until it falls to 0.
+/// The score at which a family counts as a lock. Each handover adds 1, and the family stays a lock until its score falls to 0.
 const MIN_SCORE: u32 = 10;
 const MAX_SCORE: u32 = 60;
 
-/// What a turn costs during which other clients seemed to work, too.
+/// The points that a family loses for a turn during which other clients seemed to work, too.
 const PENALTY: u32 = 3;
 
-/// One session must take so many turns in one run. In a rolling deployment, each member of a registry seems to take one.
+/// The number of turns that at least one session must take in one run. A single turn proves nothing, because in a rolling deployment each member of a registry seems to take one.
 const MIN_OWN_TURNS: u32 = 3;
-/// A turn of so many times the median ends a run, unless it is too short to matter.
+/// A long turn that lasts this many times the median ends the current run of turns.
 const PAUSE_FACTOR: u64 = 10;
 
-/// A longer turn is the term of a leader. Those come back with the same session after a lost connection.
+/// A turn longer than this is taken for the term of a leader, and does not score. A leader also comes back with the same session, after a lost connection.
 const MAX_TURN_MS: u64 = 3_600_000;
 
-/// A clone costs a few pointers.
+/// The recent turns at the paths that may be locks. A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Handovers {
     places: RecentMap<ZnodePath, Place, 5_000>,
-    /// When the last turn of a session in a family ended, and how many it has had in that run.
+    /// For each session and family, the time at which the session's last turn ended, and the number of its turns in the current run.
     last_turns: RecentMap<(SessionId, ZnodePath), (Timestamp, u32), 5_000>,
     families: RecentMap<ZnodePath, Candidate, 2_000>,
 }
@@ -54,9 +54,9 @@ struct Place {
 struct Turn {
     holder: Holder,
     since: Timestamp,
-    /// Since when others have stood behind the holder.
+    /// The time since which other contenders have been queued behind the holder.
     contended_since: Option<Timestamp>,
-    /// The longest stay of a client that has left before the holder.
+    /// The longest time that a later contender stayed before it left, while the holder was still there.
     overtaken_ms: u64,
 }
 
@@ -69,18 +69,18 @@ struct Holder {
     is_reader: bool,
 }
 
-/// The present run of turns in a family.
+/// The evidence that a family is a lock, from its current run of turns.
 #[derive(Debug, Clone, Default)]
 struct Candidate {
     score: u32,
     since: Timestamp,
-    /// The most turns of one session.
+    /// The highest number of turns that one session has taken.
     own_turns: u32,
     holds: Baseline,
 }
 
 impl Handovers {
-    /// Gives a family its role in `usual`, or withdraws it. Takes logarithmic time for each difference.
+    /// Follows the turns in one change, and sets or withdraws the role of their families in `lessons`. Takes logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             if !change.differences.is_empty() {
@@ -94,7 +94,7 @@ impl Handovers {
         }
     }
 
-    /// Whether a session has had a turn in a family that only its handovers show to be a lock.
+    /// Whether a session has had a turn in a family that is known to be a lock only from its handovers.
     pub(super) fn has_had_turn(&self, session: SessionId, family: &ZnodePath) -> bool {
         self.last_turns.get(&(session, family.clone())).is_some()
     }
@@ -128,7 +128,7 @@ impl Handovers {
         if let Some(turn) = &mut place.turn {
             turn.observe_overtaking(deleted, change.at);
         } else {
-            // The start of a turn that began earlier is unknown.
+            // A holder that was there before this change is not followed, because the start of its turn is unknown.
             let earlier = holder_at(change.old_catalog, change.old_tree, &path);
             let is_new = earlier.map(|holder| holder.czxid) != czxid;
             place.turn = holder.filter(|_| is_new).map(|holder| Turn {
@@ -200,13 +200,13 @@ impl Handovers {
             last.map(|(ended, _)| ended)
         });
 
-        // Locks such as `/locks/order-17` may be taken only once each. Without that name, they may only mark work in progress.
+        // A lock such as `/locks/order-17` may be taken only once, so its first turn counts if the path is named like a lock. Under another name, such znodes may only mark work in progress.
         let is_named = has_lock_word(path);
         let has_changed_hands =
             previous_session.map_or(is_named, |previous| Some(previous) != session);
         let is_handover = session.is_none() || last_turn.is_some() && has_changed_hands;
 
-        // An attempt that gives up is short beside the hold. A process that owns several shards has them at the same time.
+        // Two signs speak against a lock. A contender that left early stayed too long to be a failed attempt, or one session held several siblings at once, like a process that owns several shards.
         let has_shared_work = turn.overtaken_ms * 10 > duration_ms;
         let owns_siblings = last_turn.is_some_and(|ended| ended > turn.since);
 
@@ -221,7 +221,7 @@ impl Handovers {
             lessons.update(&family, change.at, |known| {
                 known.role = Some(turn.holder.role.clone());
 
-                // The holds of a listed lock were learned already, with how they ended.
+                // If the path was already listed as a lock, its holds have been learned already, together with how they ended.
                 if change
                     .old_catalog
                     .locks
@@ -239,7 +239,7 @@ impl Handovers {
 }
 
 impl Turn {
-    /// Readers hold together, and leave in any order.
+    /// Records how long the contenders stayed that left before the holder. This is skipped if the holder is a reader, because readers hold together and leave in any order.
     fn observe_overtaking(&mut self, deleted: &[Stat], now: Timestamp) {
         let contended_ms = self
             .contended_since
@@ -255,7 +255,7 @@ impl Turn {
 }
 
 impl Holder {
-    /// A persistent znode that has had children was the directory of a lock.
+    /// Whether the holder's znode was deleted in this change. A znode that has ever had children does not count, because it was the directory of a lock and not a holder.
     fn has_left(&self, change: &Change<'_>) -> bool {
         let is_same = |znode: &&Znode| znode.stat().czxid == self.czxid;
         let before = change.old_tree.get(&self.znode).filter(is_same);
@@ -265,7 +265,7 @@ impl Holder {
     }
 }
 
-/// The paths at which a possible contender has come or gone, each with the stats of those that have gone.
+/// Returns the paths at which a possible contender was created or deleted, each with the stats of the deleted contenders.
 fn changed_places(change: &Change) -> BTreeMap<ZnodePath, Vec<Stat>> {
     let mut places: BTreeMap<_, Vec<_>> = BTreeMap::new();
     let czxid = |znode: &Znode| znode.stat().czxid;
@@ -297,7 +297,7 @@ fn changed_places(change: &Change) -> BTreeMap<ZnodePath, Vec<Stat>> {
     places
 }
 
-/// Whether the tree already tells what a directory is, or what it is a part of.
+/// Whether the catalogue already knows what a directory is, or which lock or queue it is a part of.
 fn is_settled(catalog: &Catalog, path: &ZnodePath) -> bool {
     let is_known = |path: &ZnodePath| {
         catalog

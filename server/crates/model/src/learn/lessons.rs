@@ -1,4 +1,4 @@
-//! Everything that is learned about paths, and saved for the next start. It outlasts their directories.
+//! Everything that the console has learned about paths. The lessons are saved for the next start, and are kept after a path's directory is deleted.
 
 use std::cmp::Reverse;
 use std::ops::{Range, RangeInclusive};
@@ -14,13 +14,13 @@ use crate::recognize::family_patterns::{Crowds, family_pattern};
 use crate::recognize::roles::{Role, Roles};
 use crate::set_entry;
 
-/// Those of at most [`Lessons::MAX_PATHS`] paths. A clone costs two pointers.
+/// The lessons about at most [`Lessons::MAX_PATHS`] paths. A clone costs two pointers.
 ///
-/// Locks share them by [`family_pattern`]. Each queue has its own, because it has its own consumers.
+/// Locks with the same [`family_pattern`] share their lessons. Each queue has its own lessons, because it has its own consumers.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Lessons {
     by_path: OrdMap<ZnodePath, Arc<PathLessons>>,
-    /// A copy of their roles, which rarely change.
+    /// A copy of the roles in `by_path`. Roles rarely change.
     roles: Roles,
 }
 
@@ -30,7 +30,7 @@ pub struct Lessons {
 pub struct PathLessons {
     /// When the path was last in use, to within a day.
     pub used_at: Timestamp,
-    /// `None` unless its clients have shown more than the tree does.
+    /// What the clients use the path for, if their behaviour has shown more than the tree does.
     pub(crate) role: Option<Role>,
     /// Whether contenders with different labels leave in the order of their numbers, so that they wait for each other.
     pub(crate) has_one_line: bool,
@@ -58,7 +58,7 @@ impl PathLessons {
         self.baselines().any(|it| it.example_count() > 0)
     }
 
-    /// Higher for those that take longer to learn again.
+    /// Returns a rank that is higher for lessons which would take longer to learn again.
     fn worth(&self) -> impl Ord + use<> {
         let count = self.baselines().map(Baseline::count).max();
         (
@@ -80,16 +80,16 @@ impl PathLessons {
 }
 
 impl Lessons {
-    /// Beyond this number, the paths that are worth least are forgotten.
+    /// The maximum number of paths. Above it, the lessons that are easiest to learn again are forgotten.
     pub const MAX_PATHS: usize = 10_000;
-    /// For how many milliseconds after [`PathLessons::used_at`] they are worth saving.
+    /// For how many milliseconds after [`PathLessons::used_at`] the lessons of a path are worth saving.
     pub const KEEP_MS: u64 = MEMORY_MS + DAY_MS;
 
     pub(crate) fn get(&self, key: &ZnodePath) -> Option<&PathLessons> {
         self.by_path.get(key).map(Arc::as_ref)
     }
 
-    /// `key` is a queue, or the pattern of a family.
+    /// Returns one baseline of `key`, which is the path of a queue or the pattern of a family of locks.
     pub(crate) fn baseline(&self, key: &ZnodePath, measure: Measure) -> Option<&Baseline> {
         let lessons = self.get(key)?;
         Some(match measure {
@@ -99,7 +99,7 @@ impl Lessons {
         })
     }
 
-    /// Those of a lock and its siblings.
+    /// Returns the baseline for the holds of a lock, which it shares with its siblings.
     pub(crate) fn holds(&self, lock: &ZnodePath) -> Option<&Baseline> {
         self.baseline(&family_pattern(lock), Measure::Hold)
     }
@@ -110,7 +110,7 @@ impl Lessons {
             .is_some_and(|known| known.is_shared)
     }
 
-    /// Whether a limit may change with the time alone. Linear in the number of paths.
+    /// Whether any baseline has examples, in which case a limit may change merely because time passes. Takes time linear in the number of paths.
     pub(crate) fn have_examples(&self) -> bool {
         self.by_path.values().any(|lessons| lessons.has_examples())
     }
@@ -135,7 +135,7 @@ impl Lessons {
         Some(median_ms.saturating_add(50) / 100 * 100)
     }
 
-    /// Takes logarithmic time, amortised.
+    /// Applies `change` to the lessons of a path, and creates them if necessary. Takes amortised logarithmic time.
     pub(super) fn update(
         &mut self,
         key: &ZnodePath,
@@ -179,7 +179,7 @@ impl Lessons {
         }
     }
 
-    /// The paths that differ from an earlier state. `None` stands for a forgotten one. Linear in the size of the difference.
+    /// Returns the paths whose lessons differ from those in `earlier`. A path that was forgotten comes with `None`. Takes time linear in the size of the difference.
     pub fn changes_since<'a>(
         &'a self,
         earlier: &'a Self,
@@ -208,8 +208,7 @@ impl Lessons {
         }
     }
 
-    /// [`Crowds`] lose their one-off members first, and others only if
-    /// that makes too little room.
+    /// Forgets paths to make room. The rarely used members of large [`Crowds`] go first. Other paths go only if that frees too little.
     fn forget_some(&mut self) {
         const MIN_CROWD: usize = 100;
 

@@ -7,7 +7,7 @@ use zooscope_protocol::{SessionId, Timestamp};
 use crate::recognize::catalog::Catalog;
 use crate::tree::session_report::SessionReport;
 
-/// A session that ends normally leaves the servers' lists before its znodes leave the mirror.
+/// How long the mirror may take to see the znodes of an ended session disappear. A session that ends normally leaves the servers' lists before that.
 const MAX_DELETION_DELAY_MS: u64 = 2_000;
 
 #[derive(Debug, Clone, Default)]
@@ -15,14 +15,14 @@ pub(crate) struct MissingSessions(BTreeMap<SessionId, Absence>);
 
 #[derive(Debug, Clone, Copy)]
 enum Absence {
-    /// The session may be newer than the report that arrived at this time.
+    /// One report, which arrived at this time, lacked the session. The session may simply be newer than that report.
     Suspected(Timestamp),
-    /// A report that was requested after the suspicion arrived at this time, and also lacks the session.
+    /// A second report, which was requested after the first one arrived, also lacked the session. It arrived at this time.
     Confirmed(Timestamp),
 }
 
 impl MissingSessions {
-    /// An incomplete report can only clear a session.
+    /// Updates the missing sessions from a report. A report that does not list all sessions can clear a suspicion, but cannot raise or confirm one.
     pub(crate) fn with_report(
         &self,
         report: &SessionReport,

@@ -29,12 +29,12 @@ pub(crate) struct QueueRecord {
     pub(crate) has_had_private_items: bool,
     /// The czxid of the newest item that the console has seen leave.
     pub(crate) newest_gone: Zxid,
-    /// `None` until its first tick.
+    /// The rates and trends of the queue. This is `None` until the queue's first tick.
     pub(crate) flow: Option<Arc<QueueFlow>>,
-    /// Each with the time when it was first seen.
+    /// The claims whose items do not exist, each with the time at which it was first seen.
     pub(crate) orphans: Vec<(OrphanedClaim, Timestamp)>,
     pub(crate) returning_items: ReturningItems,
-    /// When each session last had an item. It is forgotten when it no longer counts for the rates.
+    /// The time at which each session last had an item. A session is forgotten once that time is outside the window for the rates.
     pub(crate) consumers: HashMap<SessionId, Timestamp>,
 }
 
@@ -44,7 +44,7 @@ impl QueueRecord {
         self.detected.depth == 0 && self.orphans.is_empty() && !self.returning_items.has_returns()
     }
 
-    /// When the queue next needs a tick. Its rates and its trend need a sample from each one, also while it is empty.
+    /// Returns the time at which the queue next needs a tick. That is always, because its rates and its trend need a sample from every tick, even while it is empty.
     pub(crate) fn next_due(&self) -> Timestamp {
         ALWAYS
     }
@@ -73,13 +73,13 @@ pub(crate) struct QueueFlow {
     czxid: Zxid,
     pub(super) samples: VecDeque<Sample>,
     ticks: u64,
-    /// Whether the directory's counters include claims, so that they give no rates.
+    /// Whether the directory's counters also count claims, which makes them useless for rates.
     pub(crate) counts_claims: bool,
     pub(crate) in_rate: Option<f64>,
     pub(crate) out_rate: Option<f64>,
     pub(crate) trend: Vec<u32>,
     pub(crate) rhythm: QueueRhythm,
-    /// When the oldest claim began, and the backlog when it became the oldest.
+    /// The start of the oldest claim, and the size of the backlog at the moment when that claim became the oldest.
     pub(super) oldest_claim: Option<(Timestamp, u32)>,
     pub(crate) growth: QueueGrowth,
     head: Option<HeadItem>,
@@ -87,9 +87,9 @@ pub(crate) struct QueueFlow {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 struct HeadItem {
-    /// The czxid, which a private item lacks, and the sequence number.
+    /// The item's czxid and sequence number. Both are needed because a private item has no czxid.
     id: (Zxid, Option<i32>),
-    /// When it was first seen at the head, and how many items had left the queue by then.
+    /// The time at which the item was first seen at the head. `deleted` is the number of items that had left the queue by then.
     since: Timestamp,
     deleted: u32,
 }
@@ -115,7 +115,7 @@ impl QueueFlow {
     const MAX_TICKS_PER_TREND_POINT: u64 = 4;
     const MAX_TREND_POINTS: usize = 60;
 
-    /// When the first item reached the head, if others have left since then.
+    /// Returns the time at which the first item reached the head of the queue, if other items have left since then.
     pub(crate) fn head_passed_over(&self) -> Option<Timestamp> {
         let head = self.head?;
         let last = self.samples.back()?;
@@ -146,7 +146,7 @@ impl QueueFlow {
         }
     }
 
-    /// Returns the number of items that have left since the previous sample.
+    /// Adds a sample of the directory's counters, and updates the rates. Returns the number of items that have left since the previous sample.
     fn take_sample(
         &mut self,
         queue: &DetectedQueue,
@@ -190,7 +190,7 @@ impl QueueFlow {
             self.growth = QueueGrowth::default();
         } else if let Some(first) = self.samples.front().filter(|first| first.at < at) {
             let seconds = first.at.millis_until(at) as f64 / 1_000.0;
-            // Two decimals, so a constant rate does not change all the time.
+            // Rates are rounded to two decimals, so that a steady rate does not keep changing.
             let rate = |now: u32, then: u32| {
                 (f64::from(now.wrapping_sub(then)) / seconds * 100.0).round() / 100.0
             };
@@ -207,7 +207,7 @@ impl QueueFlow {
         departures
     }
 
-    /// At first each tick adds a point. Whenever the trend is full, the interval doubles, up to its limit.
+    /// Adds a point to the trend if one is due. At first each tick adds a point. Whenever the trend is full, the interval between points doubles, up to a limit.
     fn extend_trend(&mut self, depth: u32) {
         let interval_at = |tick: u64| {
             let interval = (tick / Self::MAX_TREND_POINTS as u64 + 1).next_power_of_two();
@@ -236,7 +236,7 @@ impl Observations {
         Some(&self.queues.get(queue)?.returning_items).filter(|items| !items.is_empty())
     }
 
-    /// Includes those that are between two items. `None` if the recipe does not show them.
+    /// Returns the number of consumers, including those that are between two items. Returns `None` if the recipe does not reveal its consumers.
     pub(crate) fn consumer_count(&self, path: &ZnodePath, queue: &DetectedQueue) -> Option<u32> {
         let present = queue.taken_items.consumers.as_ref()?.len();
         let recent = self
@@ -250,7 +250,7 @@ impl Observations {
         self.queues.get_mut(queue).map(Arc::make_mut)
     }
 
-    /// `idle` is the queue that the console remembers at the path, if the tree shows none.
+    /// Updates the record of one queue after a change. `idle` is the queue that the console remembers at the path, if the tree shows none.
     pub(super) fn observe_queue(
         &mut self,
         path: &ZnodePath,
@@ -291,7 +291,7 @@ impl Observations {
         record.observe_consumers(queue, change.at);
     }
 
-    /// A returning item without a znode is expected back for a while, unless it has become a dead letter.
+    /// Forgets the returning items that have become dead letters. Otherwise they would be expected back for a while.
     pub(super) fn observe_dead_letters(&mut self, change: &Change<'_>) {
         if self.queues.is_empty() {
             return;
@@ -319,7 +319,7 @@ impl Observations {
             ..
         } = *change;
 
-        // Some queues are known to have claims only while there is one.
+        // Some queues are known to have claims only while a claim exists. So a version of the queue that has claims is preferred.
         let queue_at = |path: &ZnodePath| {
             let idle = self.queues.get(path).filter(|record| record.is_idle);
             let known = [
@@ -345,8 +345,7 @@ impl Observations {
                 self.learn_claims(path, &queue, changed_items, change);
             }
 
-            // Applications requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Dead letters are
-            // meant to stay.
+            // Returning items are not tracked in the queues of applications, which requeue at their own pace: each launcher of Nodepool locks a request before it declines it. Nor are they tracked among dead letters, which are meant to stay.
             let is_ignored = (queue.recipe.is_protected() && !queue.has_claims_beside_items())
                 || queue.recipe.application.is_some()
                 || queue.kind == QueueKind::DeadLetter;
@@ -369,7 +368,7 @@ impl Observations {
         }
     }
 
-    /// At the start of a gap.
+    /// Tells each queue that the mirror has stopped being live.
     pub(super) fn interrupt_queues(&mut self) {
         for path in self.queues.clone().keys() {
             if let Some(flow) = self.queue_mut(path).and_then(|record| record.flow.as_mut()) {

@@ -1,6 +1,6 @@
-//! Learns from the items that leave a queue where its consumers claim them, and whether a hand-written queue is one.
+//! Watches the items that leave a queue, to learn where its consumers claim them and whether a hand-written queue really is a queue.
 //!
-//! The name of a claim is that of its item, or one ends with the other. Many queues have equal item names. A claim is therefore paired with an item only if no namesake of either has left at the same time.
+//! A claim has the same name as its item, or one name ends with the other. But many queues use the same item names. A claim is therefore paired with an item only if no other znode with such a name has left at the same time.
 
 use std::collections::BTreeMap;
 
@@ -17,24 +17,24 @@ use crate::tree::{DifferenceKind, Name};
 const MAX_GAP_MS: u64 = 2_000;
 const MAX_NAMESAKES: usize = 16;
 const MIN_PAIRS: u32 = 3;
-/// If more znodes leave a directory without an item, its earlier matches were chance.
+/// If more than this many znodes in a row leave a directory without a matching item, its earlier matches are put down to chance.
 const MAX_ALONE: u32 = 20;
 
-/// A hand-written queue is confirmed after this many items. One that overtakes others costs [`PENALTY`].
+/// The score at which a hand-written queue is confirmed. Items that leave in order raise the score, and an item that overtakes others costs [`PENALTY`].
 const MIN_ITEMS: usize = 10;
 const PENALTY: usize = 3;
-/// An item overtakes only if more older ones stay. Workers take the first items together, and finish them in any order.
+/// An item counts as overtaking only if more than this many older items remain. Several workers take the first items together, and finish them in any order.
 const MAX_IN_WORK: usize = 16;
 
-/// A clone costs a few pointers.
+/// The recent deletions from which the roles of queues and claims are learned. A clone costs a few pointers.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct QueueRoles {
-    /// By the sequence number in their names, or else by the whole name.
+    /// The deleted znodes that have no partner yet, keyed by the sequence number in their names, or else by the whole name.
     unpaired: RecentMap<Name, Vec<Departure>, 2_000>,
-    /// When znodes left the known places. Some consumers delete the claim before the item.
+    /// The time at which each znode left a known directory of claims. It is kept because some consumers delete the claim before the item.
     released: RecentMap<ZnodePath, Timestamp, 2_000>,
     places: RecentMap<ZnodePath, Place, 2_000>,
-    /// For each directory and way to name claims there: the queue of the last pair, and how many pairs in a row it had.
+    /// For each directory and each way of naming claims in it, the queue whose item was last paired with such a claim, and the number of that queue's pairs in a row.
     pairs: RecentMap<(ZnodePath, ClaimNames), (ZnodePath, u32), 2_000>,
     candidates: RecentMap<ZnodePath, Candidate, 2_000>,
 }
@@ -52,9 +52,9 @@ struct Departure {
 /// A directory that may hold claims.
 #[derive(Debug, Clone, Default)]
 struct Place {
-    /// How many of its znodes have left with an item of any queue.
+    /// The number of znodes in the directory that have left together with an item of any queue.
     matches: u32,
-    /// The name of the last of them, and how many znodes have left since.
+    /// The name of the last znode that matched an item. `alone` counts the znodes that have left since then.
     last_name: Option<Name>,
     alone: u32,
 }
@@ -68,7 +68,7 @@ struct Candidate {
 }
 
 impl QueueRoles {
-    /// Stores its conclusions in `usual`. Takes logarithmic time for each difference.
+    /// Examines the deletions in one change, and stores the conclusions in `lessons`. Takes logarithmic time for each difference.
     pub(super) fn update(&mut self, change: &Change<'_>, lessons: &mut Lessons) {
         if !change.is_complete {
             return;
@@ -129,7 +129,7 @@ impl QueueRoles {
         }
     }
 
-    /// Whether an item that has just left had a claim in the known place.
+    /// Whether an item that has just left had a claim in the queue's known directory of claims.
     fn was_claimed(&self, queue: &ZnodePath, name: &str, change: &Change<'_>) -> bool {
         let catalog = change.old_catalog;
         let claim = catalog.claim_places.of(queue).and_then(|place| {
@@ -166,7 +166,7 @@ impl QueueRoles {
                 .cloned(),
         );
 
-        // So many namesakes leave no pair, and comparing them all would take quadratic time.
+        // With this many equal names no pair could be unique, and comparing them all would take quadratic time.
         departures.truncate(2 * MAX_NAMESAKES);
 
         let (claims, items): (Vec<&Departure>, Vec<&Departure>) =
@@ -199,7 +199,7 @@ impl QueueRoles {
         }
     }
 
-    /// `item` is `None` if the claim could belong to several.
+    /// Counts a claim that has left together with an item. `item` is `None` if the claim could belong to several items.
     fn count_match(
         &mut self,
         claim: &Departure,
@@ -241,7 +241,7 @@ impl QueueRoles {
         self.places.insert(claim.directory.clone(), place);
     }
 
-    /// Returns how many pairs in a row the queue of the item has had with these names.
+    /// Counts a pair of a claim and an item. Returns how many pairs in a row the item's queue has had in this directory with this way of naming claims.
     fn count_pair(&mut self, claim: &Departure, names: &ClaimNames, item: &Departure) -> u32 {
         let key = (claim.directory.clone(), names.clone());
         let earlier = self
@@ -254,7 +254,7 @@ impl QueueRoles {
         count
     }
 
-    /// Whether actions are possible on a hand-written queue, now that these items have left. `None` if the verdict stays.
+    /// Judges a hand-written queue by the order in which these items have left. Returns whether the queue is confirmed, which allows actions on it, or `None` if the verdict is unchanged.
     fn judge_order(
         &mut self,
         path: &ZnodePath,
@@ -266,7 +266,7 @@ impl QueueRoles {
             return None;
         }
 
-        // A transaction cannot wait for such a claim, because its name is unknown.
+        // A queue with claims beside its items is never confirmed. An action could not guard against such a claim, because the claim's name is unknown.
         if queue.has_claims_beside_items() {
             self.candidates.remove(path);
             return Some(false);
@@ -287,7 +287,7 @@ impl QueueRoles {
             .take_while(|item| item.sequence < last_gone)
             .count();
 
-        // A log also loses its oldest entries first, but it is trimmed to the same length again and again.
+        // A log also loses its oldest entries first, but is always trimmed to the same length. So an orderly deletion scores only if it leads to a new depth.
         let mut candidate = self.candidates.get(path).copied().unwrap_or_default();
         let is_new_depth = candidate
             .depths
@@ -314,7 +314,7 @@ impl QueueRoles {
 }
 
 impl Departure {
-    /// The items to which this claim may belong. An item with the same name, or one whose queue the claim names, displaces the others.
+    /// Returns the items to which this claim may belong. If an item has exactly the claim's name, or the claim names the item's queue, weaker matches are dropped.
     fn possible_items<'a>(&self, items: &[&'a Self]) -> Vec<&'a Self> {
         let mut items = items.to_vec();
         items.retain(|item| ClaimNames::between(&item.name, &self.name).is_some());
@@ -329,7 +329,7 @@ impl Departure {
         items
     }
 
-    /// `None` for a znode that is known to be something else, and for a claim whose queue is known.
+    /// Describes a deleted znode as a possible item or claim. Returns `None` if it is known to be something else, or is a claim whose queue is already known.
     fn of(path: &ZnodePath, change: &Change<'_>) -> Option<Self> {
         let catalog = change.old_catalog;
         let directory = path.parent()?;
@@ -372,12 +372,12 @@ impl Departure {
     }
 }
 
-/// The part of its name that a claim has in common with its item.
+/// Returns the part of a name that a claim has in common with its item.
 fn pairing_key(name: &str) -> &str {
     sequence::split(name).map_or(name, |(label, _)| &name[label.len()..])
 }
 
-/// The fields of [`Role::Queue`].
+/// Returns the fields of a queue's [`Role::Queue`], or their defaults if it has no such role.
 fn queue_role(lessons: &Lessons, queue: &ZnodePath) -> (Option<ZnodePath>, ClaimNames, bool) {
     match lessons.roles().get(queue) {
         Some(Role::Queue {

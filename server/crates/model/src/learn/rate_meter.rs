@@ -2,14 +2,14 @@
 
 use zooscope_protocol::Timestamp;
 
-/// A rate changes only this often, so that it can be read and causes few updates.
+/// The interval at which a rate is updated. A rate that changes rarely is easier to read, and causes few updates.
 const STEP_MS: i64 = 5_000;
 const WINDOW_STEPS: usize = 6;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct RateMeter {
     since: Timestamp,
-    /// The step of `counts[0]`. The earlier steps follow it.
+    /// The number of the step that `counts[0]` covers. That is the newest step, and the rest of `counts` goes back in time.
     newest_step: i64,
     counts: [u32; WINDOW_STEPS + 1],
 }
@@ -54,7 +54,7 @@ impl RateMeter {
             .sum();
         let seconds = ((end - start) * STEP_MS) as f64 / 1_000.0;
 
-        // The sum of no numbers is -0.
+        // `abs` is needed because the sum of no floats is -0.
         Some((count.abs() / seconds * 100.0).round() / 100.0)
     }
 

@@ -32,7 +32,7 @@ impl<K: Ord + Clone, V: Clone, const KEPT: usize> RecentMap<K, V, KEPT> {
         self.current.insert(key, value);
     }
 
-    /// Inserts an entry unless the same was written lately. That saves copying a shared map.
+    /// Inserts an entry, unless the same entry was written recently. Skipping the write avoids copying a shared map.
     pub(super) fn renew(&mut self, key: K, value: V)
     where
         V: PartialEq,

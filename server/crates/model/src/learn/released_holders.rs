@@ -1,5 +1,4 @@
-//! Holders and leaders that the console has released. ZooKeeper does not tell them, so they may be at work until their sessions end.
-//! Their late unlocks can do harm for even longer.
+//! Follows the holders and leaders that the console has released. ZooKeeper does not notify them, so they may keep working until their sessions end. If they unlock late, that can do harm for even longer.
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::fact::NameSources;
@@ -10,7 +9,7 @@ use crate::recognize::catalog::Catalog;
 use crate::tree::Tree;
 use crate::tree::session_report::SessionReport;
 
-/// A holder whose znode an action has deleted. It is not redacted.
+/// A holder whose znode was deleted by an action. This value is not redacted.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct ReleasedHolder {
     pub lock: ZnodePath,
@@ -20,7 +19,7 @@ pub struct ReleasedHolder {
     pub name: Option<String>,
     #[serde(default)]
     pub name_sources: NameSources,
-    /// `HOST:PORT`, if a server reported it.
+    /// The client's address as `HOST:PORT`, if a server reported it.
     pub address: Option<String>,
     pub released: Timestamp,
     /// Whether the last report of the servers has listed the session.
@@ -31,10 +30,10 @@ pub struct ReleasedHolder {
     /// Whether the session has since asked for the lock again, and was seen to hold it.
     #[serde(default)]
     pub has_reacquired: bool,
-    /// Whether its session has ended. The holder is then kept only for its chain.
+    /// Whether the holder's session has ended. After that, the holder is kept only as long as its `chain` may go on.
     #[serde(default)]
     pub has_ended: bool,
-    /// `None` if no other client can get the name of its znode, and once a chain must have ended.
+    /// The chain of late unlocks that this holder may start. It is `None` if no other client can reuse the name of its znode, or once any chain must have ended.
     #[serde(default)]
     pub chain: Option<UnlockChain>,
 }
@@ -45,18 +44,18 @@ pub struct ReleasedHolder {
 /// The times are not saved, because a restarted console has missed some turns.
 #[derive(Debug, Clone, Eq, Serialize, Deserialize)]
 pub struct UnlockChain {
-    /// A long one of the lock's ordinary holds before the release, in milliseconds.
+    /// The length of a long but ordinary hold of the lock before the release, in milliseconds.
     hold_ms: u64,
-    /// The znode that has the name now.
+    /// The czxid of the znode that now has the released holder's name, if there is one.
     #[serde(skip)]
     czxid: Option<Zxid>,
-    /// When that znode was created, or since when the name is free. `None` until the console has looked.
+    /// The time at which the present znode was created, or since which the name has been free. It is `None` until the console has looked.
     #[serde(skip)]
     since: Option<Timestamp>,
-    /// When the last znode that is gone had been created.
+    /// The creation time of the previous znode with this name.
     #[serde(skip)]
     previous_since: Option<Timestamp>,
-    /// By how many the clean turns have lately outnumbered the others, since the old session ended.
+    /// The recent number of clean turns minus the number of other turns, counted since the old session ended.
     #[serde(skip)]
     clean_turns: u8,
 }
@@ -79,12 +78,12 @@ impl UnlockChain {
         }
     }
 
-    /// For how long the lock must stay free, in whole seconds. Every client that was at work has then finished.
+    /// Returns for how many seconds the lock must stay free before every client that was still working has finished.
     pub(crate) fn pause_s(&self) -> u64 {
         self.hold_ms.saturating_mul(2).div_ceil(1_000).max(1)
     }
 
-    /// Whether no znode has been deleted for so long that every client has finished. Only a very long hold counts like a free lock.
+    /// Whether the znode has stayed the same, or stayed absent, for so long that every client has finished. A hold must be very long to count like a free lock here.
     fn has_paused(&self, now: Timestamp) -> bool {
         const MIN_HOLD_S: u64 = 30;
 
@@ -93,8 +92,7 @@ impl UnlockChain {
             .is_some_and(|since| since.millis_until(now) / 1_000 >= min_s)
     }
 
-    /// A turn is clean if the holder before it has had the time to finish until its end. Most turns of a healthy lock are, even if it
-    /// is never free. Within a chain, only an unusually long hold makes one.
+    /// Whether enough turns were clean to rule out a chain. A turn is *clean* if the previous holder had enough time to finish its work before this turn ended. Most turns of a healthy lock are clean, even if it is never free. Within a chain, only an unusually long hold gives a clean turn.
     fn has_clean_turns(&self) -> bool {
         const MIN_CLEAN_TURNS: u8 = 10;
 
@@ -121,7 +119,7 @@ impl UnlockChain {
 }
 
 impl ReleasedHolder {
-    /// Beyond this number, the oldest are forgotten.
+    /// The maximum number of released holders that are remembered. The oldest are forgotten first.
     pub(crate) const MAX_KEPT: usize = 1_000;
 
     /// Returns the holder after a change of the tree or a tick, or `None` if it is of no concern any more. `is_complete` tells whether
@@ -130,7 +128,7 @@ impl ReleasedHolder {
         let mut next = self.clone();
         next.has_reacquired = self.has_reacquired || self.holds_again(scene.catalog, scene.tree);
 
-        // A client that took another turn has certainly unlocked. One that only ended its session was more likely stopped.
+        // Clean turns end the chain only if the client has not taken another turn. A client that took one has certainly unlocked, whereas a client whose session merely ended was more likely stopped.
         let is_over = self.possible_chain().is_some_and(|chain| {
             is_complete && chain.has_paused(scene.at)
                 || !self.has_reacquired && chain.has_clean_turns()
@@ -148,12 +146,12 @@ impl ReleasedHolder {
         (!next.has_ended || next.chain.is_some()).then_some(next)
     }
 
-    /// The chain that its unlock may have started already.
+    /// Returns the chain if the holder may already have unlocked, and so started it.
     pub(crate) fn possible_chain(&self) -> Option<&UnlockChain> {
         (self.chain.as_ref()).filter(|_| self.has_reacquired || self.has_ended)
     }
 
-    /// A contender from before the release does not count, because it belongs to another thread.
+    /// Whether the session holds the lock again. A contender from before the release does not count, because it belongs to another thread.
     fn holds_again(&self, catalog: &Catalog, tree: &Tree) -> bool {
         const MAX_HOLDERS: usize = 64;
 
@@ -167,9 +165,9 @@ impl ReleasedHolder {
             .any(|holder| holder.session == Some(self.session) && holder.czxid > self.newest_czxid)
     }
 
-    /// `None` if the report shows that its session has ended, and it cannot have left a chain behind.
+    /// Updates the holder from a report of the servers. Returns `None` if its session has ended and it cannot have left a chain behind.
     pub(crate) fn with_report(&self, report: &SessionReport) -> Option<Self> {
-        // An empty report only replaces one that has become too old.
+        // A report from before the release is ignored. That includes the empty report, which only replaces one that has become too old.
         if report.at <= self.released {
             return Some(self.clone());
         }

@@ -26,13 +26,13 @@ const WATCH_DELAY_MS: u64 = 500;
 /// The result of comparing a lock's holder with the servers' watches. They can disprove a holder, never confirm one.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum HolderCheck {
-    /// Its session does not wait for another contender.
+    /// The holder's session does not wait for another contender.
     Passed,
-    /// Its session waits for another contender.
+    /// The holder's session waits for another contender.
     Failed,
-    /// The next report decides.
+    /// The result is not known until the next report.
     Pending,
-    /// No server reports the watches of its session, or of a session that it waits for.
+    /// No server reports the watches of the holder's session, or of a session that the holder waits for.
     Unavailable,
 }
 
@@ -52,18 +52,18 @@ struct LockReports {
 struct WatchProblems {
     /// Whether the first waiter had enough time to set its watch.
     settled: bool,
-    /// The watched znodes that the tree lacked. If one exists later, the tree was behind the report.
+    /// The watched znodes that were missing from the tree. If one of them appears later, the tree was lagging behind the report.
     missing: Vec<ZnodePath>,
     silent_waiters: BTreeMap<ZnodePath, SilentWaiter>,
-    /// Sessions that watch a contender and have no znode here.
+    /// The sessions that watch a contender although they have no znode at this lock.
     phantoms: BTreeSet<(ZnodePath, SessionId)>,
     stuck_readers: BTreeSet<StuckReader>,
     /// Holders that wait for another contender.
     waiting_holders: BTreeSet<(ZnodePath, Zxid)>,
-    /// The first contenders of several libraries that would watch another contender if they waited, but do not.
+    /// In a directory that several libraries share, the first contenders of each library that watch nothing, although they would if they were waiting.
     unblocked_heads: BTreeSet<(ZnodePath, Zxid)>,
     unblocked: BTreeSet<Unblocked>,
-    /// The result of this report alone for each holder.
+    /// The result of the check for each holder, according to this report alone.
     holder_checks: BTreeMap<(ZnodePath, Zxid), HolderCheck>,
 }
 
@@ -75,7 +75,7 @@ pub(crate) struct StuckReader {
     writer: (ZnodePath, Zxid),
 }
 
-/// A contender of a read/write lock that does not watch the earlier one which should block it.
+/// A contender of a read/write lock that should be blocked by an earlier contender, but does not watch it.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Unblocked {
     pub(crate) contender: ZnodePath,
@@ -123,7 +123,7 @@ impl WatchAnalysis {
             let at = lock.watches.at;
             let mut latest = lock.problems(own_session);
 
-            // A report without evidence does not reset a failed holder check.
+            // A holder that failed the check before stays failed if this report has no evidence either way.
             let is_open = |holder: &&(ZnodePath, Zxid)| {
                 matches!(
                     latest.holder_checks.get(holder),
@@ -234,7 +234,7 @@ impl WatchAnalysis {
         tree: &Tree,
         now: Timestamp,
     ) -> HolderCheck {
-        /// Older reports cannot pass the holder check.
+        /// The maximum age of a report with which a holder can pass the check.
         const MAX_AGE_MS: u64 = 10_000;
 
         let Some(reports) = self.0.get(lock) else {
@@ -253,7 +253,7 @@ impl WatchAnalysis {
         match reports.latest.holder_checks.get(&key) {
             Some(HolderCheck::Unavailable) => HolderCheck::Unavailable,
             Some(HolderCheck::Passed) if is_conclusive => HolderCheck::Passed,
-            // One failed report may be from the moment at which the lock changed hands. A new holder is in no report yet.
+            // A single failed report may date from the moment at which the lock changed hands, and a new holder is in no report yet.
             _ => HolderCheck::Pending,
         }
     }
@@ -285,7 +285,7 @@ impl<'a> WatchedLock<'a> {
         self.lock.rule.member(&self.directory, path)
     }
 
-    /// Sorts the first waiters by what their sessions watch in this report alone.
+    /// Classifies the first `limit` waiters by what their sessions watch, according to this report alone.
     pub(super) fn waiter_watches(&self, limit: usize) -> WaiterWatches {
         let by_session = self.watches_by_session();
         let mut found = WaiterWatches::default();
@@ -311,7 +311,7 @@ impl<'a> WatchedLock<'a> {
         found
     }
 
-    /// Whether a session owns a znode below the lock, or in the same directory as this one.
+    /// Whether a session owns a znode below the lock, or in the same directory as `path`.
     pub(crate) fn has_znode_near(&self, session: SessionId, path: &ZnodePath) -> bool {
         let directory = path.parent();
         let mut own = self
@@ -371,7 +371,7 @@ impl<'a> WatchedLock<'a> {
         if rule.has_queue() && !self.has_unknown_owners() {
             problems.phantoms = self.find_phantoms(own_session);
         }
-        // Other contenders may poll, or watch the children, which no server reports.
+        // Silent waiters are sought only for libraries that watch their predecessor. The waiters of other locks may poll, or watch the children, which no server reports.
         if rule.watches_predecessor() && recipe.confidence == Confidence::Certain {
             problems.silent_waiters = self.find_silent_waiters();
         }
@@ -424,7 +424,7 @@ impl<'a> WatchedLock<'a> {
             let is_sibling = |path: &ZnodePath| path.parent() == waiter.path.parent();
             let predecessor = waiter.waits_for.clone().filter(is_sibling)?;
 
-            // It may have been about to set its watch when the servers were asked.
+            // The waiter may have been about to set its watch when the servers were asked.
             if !self.watches.covers(session, waiter.czxid) || waiter.created >= self.watches.at {
                 return None;
             }
@@ -446,7 +446,7 @@ impl<'a> WatchedLock<'a> {
                     .is_some_and(|member| waiter.order(&member).is_lt())
             };
 
-            // Any watch on an earlier znode wakes it, too, and it then checks its position again.
+            // A watch on any earlier znode also wakes the waiter, which then checks its position again.
             let wakes = watched.contains(&predecessor)
                 || watched
                     .iter()
@@ -463,7 +463,7 @@ impl<'a> WatchedLock<'a> {
         waiters.into_iter().filter_map(silent).collect()
     }
 
-    /// The contender of a session. `None` if it has several here, because its watches may belong to any of them.
+    /// Returns the only contender of a session. Returns `None` if the session has several at this lock, because its watches could belong to any of them.
     fn only_member(&self, session: SessionId) -> Option<Member> {
         let own = self.ephemerals.owned_by(session).take(MAX_SCANNED);
         let mut own = own.filter_map(|(_, path)| self.member(path));
@@ -490,8 +490,9 @@ impl<'a> WatchedLock<'a> {
             .collect()
     }
 
-    /// A supposed holder fails if its watches lead, from contender to contender, to a waiter that watches nothing: the real holder. A
-    /// single watch proves nothing, because a timed-out thread may have left it behind. Following such a watch leads back to the holder.
+    /// Checks a supposed holder by following its watches from contender to contender. The check fails if they lead to a waiter that watches nothing, because that waiter is the real holder.
+    ///
+    /// A single watch proves nothing, because a thread that timed out may have left it behind. Following such a watch leads back to the holder.
     fn follow_watches(
         &self,
         holder: Member,
@@ -554,7 +555,7 @@ impl<'a> WatchedLock<'a> {
             .collect()
     }
 
-    /// Curator's readers behind a writer, and kazoo's first writer behind a reader, unless they watch a contender that blocks them.
+    /// Finds the contenders of a read/write lock that should be blocked but watch no blocker. It checks Curator's readers behind a writer, and kazoo's first writer behind a reader.
     fn find_unblocked(&self) -> BTreeSet<Unblocked> {
         let (kind, mode) = match self.lock.rule {
             HolderRule::ReadWrite {
@@ -607,7 +608,7 @@ impl<'a> WatchedLock<'a> {
         pairs.into_iter().filter_map(unblocked).collect()
     }
 
-    /// Whether the session of a contender of a read/write lock watches one that blocks it.
+    /// Whether a contender of a read/write lock has a watch, through its session, on a contender that blocks it.
     pub(crate) fn watches_blocker(&self, member: &Member) -> bool {
         let Some(session) = member.session else {
             return false;
@@ -656,7 +657,7 @@ impl<'a> WatchedLock<'a> {
         );
 
         let is_queued = |path: &ZnodePath| {
-            // The leases of a semaphore are watched for other reasons, too.
+            // The leases of a semaphore are ignored, because clients watch them for other reasons too.
             let member = self.member(path);
             member.is_some_and(|member| !is_semaphore || member.state == MemberState::Waiting)
         };

@@ -1,5 +1,4 @@
-//! Which transactions are older than the threshold for left-over directories. ZooKeeper keeps the zxid of a directory's last use, but
-//! not its time.
+//! Tracks which transactions are older than the threshold for left-over directories. ZooKeeper stores the zxid of a directory's last use, but not its time.
 
 use imbl::OrdMap;
 use zooscope_protocol::{Timestamp, Zxid};
@@ -8,15 +7,15 @@ use super::Change;
 use crate::recognize::catalog::is_left_over;
 use crate::tree::{Difference, Tree};
 
-/// Times are rounded up to this fraction of the threshold, which limits the number of entries.
+/// The threshold is divided into this many steps, and times are rounded up to a step. That limits the number of entries.
 const STEPS: u64 = 32;
 
-/// Each entry says that all transactions up to a zxid are old from a time on. A clone costs a pointer.
+/// Maps a time to a zxid: from that time on, all transactions up to that zxid count as old. A clone costs a pointer.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct ZxidAges(OrdMap<Timestamp, Zxid>);
 
 impl ZxidAges {
-    /// Dates the transactions from before the console's start by later writes. Linear in the size of the tree.
+    /// Estimates the age of the transactions from before the console started, using the times of later writes in the tree. Takes time linear in the size of the tree.
     pub(crate) fn of(tree: &Tree, threshold_s: u64, now: Timestamp) -> Self {
         let mut ages = Self::default();
         for (zxid, time) in tree.transactions(now) {
@@ -52,7 +51,7 @@ impl ZxidAges {
         if is_reused || !self.0.contains_key(&due) {
             let previous = Zxid(zxid.0.saturating_sub(1));
 
-            // This also merges the entries whose time has come.
+            // Rebuilding the map also merges the entries whose time has passed.
             for (time, known) in std::mem::take(&mut self.0) {
                 self.add(known.min(previous), time.max(now));
                 self.add(known, time.max(due));

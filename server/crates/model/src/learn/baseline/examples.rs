@@ -1,4 +1,4 @@
-//! The long durations that a path has shown, and the ordinary time that follows from them.
+//! Keeps the long durations of a path as examples, and computes the ordinary time from them.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -9,9 +9,9 @@ use zooscope_protocol::{SessionId, Timestamp, Zxid};
 use super::schedule::{Slot, has_same_time_of_day, is_daily, is_punctual};
 use super::{DAY_MS, HOUR_MS, MEMORY_MS, Measure, Sibling};
 
-/// How long an example counts without a schedule.
+/// How long an example counts, unless it belongs to a schedule.
 pub(super) const LIFETIME_MS: u64 = 3 * DAY_MS;
-/// The limit applies to each power of two of their length, so frequent examples never displace rare and longer ones.
+/// The maximum number of examples whose lengths lie between the same two powers of two. With a limit for each length, frequent examples never displace rare and longer ones.
 pub(super) const MAX_ALIKE: usize = 24;
 /// The newest examples of each length are never displaced, because they renew the ordinary time.
 const MIN_NEWEST: usize = 4;
@@ -24,25 +24,25 @@ pub(in crate::learn) struct Example {
     pub(in crate::learn) ms: u64,
     /// The czxid of the holder, the claim or the first item. The console may learn only later that this znode was removed by force.
     pub(in crate::learn) czxid: Zxid,
-    /// The example counts only when this session takes another turn. Otherwise an operator may have restarted a hung worker.
+    /// The session that must take another turn before this example counts. Until it does, the hold may have ended because an operator restarted a hung worker.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits: Option<SessionId>,
-    /// The awaited session was young, so it may be a job that has exited. A schedule then confirms the example, too.
+    /// Whether the awaited session was so young that it may be a job which has since exited. In that case a schedule can confirm the example, too.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) may_be_job: bool,
-    /// A pause counts only when the consumers have brought the backlog down to this number of items again.
+    /// For a pause, the number of items to which consumers must reduce the backlog before this example counts.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) awaits_backlog: Option<u32>,
-    /// The lock within its family.
+    /// The lock that had this hold, if it belongs to a family.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) sibling: Option<Sibling>,
-    /// The start of its incident. `None` if the duration was no surprise.
+    /// The start of the incident to which this example belongs. It is `None` if the duration was no surprise.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) incident: Option<Timestamp>,
     /// The start of an incident that has become ordinary, because it lasted a whole day.
     #[serde(skip_serializing_if = "Option::is_none")]
     pub(in crate::learn) lasting_change: Option<Timestamp>,
-    /// For how long the path has been out of use since then.
+    /// For how long the path has been out of use since this example ended.
     #[serde(skip_serializing_if = "is_default")]
     pub(in crate::learn) idle_ms: u64,
 }
@@ -76,7 +76,7 @@ impl Example {
         self.is_confirmed() || self.may_be_job
     }
 
-    /// Days without use do not age the durations that belong to the path's normal work. An incident expires regardless.
+    /// Whether the example is too old to count. Days on which the path was not used do not age an example of normal work, but they do age an example from an incident.
     fn has_expired(&self, at: Timestamp) -> bool {
         let idle_ms = self.incident.map_or(self.idle_ms, |_| 0);
         self.until().millis_until(at).saturating_sub(idle_ms) >= LIFETIME_MS
@@ -86,13 +86,13 @@ impl Example {
         self.incident.is_some() && self.incident == other.incident
     }
 
-    /// Whether both come from one incident, even if that has become ordinary.
+    /// Whether both examples come from the same incident, even if that incident has since become ordinary.
     pub(super) fn shares_origin(&self, other: &Self) -> bool {
         self.shares_incident(other)
             || self.lasting_change.is_some() && self.lasting_change == other.lasting_change
     }
 
-    /// One slow moment delays many holds. Successive holds overlap only by the lag of the mirror.
+    /// Whether two examples ran at the same time, as when one slow moment delays many holds. A small overlap is ignored, because the lag of the mirror makes successive holds overlap slightly.
     fn overlaps(&self, other: &Self) -> bool {
         let start = self.since.max(other.since);
         let shared_ms = start.millis_until(self.until().min(other.until()));
@@ -111,8 +111,7 @@ pub(super) fn insert(examples: &mut Vec<Example>, new: Example) {
     examples.insert(index, new);
 }
 
-/// Finds the example that says least about the times at which this length occurs: one that repeats another of its day, or else the
-/// oldest at the most crowded time of day. `None` while there is room for another.
+/// Chooses the example to drop when there are too many of about this length. It prefers the one that says least about when such durations occur: a repetition on the same day, or else the oldest at the most crowded time of day. Returns `None` while there is still room.
 fn most_redundant(examples: &[Example], ms: u64) -> Option<usize> {
     let mut alike: Vec<(usize, &Example)> = examples.iter().enumerate().collect();
     alike.retain(|(_, example)| example.ms.checked_ilog2() == ms.checked_ilog2());
@@ -148,7 +147,7 @@ pub(super) fn ordinary_time(
     measure: Measure,
     slot: Slot,
 ) -> Option<OrdinaryTime> {
-    // Two outages must not hide the next for hours. A repaired consumer looks like one that has come back by itself.
+    // Above this length, an ordinary time needs three examples instead of two, so that two outages cannot hide the next one for hours. The bound is lower for pauses, because a repaired consumer looks like one that has come back by itself.
     let max_by_two_ms = match measure {
         Measure::Pause => HOUR_MS / 12,
         Measure::Hold | Measure::Claim => HOUR_MS,
@@ -172,8 +171,7 @@ pub(super) fn ordinary_time(
     None
 }
 
-/// The examples that count for a duration which begins in a slot, the longest first. A job's runs count only when it is due, and
-/// all other examples until they expire.
+/// Returns the examples that apply to a duration which begins in `slot`, the longest first. The runs of a scheduled job apply only when that job is due. All other examples apply until they expire.
 pub(super) fn applicable(
     examples: &[Example],
     slot: Slot,
@@ -193,7 +191,7 @@ pub(super) fn applicable(
     })
 }
 
-/// The examples that have at least half the length of this one, and may keep a schedule.
+/// Returns the examples that are at least half as long as `example` and could be runs of a scheduled job.
 fn alike<'a>(example: &'a Example, examples: &'a [Example]) -> impl Iterator<Item = &'a Example> {
     let all = examples.iter();
     all.take_while(|other| other.ms >= example.ms / 2)
@@ -210,7 +208,7 @@ fn possible_runs<'a>(
         .filter(|since| has_same_time_of_day(*since, example.since))
 }
 
-/// Whether an example belongs to a schedule that has this slot.
+/// Whether an example is a run of a scheduled job that is due in this slot.
 fn is_run_of(example: &Example, examples: &[Example], slot: Slot) -> bool {
     let own_day = slot.day_of(example.since);
     if own_day == 0 || !example.may_keep_schedule() {
@@ -221,10 +219,9 @@ fn is_run_of(example: &Example, examples: &[Example], slot: Slot) -> bool {
     slot.scheduled_runs(runs) & own_day != 0
 }
 
-/// Whether an example is the run of a job, so that it counts only when that job is due.
+/// Whether an example is a run of a scheduled job, so that it counts only when that job is due.
 ///
-/// Long durations that come often, at any time of day, also meet each other's time by chance. Their path must not lose its ordinary
-/// time to that. So a daily job may share its days with at most two others, and a rarer job its week with at most one.
+/// If long durations are frequent at all times of day, some of them fall on the same time of day by chance. Taking those for a schedule would cost the path its ordinary time. So a daily job needs a day with at most two other long durations, and a rarer job needs a week with at most one.
 fn has_own_schedule(example: &Example, examples: &[Example]) -> bool {
     const PART_OF_DAY_MS: u64 = DAY_MS / 6;
 

@@ -31,7 +31,7 @@ impl Lock {
             .add(&self.key, ended, Uses::ALL, &Thresholds::default());
     }
 
-    /// A short hold follows. Returns whether the long one was overdue.
+    /// Adds a long hold and then a short one. Returns whether the long hold was overdue.
     fn hold(&mut self, start: u64, minutes: u64) -> bool {
         let is_overdue = self.ordinary(start).is_none_or(|it| minutes >= 2 * it);
         self.hold_once(start, minutes);

@@ -11,10 +11,10 @@ use super::Change;
 use crate::recognize::members::{Directory, MemberKind, Position};
 use crate::tree::Name;
 
-/// The limit for each lock.
+/// The maximum number of such readers that are remembered for each lock.
 const MAX_READERS: usize = 100;
 
-/// The readers behind a writer that have outlived an earlier writer of their own session. `None` if there is none.
+/// Returns the readers that are behind the first writer, and whose session had an earlier writer that has left. Returns `None` if there are no such readers.
 pub(super) fn possible_downgrades(
     known: Option<&OrdSet<Name>>,
     directory: &Directory<'_>,

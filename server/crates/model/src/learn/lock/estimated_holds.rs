@@ -1,7 +1,6 @@
-//! Estimates the usual hold of a lock from its directory, for the time before the console.
+//! Estimates the usual hold of a lock from the stats of its directory, which also cover the time before the console started.
 //!
-//! The holder's sequence number counts the attempts before it, and the two creation times say how long they took. But an attempt is
-//! not a hold: restarts of candidates and clients that give up count, too.
+//! The holder's sequence number counts the attempts before it. The creation times of the directory and of the holder say how long those attempts took. But not every attempt is a hold: restarts of candidates and clients that give up count, too.
 
 use zooscope_protocol::Timestamp;
 
@@ -11,25 +10,25 @@ use crate::recognize::members::Directory;
 use crate::recognize::recipes::DetectedLock;
 use crate::tree::thresholds::Thresholds;
 
-/// Fewer attempts may be a few deployments of the same daemons.
+/// The minimum number of past attempts per present contender. Fewer attempts may just be a few deployments of the same daemons.
 const MIN_ROUNDS: u64 = 10;
-/// A lock has stopped when this many times the usual time has passed.
+/// A lock counts as stopped when this multiple of the usual time has passed.
 const SLOWDOWN: u64 = 4;
-/// More contenders than most elections have.
+/// A number of contenders that most elections do not reach.
 const CROWD: u64 = 10;
 
 /// What the stats of a lock's directory and of its first two contenders say about its past.
 #[derive(Debug)]
 struct Past {
-    /// Those before the holder's.
+    /// The number of attempts before that of the holder.
     attempts: u64,
-    /// From the creation of the directory to that of the holder.
+    /// The time between the creation of the directory and the creation of the holder.
     duration_ms: u64,
-    /// Those of the whole ensemble, until the directory last changed.
+    /// The number of transactions in the whole ensemble between the creation of the directory and its last change.
     transactions: u64,
-    /// The holder and its waiters.
+    /// The number of present contenders, including the holder.
     contenders: u64,
-    /// The contenders that came after the holder and have left.
+    /// The number of contenders that came after the holder and have left again.
     abandoned: u64,
     holder_created: Timestamp,
     waiter_created: Timestamp,
@@ -39,19 +38,19 @@ struct Past {
 pub(crate) struct Estimate {
     /// An upper bound for the mean hold.
     pub(crate) hold_ms: u32,
-    /// From when the lock counts as stopped. Until then, its contenders may be standbys.
+    /// The time from which the lock counts as stopped. Until then, its contenders may be the standbys of an election.
     pub(crate) valid_from: Timestamp,
 }
 
-/// Rules out most locks without a look at the tree.
+/// Whether a lock could have an estimate. This cheap test rules out most locks without reading the tree.
 pub(crate) fn may_have_estimate(lock: &DetectedLock) -> bool {
     let waiters = u64::from(lock.counts.waiter_count);
     waiters > 0 && u64::from(lock.children_created) > MIN_ROUNDS * waiters
 }
 
-/// The estimate for a lock that was busy. `None` unless the tree tells that from an election.
+/// Estimates the hold of a lock that used to be busy. Returns `None` unless the counters show that it is a lock and not an election.
 ///
-/// With `was_lock`, it has told so earlier in this tenure. Waiters that have come or gone since then say nothing about the past.
+/// `was_lock` means that the counters have already shown this earlier in the same tenure. That verdict stands, because waiters that have come or gone since then say nothing about the past.
 pub(crate) fn estimate_hold(
     directory: &Directory<'_>,
     lock: &DetectedLock,
@@ -109,7 +108,7 @@ impl Past {
         self.duration_ms.div_ceil(self.attempts.max(1))
     }
 
-    /// How long it took for as many attempts as there are contenders now.
+    /// Returns how long one round used to take, that is, one attempt by each of the present contenders.
     fn round_ms(&self) -> u64 {
         self.interval_ms().saturating_mul(self.contenders)
     }
@@ -121,7 +120,7 @@ impl Past {
         !is_raised && self.attempts >= MIN_ROUNDS * self.contenders && self.interval_ms() < short_ms
     }
 
-    /// The time stays in the future while standbys poll, time out or crash at the earlier pace.
+    /// Returns the time from which the lock counts as stopped. That time keeps moving into the future while standbys poll, time out or crash at the earlier pace.
     fn stopped_from(&self, thresholds: &Thresholds) -> Timestamp {
         let overdue_ms = |attempts: u64| self.interval_ms().saturating_mul(SLOWDOWN * attempts);
 
@@ -134,20 +133,20 @@ impl Past {
         Timestamp(has_waited.max(self.holder_created.0.saturating_add_unsigned(held_ms)))
     }
 
-    /// Whether the attempts cannot be those of daemons in a crash loop that has ended.
+    /// Whether the past attempts are too many or too fast to have come from daemons in a crash loop.
     fn rules_out_restarts(&self) -> bool {
         /// A supervisor needs at least about this long to start a process again.
         const RESTART_MS: u64 = 1_000;
-        /// More than a day of crashes at that pace.
+        /// A number of restarts that takes more than a day at one per `RESTART_MS`.
         const MAX_RESTARTS: u64 = 100_000;
-        /// A large fleet is not restarted this often for the whole life of its directory.
+        /// No large fleet is restarted at this interval for the whole life of its directory.
         const FLEET_RESTART_MS: u64 = 600_000;
-        /// A process that reconnects without a restart is faster, so a few contenders need more attempts.
+        /// A process can reconnect faster than it can restart. So with only a few contenders, a fast pace counts only after this many attempts.
         const MAX_RECONNECTS: u64 = 1_000;
         const FEW: u64 = 4;
-        /// A standby that times out keeps its session, too.
+        /// A standby that times out also keeps its session. So kept sessions count only after this many attempts.
         const MAX_TIMEOUTS: u64 = 100;
-        /// A later first waiter may be the previous leader, which has been restarted.
+        /// If the first waiter came more than this long after the holder, it may be the previous leader after a restart.
         const MAX_GAP_MS: u64 = 60_000;
 
         let is_crowd = self.contenders >= CROWD && self.round_ms() < FLEET_RESTART_MS;
@@ -166,7 +165,7 @@ impl Past {
     }
 }
 
-/// To the next value that `format_duration` shows.
+/// Rounds a duration up to the next value that `format_duration` can show.
 fn round_up(ms: u64) -> u32 {
     let step = if ms < 10_000 { 100 } else { 1_000 };
     u32::try_from((ms / step + 1).saturating_mul(step)).unwrap_or(u32::MAX)

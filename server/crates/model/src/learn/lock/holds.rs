@@ -26,7 +26,7 @@ impl Observations {
         }
     }
 
-    /// Returns `standbys_until` for the next tenure.
+    /// Learns from the holds that have ended or begun in this step, and counts the short terms of an election. Returns the new value of `LockTrack::standbys_until`.
     pub(super) fn learn_holds(
         &mut self,
         standbys_until: Option<Zxid>,
@@ -104,7 +104,7 @@ impl Observations {
     fn count_term(&self, terms: &mut Option<ShortTerms>, ended: &Tenure, step: &LockStep<'_>) {
         let change = step.change;
 
-        // An application may use a latch as a mutex, as ElasticJob does. Only its description says which ones elect.
+        // An application may use a latch as a mutex, as ElasticJob does. So inside an application, a latch is an election only if the application's description says so.
         let is_election = step.old_lock.is_some_and(|lock| {
             let is_described = lock.recipe.application.is_none()
                 || lock.kind_evidence == KindEvidence::Application;

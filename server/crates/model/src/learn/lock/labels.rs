@@ -12,9 +12,9 @@ use crate::recognize::holders::label_of;
 use crate::recognize::members::{Directory, MemberKind, sequence};
 use crate::recognize::roles::Role;
 
-/// So many handovers in a row from one label to another show one line.
+/// This many handovers in a row from one label to another show that all labels wait in one line.
 const MIN_HANDOVERS: u32 = 10;
-/// So many turns under one label, while an older znode of another stayed, show a resource.
+/// This many turns under one label, while an older znode with another label stays, show that the label names a resource.
 const MIN_TURNS: usize = 4;
 const MAX_OVERTAKERS: usize = 32;
 const MAX_SCANNED: usize = 64;
@@ -22,16 +22,16 @@ const MAX_SCANNED: usize = 64;
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct Labels {
     first: Option<String>,
-    /// Whether the directory has had several.
+    /// Whether the directory has had contenders with different labels.
     pub(crate) differ: bool,
-    /// Whether a contender with another label has left before the present holder. It has had its turn, or has given up.
+    /// Whether a contender with another label has left while the present holder was still there. That contender has either had its turn or given up.
     pub(crate) is_overtaken: bool,
-    /// Whether nobody shares the first contender's label, while two sessions share another. This also compares labels with an id.
+    /// Whether two sessions share one label, while no other contender has the label of the first one. Labels that contain an id are compared here, too.
     pub(crate) has_other_line: bool,
     handovers: u32,
     /// How long the znode of the last holder existed.
     last_stay_ms: u64,
-    /// The oldest is first.
+    /// The recent contenders that left before a holder with another label, the oldest first.
     overtakers: Vec<Overtaker>,
 }
 
@@ -39,13 +39,13 @@ pub(crate) struct Labels {
 struct Overtaker {
     label: String,
     session: SessionId,
-    /// Whether another session was waiting under its label.
+    /// Whether another session was waiting under the same label when this contender left.
     has_successor: bool,
     stay_ms: u64,
 }
 
 impl Labels {
-    /// Without a past.
+    /// Compares the present labels in a directory, without any history.
     pub(crate) fn of(directory: Directory<'_>) -> Self {
         let mut labels = Self::default();
         labels.compare(directory);
@@ -145,7 +145,7 @@ impl Labels {
             .drain(..self.overtakers.len().saturating_sub(MAX_OVERTAKERS));
     }
 
-    /// A label that names a client has one session after the other. Those of a resource stand side by side, or alternate.
+    /// Whether the label of the last overtaker names a resource. Under a label that names a client, one session follows another. Under a label that names a resource, several sessions wait at once, or alternate.
     fn has_resource(&self) -> bool {
         let Some(last) = self.overtakers.last().filter(|_| self.is_overtaken) else {
             return false;
@@ -163,7 +163,7 @@ impl Labels {
             .count()
             > 1;
 
-        // Timeouts are all alike, and longer than an ordinary wait and hold.
+        // The overtakers may have timed out if their stays are all about equal, and longer than an ordinary wait and hold together.
         let is_like_last =
             |turn: &&&Overtaker| turn.stay_ms.abs_diff(last.stay_ms) <= last.stay_ms / 10;
         let may_be_timeouts = last.stay_ms

@@ -10,22 +10,22 @@ use crate::recognize::members::Declarations;
 const STEP_MS: i64 = 10_000;
 const MINUTE_STEPS: usize = 6;
 const WINDOW_STEPS: usize = 2 * MINUTE_STEPS;
-/// A try-lock is in line for a few round trips.
+/// The minimum wait that counts as a timeout. Even a try-lock stays in line for a few round trips.
 const MIN_WAIT_MS: u64 = 200;
 const MIN_HOLDS: u32 = 10;
 const DEFAULT_PERCENT: u32 = 10;
 
-/// Begins with a timeout, and ends when the share of timeouts in the last two minutes is below half the limit.
+/// A period in which clients time out at a lock. It begins with a timeout, and ends when the share of timeouts in the last two minutes falls below half the limit.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Overload {
     pub(crate) since: Timestamp,
     pub(crate) is_confirmed: bool,
-    /// The percentage by which it was last judged.
+    /// The limit for the share of timeouts, in percent, with which the lock was last judged.
     limit: u32,
-    /// The start of `steps[0]`. The earlier steps follow it.
+    /// The time at which `steps[0]` began. That is the newest step, and the rest of `steps` goes back in time.
     newest_step: Timestamp,
     steps: [Attempts; WINDOW_STEPS + 1],
-    /// The hold behind which the last client has timed out.
+    /// The czxid and the start of the hold during which a client last timed out.
     last_holder: Option<(Zxid, Timestamp)>,
 }
 
@@ -33,9 +33,9 @@ pub(crate) struct Overload {
 struct Attempts {
     all: u32,
     timed_out: u32,
-    /// The holds behind which a client has timed out.
+    /// The number of holds during which a client has timed out.
     holds: u32,
-    /// The waiters that have got the lock.
+    /// The number of waiters that have acquired the lock.
     handovers: u32,
 }
 
@@ -108,7 +108,7 @@ impl Overload {
         overload.judged(path, &change.catalog.declarations, change.at)
     }
 
-    /// `None` if it is over.
+    /// Judges the overload at the time `now`. Returns `None` if it is over.
     pub(super) fn judged(
         mut self,
         path: &ZnodePath,
@@ -125,7 +125,7 @@ impl Overload {
         let is_frequent = minutes.all(|minute| Attempts::sum(minute).percent() >= limit);
         let has_lasted = self.since.millis_until(now) >= WINDOW_STEPS as u64 * STEP_MS as u64;
 
-        // The replicas that skip a scheduled run may wait a moment, too. But none of them ever moves up.
+        // The line must also be moving. Replicas that skip a scheduled run may wait a moment and give up too, but none of them ever acquires the lock after waiting.
         let window = Attempts::sum(&self.steps);
         let line_moves = window.handovers >= window.holds.div_ceil(5);
         self.is_confirmed |= has_lasted && is_frequent && window.holds >= MIN_HOLDS && line_moves;
@@ -133,7 +133,7 @@ impl Overload {
         (window.percent() >= limit / 2.0).then_some(self)
     }
 
-    /// The share of the last two minutes. It changes only every ten seconds.
+    /// Returns the percentage of attempts that timed out in the last two minutes. The value changes only every ten seconds.
     pub(crate) fn percent(&self) -> u32 {
         Attempts::sum(&self.steps[1..]).percent().round() as u32
     }

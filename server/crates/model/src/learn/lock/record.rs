@@ -1,4 +1,4 @@
-//! Everything that is known about one lock, and what follows from it at one time.
+//! The record of one lock: everything that is known about it, and the status that follows from that at a given time.
 
 use std::sync::Arc;
 
@@ -18,7 +18,7 @@ use crate::recognize::members::{Directory, MemberKind};
 use crate::recognize::recipes::DetectedLock;
 use crate::tree::thresholds::{LONG_HOLD_MS, SHORT_TERM_MS};
 
-/// A time before all others, for what is due at any time.
+/// The earliest possible time. It is the due time of anything that is always due.
 pub(crate) const ALWAYS: Timestamp = Timestamp(i64::MIN);
 
 #[derive(Debug, Clone, PartialEq)]
@@ -47,17 +47,17 @@ pub(crate) enum Presence {
 /// The values that depend on the lessons or on the time. They are computed whenever a record is stored.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct LockStatus {
-    /// The kind by all the evidence, including the recent holds and the counters.
+    /// The kind of the lock according to all the evidence, including the recent holds and the counters.
     pub(crate) kind: LockKind,
     pub(crate) kind_evidence: KindEvidence,
     pub(crate) has_lease_ended: bool,
-    /// The start of the first hold, as lists show it.
+    /// The time at which the first holder's hold began, as lists show it.
     pub(crate) held_since: Option<Timestamp>,
     pub(crate) is_hold_seen: bool,
     pub(crate) is_left_over: bool,
     /// Whether a check may find something. The checks skip all other locks.
     pub(crate) needs_checks: bool,
-    /// When these values change without a change of the tree.
+    /// The next time at which this status will change even if the tree does not.
     pub(crate) changes_at: Option<Timestamp>,
 }
 
@@ -65,20 +65,20 @@ pub(crate) struct LockStatus {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ShortTerms {
     pub(crate) count: u32,
-    /// When the first began.
+    /// The time at which the first term began.
     pub(crate) since: Timestamp,
-    /// When the last ended.
+    /// The time at which the last term ended.
     pub(crate) until: Timestamp,
 }
 
-/// An election has lost its last candidate.
+/// The state of an election that has lost its last candidate.
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct Vacancy {
     pub(crate) leader: Client,
     pub(crate) znode: ZnodePath,
     pub(crate) czxid: Zxid,
     pub(crate) since: Timestamp,
-    /// Whether the leader's session is known to have expired. The servers tell that only later.
+    /// Whether the leader's session is known to have expired. The console learns that only later, from the servers.
     pub(crate) has_expired: bool,
 }
 
@@ -97,7 +97,7 @@ impl Vacancy {
 }
 
 impl LockRecord {
-    /// A record without a past.
+    /// Creates a record without any history.
     pub(crate) fn new(path: &ZnodePath, detected: Arc<DetectedLock>, presence: Presence) -> Self {
         let has_family = presence != Presence::Gone
             && !matches!(detected.kind, LockKind::Election | LockKind::Group);
@@ -123,7 +123,7 @@ impl LockRecord {
         self.short_terms.is_some() || self.vacancy.is_some()
     }
 
-    /// Whether nothing tells the lock from an election.
+    /// Whether there is no evidence yet that tells if this is a lock or an election.
     pub(crate) fn may_be_election(&self) -> bool {
         self.status.kind_evidence == KindEvidence::Missing
     }
@@ -132,7 +132,7 @@ impl LockRecord {
         self.detected.counts.held_by > 0 && !self.status.has_lease_ended
     }
 
-    /// The standbys of an election count, too.
+    /// Whether the lock has waiters. The standbys of an election count as waiters.
     pub(crate) fn has_waiters(&self) -> bool {
         self.exists() && self.detected.counts.waiter_count > 0
     }
@@ -142,7 +142,7 @@ impl LockRecord {
         self.exists() && self.detected.counts.held_by == 0 && !self.has_waiters()
     }
 
-    /// When the lock next needs a revision although the tree stays the same. The findings of the checks may change at any time.
+    /// Returns the time at which the lock next needs a new revision even if the tree stays the same. A lock that needs checks is always due, because their findings may change at any time.
     pub(crate) fn next_due(&self) -> Option<Timestamp> {
         if self.status.needs_checks {
             Some(ALWAYS)
@@ -151,7 +151,7 @@ impl LockRecord {
         }
     }
 
-    /// From when the end of the present hold is worth queries to the servers: that of a long hold, one with waiters, or a leader's.
+    /// Returns the time from which it is worth asking the servers how the present hold ends. For a leader, or a hold with waiters, that is at once. For other holds, it is when they become long.
     pub(crate) fn followed_from(&self) -> Option<Timestamp> {
         if !self.exists() || matches!(self.status.kind, LockKind::Group | LockKind::Barrier) {
             return None;
@@ -205,7 +205,7 @@ impl LockRecord {
         (estimate.valid_from <= scene.at).then_some(estimate.hold_ms)
     }
 
-    /// Long holds that the console has seen outrank the counters.
+    /// Estimates the hold from the directory's counters. There is no estimate if the console has itself seen that the holds are usually long.
     fn estimate(&self, path: &ZnodePath, lessons: &Lessons, scene: &Scene<'_>) -> Option<Estimate> {
         let was_lock = self.track.has_estimate;
         if !was_lock && !may_have_estimate(&self.detected) {
@@ -286,14 +286,14 @@ impl LockRecord {
             return by_tree;
         }
 
-        // The waiters of a possible election pass through quickly after its release. Until then, the console did not know.
+        // In a recording, the holds count only from the time at which the console knew them. Often it learned them only when the lock was released and its waiters passed through quickly.
         let holds = lessons.holds(path);
         let known = holds.filter(|holds| !scene.is_recorded || holds.known_since <= Some(scene.at));
         if known.is_some_and(|holds| holds.shows_lock(scene.thresholds)) {
             return (LockKind::Mutex, KindEvidence::ShortHolds);
         }
 
-        // There is no estimate between two attempts, because nobody is waiting then.
+        // Between two attempts nobody is waiting, so there is no estimate. An earlier estimate therefore stays valid once clients have timed out.
         let attempts = self.track.attempts.as_ref();
         let had_estimate =
             self.track.has_estimate && attempts.is_some_and(|it| it.timeouts.is_some());
@@ -328,7 +328,7 @@ impl LockRecord {
         }
     }
 
-    /// From when a hold may be too long at a lock whose waiters create no znodes.
+    /// For a lock whose waiters create no znodes, returns the time from which the present hold may count as too long.
     fn unseen_waiters_matter_from(&self, path: &ZnodePath, scene: &Scene<'_>) -> Option<Timestamp> {
         let tenure = self.track.tenures.first();
         let tenure = tenure.filter(|_| self.detected.may_have_unseen_waiters())?;
@@ -339,7 +339,7 @@ impl LockRecord {
     }
 }
 
-/// Answers a status's questions about the time, and so knows when the first answer will change.
+/// A clock that remembers the earliest future time it was asked about. That is when the status computed with it will next change.
 struct StatusClock {
     now: Timestamp,
     next_change: Option<Timestamp>,
@@ -358,7 +358,7 @@ fn after(time: Timestamp, ms: u64) -> Timestamp {
     Timestamp(time.0.saturating_add_unsigned(ms))
 }
 
-/// A lease that names no holder keeps its znode from one hold to the next, as ShedLock's does. So a hold begins with a write.
+/// Returns the time of the last write to a lease that names no holder, such as ShedLock's. Such a lease keeps its znode from one hold to the next, so each hold begins with a write.
 fn anonymous_lease_written(lock: &DetectedLock, directory: &Directory<'_>) -> Option<Timestamp> {
     let mode = LockMode::Lease;
     if lock.rule != (HolderRule::Znode { mode }) {

@@ -16,16 +16,16 @@ use crate::recognize::recipes::within;
 use crate::set_entry;
 use crate::small_map::{SmallMap, SmallSet};
 
-/// Fewer locks, such as a few shards, keep their own rows.
+/// The size from which lists fold a family into one row. Smaller families, such as a few shards, keep a row for each lock.
 pub(crate) const MIN_FOLDED: usize = 10;
-/// Stands for the start of the hold of a free lock, which lists show last.
+/// The start of the hold by which a free lock is sorted, so that lists show free locks last.
 pub(crate) const NOT_HELD: Timestamp = Timestamp(i64::MAX);
 
-/// A clone costs a few pointers, and a change takes logarithmic time.
+/// The records of all locks, and their indexes. A clone costs a few pointers, and a change takes logarithmic time.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LockTable {
     records: OrdMap<ZnodePath, Arc<LockRecord>>,
-    /// By [`LockRecord::next_due`], so the locks that need checks come first, by path.
+    /// The locks sorted by [`LockRecord::next_due`]. The locks that need checks therefore come first, sorted by path.
     due: SmallSet<(Timestamp, ZnodePath)>,
     status_changes: SmallSet<(Timestamp, ZnodePath)>,
     unused: OrdMap<ZnodePath, ()>,
@@ -37,13 +37,13 @@ pub(crate) struct LockTable {
     families: OrdMap<ZnodePath, Arc<LockIndex>>,
     /// How many locks are below each directory, at any depth.
     below: SmallMap<(ZnodePath, LockClass), u32>,
-    /// How many locks each library has in each of its directories.
+    /// The number of locks that each recipe's `used_by` application has in each directory.
     libraries: SmallMap<(&'static str, ZnodePath), u32>,
     /// The number of records with short terms or a vacancy.
     unstable_elections: usize,
 }
 
-/// Some locks in the two orders of lists, with their totals.
+/// A set of locks with their totals, sorted both by path and by the start of the hold.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct LockIndex {
     by_path: SmallSet<(LockClass, ZnodePath)>,
@@ -51,7 +51,7 @@ pub(crate) struct LockIndex {
     totals: SmallMap<LockTraits, u32>,
 }
 
-/// Pages show these kinds apart.
+/// The three classes of locks that the pages list separately.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum LockClass {
     Lock,
@@ -59,7 +59,7 @@ pub(crate) enum LockClass {
     Group,
 }
 
-/// The properties by which totals count locks.
+/// The properties by which locks are grouped in the totals.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct LockTraits {
     pub(crate) kind: LockKind,
@@ -98,12 +98,12 @@ impl LockTraits {
 }
 
 impl LockTable {
-    /// Includes the records of locks that are gone.
+    /// Returns all records, including those of locks that are gone.
     pub(crate) fn records(&self) -> &OrdMap<ZnodePath, Arc<LockRecord>> {
         &self.records
     }
 
-    /// `None` also if the lock is gone.
+    /// Returns the record of a lock, or `None` if the lock is unknown or gone.
     pub(crate) fn get(&self, path: &ZnodePath) -> Option<&LockRecord> {
         let record = self.records.get(path)?;
         record.exists().then_some(record)
@@ -119,7 +119,7 @@ impl LockTable {
         records.map(|(path, record)| (path, record.as_ref()))
     }
 
-    /// The records that need checks, by path. Some may be those of elections that are gone.
+    /// Returns the records that need checks, sorted by path. They may include elections that are gone.
     pub(crate) fn checked(&self) -> impl Iterator<Item = (&ZnodePath, &LockRecord)> {
         let due = self.due.iter().take_while(|(due, _)| *due == ALWAYS);
         due.filter_map(|(_, path)| Some((path, self.records.get(path)?.as_ref())))
@@ -158,7 +158,7 @@ impl LockTable {
             .filter(|(_, record)| record.presence == Presence::Idle)
     }
 
-    /// The locks that share the lessons of a pattern. Unlike its [family](Self::family), they include elections.
+    /// Returns the locks that share the lessons of a pattern. Unlike the pattern's [family](Self::family), these include elections.
     pub(crate) fn sharing_lessons<'a>(
         &'a self,
         pattern: &'a ZnodePath,
@@ -177,7 +177,7 @@ impl LockTable {
             .filter(move |path| family_pattern(path) == *pattern)
     }
 
-    /// Each session that is the first holder of a followed lock. Linear in the number of sessions that hold locks.
+    /// Returns each session that is the first holder of a lock whose [`LockRecord::followed_from`] has been reached. Takes time linear in the number of sessions that hold locks.
     pub(crate) fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
         let first_of_each = successors(self.holders.first(), |(session, ..)| {
             let next = SessionId(session.0.checked_add(1)?);
@@ -188,7 +188,7 @@ impl LockTable {
         first_of_each.filter_map(move |(session, from, _)| (*from <= now).then_some(*session))
     }
 
-    /// `None` if the family has no member.
+    /// Returns the members of a family, or `None` if it has none.
     pub(crate) fn family(&self, pattern: &ZnodePath) -> Option<&LockIndex> {
         self.families.get(pattern).map(Arc::as_ref)
     }
@@ -201,12 +201,12 @@ impl LockTable {
         self.below.count(&(top.clone(), class)) + u32::from(own == Some(class))
     }
 
-    /// Each library that stands for an application, with each directory in which it has locks.
+    /// Returns each application that is known only from the `used_by` of a recipe, once for each directory in which it has locks.
     pub(crate) fn libraries(&self) -> impl Iterator<Item = (&'static str, &ZnodePath)> {
         self.libraries.iter().map(|((name, path), _)| (*name, path))
     }
 
-    /// Whether another election may get short terms or a vacancy. An application may hold an election for each piece of work.
+    /// Whether there is room to record short terms or a vacancy for one more election. There is a limit because an application may hold an election for each piece of work.
     pub(crate) fn has_room_for_unstable_election(&self) -> bool {
         const MAX_UNSTABLE_ELECTIONS: usize = 10_000;
         self.unstable_elections < MAX_UNSTABLE_ELECTIONS
@@ -266,7 +266,7 @@ impl LockTable {
             let lock = &record?.detected;
             let name = lock.recipe.used_by?;
 
-            // The other locks of these applications are single znodes.
+            // A group is a directory itself. All other locks of these applications are single znodes, so their parent is counted.
             match lock.kind {
                 LockKind::Group => Some((name, path.clone())),
                 _ => Some((name, path.parent()?)),
@@ -285,7 +285,7 @@ impl LockTable {
         }
     }
 
-    /// When a family reaches [`MIN_FOLDED`] members, they leave the ungrouped locks. They return when it falls below that.
+    /// Updates a lock in the index of its family. When a family reaches [`MIN_FOLDED`] members, they are all removed from `ungrouped`. They are added again when it shrinks below that.
     fn update_family(
         &mut self,
         path: &ZnodePath,
@@ -318,7 +318,7 @@ impl LockTable {
 }
 
 impl LockIndex {
-    /// The paths must be unique.
+    /// Builds an index of these locks, whose paths must be unique.
     pub(crate) fn of<'a>(locks: impl Iterator<Item = (&'a ZnodePath, &'a LockRecord)>) -> Self {
         let (mut by_path, mut by_hold) = (Vec::new(), Vec::new());
         let mut totals = SmallMap::default();
@@ -348,7 +348,7 @@ impl LockIndex {
         self.len() < MIN_FOLDED
     }
 
-    /// By class, then by path.
+    /// Returns the paths of all locks, sorted by class and then by path.
     pub(crate) fn paths(&self) -> impl Iterator<Item = &ZnodePath> {
         self.by_path.iter().map(|(_, path)| path)
     }
@@ -374,7 +374,7 @@ impl LockIndex {
             .next()
             .filter(|path| *path == top);
 
-        // No valid name sorts before a space.
+        // No valid name sorts before a space, so the range of descendants starts at the child with that name.
         let first = top.child(" ").into_iter();
         let later = first.flat_map(move |first| self.by_path(class, first));
         let top = top.clone();

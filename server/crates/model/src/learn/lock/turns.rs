@@ -1,7 +1,6 @@
-//! Decides how each turn at a lock ends: its contender acquires the lock, gives up, or is unknown. Rates, warnings, timelines and the
-//! sums of contention all take their counts from here.
+//! Decides how each turn at a lock ends: the contender acquires the lock or gives up, or the outcome is unknown. Rates, warnings, timelines and the sums of contention all take their counts from here.
 //!
-//! Many contenders are too short for any revision, but the stat of a directory counts its deleted children.
+//! Many contenders exist too briefly to appear in any revision. They are still counted, because the stat of a directory tells how many children were deleted.
 
 use std::sync::Arc;
 
@@ -28,14 +27,14 @@ const MAX_READ_DELAY_MS: u64 = 500;
 pub enum TurnOutcome {
     Acquired,
     GaveUp,
-    /// The lock was neither free nor taken for all the time in which the contender may have existed.
+    /// The outcome cannot be told, because the lock was taken for only part of the time in which the contender may have existed.
     Unknown,
 }
 
-/// A turn that a recording must count, because no znode of it shows its outcome.
+/// A turn that the recorder must store as a count, because the recorded znodes do not show its outcome.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub enum CountedTurn {
-    /// The contender is in no revision.
+    /// The contender came and went without appearing in any revision.
     Missed(TurnOutcome),
     /// A waiter has left without the lock.
     SeenGiveUp,
@@ -45,7 +44,7 @@ pub enum CountedTurn {
 #[derive(Debug, Clone)]
 pub(crate) enum TurnEvent {
     WaitBegan(Box<Member>),
-    /// The wait goes on as a hold, or with the lease of a semaphore. That event counts the turn.
+    /// The wait has turned into a hold, or into the lease of a semaphore. This event counts no turn, because a later event does.
     WaitContinues(ZnodePath),
     /// A waiter has left before any revision showed it as a holder.
     Left {
@@ -57,7 +56,7 @@ pub(crate) enum TurnEvent {
         holder: Box<Member>,
         waited_ms: Option<u64>,
     },
-    /// `held_ms` is known only for the first holders of a lock.
+    /// A holder has left. `held_ms` is known only for the first holders of a lock.
     HoldEnded {
         holder: ZnodePath,
         held_ms: Option<u64>,
@@ -73,11 +72,11 @@ pub(crate) enum TurnEvent {
 
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Acquisitions {
-    /// Summed over all locks. `None` until the mirror is live, or if the policy may hide locks from the caller.
+    /// The rate of acquisitions across all locks. It is `None` until the mirror is live, and if the policy may hide locks from the caller.
     pub(crate) total: Option<RateMeter>,
-    /// `None` while the mirror is not live.
+    /// The time since which the mirror has been live, or `None` while it is not.
     pub(crate) live_since: Option<Timestamp>,
-    /// When a meter of a lock was last started or raised.
+    /// The last time at which the meter of any lock was started or counted an acquisition.
     pub(crate) last_change: Option<Timestamp>,
 }
 
@@ -86,9 +85,9 @@ pub(crate) struct Acquisitions {
 pub(crate) struct TurnCounter {
     pub(crate) acquisitions: RateMeter,
     deletions: Deletions,
-    /// The console's clock minus that of ZooKeeper, from the arrivals of waiters.
+    /// The console's clock minus ZooKeeper's clock, estimated from the times at which waiters appear.
     clock_offset_ms: i32,
-    /// Only for a semaphore that has a lock for its waiters.
+    /// The state of a semaphore whose waiters queue in an inner lock. It is `None` for all other locks.
     leases: Option<Box<Leases>>,
 }
 
@@ -154,7 +153,7 @@ impl Acquisitions {
         meter?.rate(self.live_since?, now)
     }
 
-    /// Whether a rate changes between two times although the tree does not.
+    /// Whether any rate may differ between two times even though the tree has not changed.
     pub(crate) fn are_outdated(&self, before: Timestamp, after: Timestamp) -> bool {
         self.last_change
             .is_some_and(|last| RateMeter::may_differ(last, before, after))
@@ -162,7 +161,7 @@ impl Acquisitions {
 }
 
 impl Observations {
-    /// Takes a used, empty directory for a free lock if many of its siblings are locks. Its only holder came and went unseen.
+    /// Guesses that a used but empty directory is a free lock, if many of its siblings are locks. Its holder must have come and gone before the mirror could see it.
     pub(crate) fn unseen_member(
         &self,
         path: &ZnodePath,
@@ -179,9 +178,9 @@ impl Observations {
         (is_plain && lock.recipe.declared.is_none()).then(|| Arc::clone(lock))
     }
 
-    /// Returns the lock's counter, if its recipe lets the console count all acquisitions, and the events of this change.
+    /// Returns the lock's counter, and the turn events of this change. There is a counter only if the recipe lets the console count all acquisitions.
     ///
-    /// `lock` may be idle or gone. After a gap, the events only sum up what the counters show of it.
+    /// `lock` may be idle or gone. After a gap in the mirror, the events only sum up what the directory's counters show about that gap.
     pub(super) fn count_turns(
         &mut self,
         lock: &DetectedLock,
@@ -190,7 +189,7 @@ impl Observations {
         let LockStep { path, change, .. } = *step;
         let known = self.locks.get(path);
 
-        // The recent holds may have shown that an election by the tree is a lock.
+        // A path that looks like an election in the tree also counts if its recent holds have shown that it is a lock.
         let is_counted = has_turns(lock.kind)
             || known.is_some_and(|it| it.detected.kind == lock.kind && has_turns(it.status.kind));
         if !is_counted || lock.rule == HolderRule::Listed {
@@ -238,8 +237,7 @@ impl Observations {
         (counter, turns.events)
     }
 
-    /// Whether a lock that is recognised only now also gets the contenders that were missed before. The console may have counted and
-    /// forgotten a member of a large family.
+    /// Whether a newly recognised lock also counts the contenders that were missed since its directory was created. Members of large families do not, because the console may already have counted and forgotten them.
     fn counts_from_creation(&self, step: &LockStep<'_>) -> bool {
         const MAX_AGE_MS: u64 = 60_000;
 
@@ -315,7 +313,7 @@ impl Turns<'_> {
         counter.clock_offset_ms = self.clock_offset_ms;
     }
 
-    /// Departures come first, because a successor may have the same name.
+    /// Creates the events for the contenders that have left, moved up or arrived. Departures come first, because a successor may have the same name.
     fn follow_contenders(&mut self, children: &Children) {
         let step = self.step;
 
@@ -356,7 +354,7 @@ impl Turns<'_> {
     }
 
     fn begin_wait(&mut self, waiter: Member) {
-        // The mirror reads a znode with a varying delay, so the lowest difference is the best. It rises slowly if a clock is set.
+        // The mirror reads each znode after a varying delay, so the lowest difference is the best estimate of the offset. The estimate may also rise slowly, in case a clock was adjusted.
         let difference = self.step.change.at.0.saturating_sub(waiter.created.0);
         let offset = i64::from(self.clock_offset_ms);
         let offset = match self.step.had_waiters() && offset < difference {
@@ -429,7 +427,7 @@ impl LockStep<'_> {
         self.after.iter().filter(is_new)
     }
 
-    /// The first holders and the first waiter. One of them blocks each other waiter.
+    /// Returns the first holders and the first waiter. Every other waiter is blocked by one of these.
     fn front(&self) -> Vec<Member> {
         let Some((lock, directory)) = self.lock.zip(self.directory) else {
             return Vec::new();
@@ -440,7 +438,7 @@ impl LockStep<'_> {
         front
     }
 
-    /// The znodes that may have moved up from the line. Only the first holders have a tenure.
+    /// Returns the znodes that may have changed from waiters to holders. The new tenures are not always enough, because only the first holders have one.
     fn possible_new_holders(&self) -> Vec<ZnodePath> {
         let Some(lock) = self.lock.filter(|_| self.had_waiters()) else {
             return Vec::new();
@@ -462,7 +460,7 @@ impl LockStep<'_> {
         old_lock.rule.served_waiters(&old_directory, still_waits)
     }
 
-    /// Hive has no waiters. A client that finds an exclusive holder deletes its own znode again.
+    /// Whether every new contender is turned away at once. This happens with Hive, which has no waiters: a client that finds an exclusive holder deletes its own znode again.
     fn turns_all_away(&self) -> bool {
         let has_no_line = self
             .lock
@@ -479,7 +477,7 @@ impl LockStep<'_> {
             Some((HolderRule::ReadWrite { .. }, _) | (HolderRule::SeveralLibraries, 1)) => {
                 holder.mode != LockMode::Read
             }
-            // `SEMI_SHARED` admits readers.
+            // Hive's `SEMI_SHARED` mode admits readers, so only `EXCLUSIVE` counts.
             Some((HolderRule::All(MemberKind::HiveLock), _)) => {
                 holder.holder.name().starts_with("LOCK-EXCLUSIVE-")
             }
@@ -541,7 +539,7 @@ fn counted_directory(path: &ZnodePath, rule: HolderRule) -> Option<ZnodePath> {
 }
 
 impl Children {
-    /// Linear in the size of the difference. Empty after a gap, in which the console has not seen the single changes.
+    /// Compares the children of a directory in both trees, in time linear in the difference. The result is empty after a gap in the mirror, because the single changes were not seen.
     fn of(directory: &ZnodePath, change: &Change<'_>) -> Self {
         if !change.is_complete {
             return Self::default();

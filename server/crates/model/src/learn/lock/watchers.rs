@@ -15,7 +15,7 @@ use crate::tree::session_report::SessionReport;
 /// The sessions that watch a lock of one znode, and have held it before. Other watchers may only be observers.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct Watchers {
-    /// When the servers were asked.
+    /// The time at which the servers were asked for their watches.
     at: Timestamp,
     sessions: Arc<[SessionId]>,
 }
@@ -23,9 +23,9 @@ pub(crate) struct Watchers {
 impl Watchers {
     /// The sessions that wait for this holder. Empty if the report is too old to tell.
     pub(crate) fn behind(&self, holder: &Tenure, now: Timestamp) -> Vec<SessionId> {
-        /// The servers are asked each minute while a lock has an incident.
+        /// The maximum age of a report from the present hold. The servers are asked each minute while a lock has an incident.
         const MAX_AGE_MS: u64 = 180_000;
-        /// A busy lock has changed hands since the last report, but most of its waiters are the same.
+        /// The maximum age of a report from before the present hold. A busy lock changes hands between two reports, but most of its waiters stay the same.
         const MAX_EARLIER_AGE_MS: u64 = 8_000;
 
         let max_age_ms = match self.at >= holder.since {
@@ -67,7 +67,7 @@ impl Observations {
         let sessions = watched.watches.by_path.get(path);
         let sessions = sessions.filter(|_| watched.lock.may_have_unseen_waiters())?;
 
-        // The first turns were taken before the znode was known to be a lock.
+        // `handovers` is asked too, because it saw the first turns, which were taken before the znode was known to be a lock.
         let family = family_pattern(path);
         let past_holders = sessions.iter().copied().filter(|session| {
             self.clients.last_hold(path, *session).is_some()

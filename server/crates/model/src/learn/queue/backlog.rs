@@ -8,13 +8,13 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::saturating_u32;
 use crate::tree::thresholds::Thresholds;
 
-/// Fewer items come and go in every busy queue.
+/// The smallest backlog that matters. Fewer items than this come and go in every busy queue.
 const MIN_BACKLOG: u32 = 5;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum BacklogTrend {
     Rising,
-    /// With a forecast while it falls at a steady rate.
+    /// The backlog is falling. `empty_in_ms` is set only while it falls at a steady rate.
     Falling {
         empty_in_ms: Option<u64>,
     },
@@ -23,7 +23,7 @@ pub(crate) enum BacklogTrend {
 }
 
 pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timestamp) -> u32 {
-    /// If so many items of a delay queue are due, all count as due.
+    /// The number of items of a delay queue that are examined. If all of these are due, the whole queue counts as due.
     const MAX_SCANNED: usize = 100;
 
     let first_scheduled = |limit: usize| {
@@ -43,7 +43,7 @@ pub(super) fn backlog(queue: &DetectedQueue, items: &QueueItems<'_>, at: Timesta
 }
 
 impl QueueFlow {
-    /// Whether the backlog is larger than when the oldest claim began. While other consumers work, it must have stayed larger for a while.
+    /// Whether the backlog is larger than when the oldest claim began. If other consumers are still taking items, the backlog must have stayed larger for a while.
     pub(crate) fn has_grown_since_claim(&self, thresholds: &Thresholds) -> bool {
         let lasting_ms = thresholds
             .min_overdue_ms()
@@ -52,7 +52,7 @@ impl QueueFlow {
             .is_some_and(|(_, backlog)| low(&self.last_samples(lasting_ms)) > backlog)
     }
 
-    /// Whether the backlog falls steadily, and is already below an earlier low.
+    /// Whether the backlog is falling steadily, and is already smaller than in the `earlier` sample.
     pub(crate) fn is_working_off(&self, earlier: Sample, thresholds: &Thresholds) -> bool {
         let trend = self.recent_trend(thresholds);
         matches!(
@@ -63,7 +63,7 @@ impl QueueFlow {
         ) && self.is_below(earlier)
     }
 
-    /// Whether the lows of several periods have risen. This shows slow growth, and growth from batch to batch.
+    /// Whether the lowest backlog has risen over several periods. This detects slow growth, and growth from one batch to the next.
     pub(crate) fn has_rising_lows(&self, thresholds: &Thresholds) -> bool {
         self.growth.rising().is_some_and(|(first, highest)| {
             let is_falling = matches!(self.recent_trend(thresholds), BacklogTrend::Falling { .. });
@@ -75,7 +75,7 @@ impl QueueFlow {
     pub(crate) fn recent_trend(&self, thresholds: &Thresholds) -> BacklogTrend {
         const MIN_WINDOW_MS: u64 = 6_000;
 
-        // A tenth of the time after which growth is a problem.
+        // The window is a tenth of the time after which growth counts as a problem.
         let window_ms = thresholds
             .growing
             .saturating_mul(100)
@@ -95,7 +95,7 @@ impl QueueFlow {
         };
         let [first, second, third] = parts.map(low);
 
-        // The backlog also rises between two batches.
+        // A rise counts only if items have left in each third, because the backlog also rises between two batches.
         let is_consumed = parts
             .iter()
             .all(|part| ends(part).is_some_and(|(start, end)| start.deleted != end.deleted));
@@ -139,7 +139,7 @@ fn fall(samples: &[Sample]) -> Option<&[Sample]> {
     (fallen >= min_fallen && regained <= fallen / 4).then_some(since_peak)
 }
 
-/// `None` unless the backlog has fallen at a similar rate in each third of the time.
+/// Estimates the time until the backlog is empty. Returns `None` unless it has fallen at a similar rate in each third of the samples.
 fn forecast_ms(fall: &[Sample]) -> Option<u64> {
     const MAX_DEVIATION: f64 = 0.25;
 
@@ -157,7 +157,7 @@ fn forecast_ms(fall: &[Sample]) -> Option<u64> {
     is_steady.then_some((f64::from(fall.last()?.backlog) / mean) as u64)
 }
 
-/// Each part begins with the last sample of the one before it.
+/// Splits the samples into three parts. Each part begins with the last sample of the part before it.
 fn thirds(samples: &[Sample]) -> Option<[&[Sample]; 3]> {
     let steps = samples.len().checked_sub(1).filter(|steps| *steps >= 3)?;
     let part = |index: usize| samples.get(steps * index / 3..=steps * (index + 1) / 3);

@@ -5,7 +5,7 @@
 
 use super::Sample;
 
-/// The threshold is divided into this many periods, and the low must rise as often.
+/// The time after which growth is a problem is divided into this many periods. The low must rise this many times.
 const PERIODS: u32 = 5;
 pub(super) const MIN_GROWTH: u32 = 20;
 
@@ -15,7 +15,7 @@ pub(crate) struct QueueGrowth {
     rise: Option<Rise>,
 }
 
-/// Starts when an item leaves, so that each period of a batch consumer begins with a batch.
+/// One period with its lowest depth. A period starts when an item leaves, so for a batch consumer each period begins with a batch.
 #[derive(Debug, Clone, Copy, PartialEq)]
 struct Period {
     start: Sample,
@@ -29,12 +29,12 @@ struct Rise {
     highest: Sample,
     /// How many lows were higher than all before them.
     steps: u32,
-    /// Whether the last low was not. One such period is noise, two end the rise.
+    /// Whether the last low failed to exceed the highest one. One such period is noise, but two in a row end the rise.
     has_paused: bool,
 }
 
 impl QueueGrowth {
-    /// `has_left` says whether an item has left since the previous sample.
+    /// Adds a sample. `has_left` says whether an item has left the queue since the previous sample.
     pub(super) fn update(&mut self, sample: Sample, has_left: bool, threshold_s: u64) {
         let period_ms = threshold_s.saturating_mul(1_000) / u64::from(PERIODS);
         let is_over = |period: &mut Period| period.start.at.millis_until(sample.at) >= period_ms;
@@ -81,7 +81,7 @@ impl Rise {
         }
     }
 
-    /// `None` if this low ends the rise.
+    /// Adds the low of the next period. Returns `None` if that low ends the rise.
     fn with_low(self, low: Sample) -> Option<Self> {
         if low.depth() > self.highest.depth() {
             return Some(Self {

@@ -20,7 +20,7 @@ use crate::tree::{Name, Tree, Znode};
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ReturningItems {
     returned: OrdMap<ItemKey, Arc<ReturningItem>>,
-    /// When data left the queue, and the [number](ZnodeId::number) of its znode, by its hash.
+    /// The data that recently left the queue, keyed by its hash. Each entry has the time of the deletion and the [number](ZnodeId::number) of the deleted znode.
     departures: OrdMap<u64, (Timestamp, u64)>,
     /// The entries of `departures`, the oldest first.
     departure_order: imbl::Vector<(Timestamp, u64)>,
@@ -30,7 +30,7 @@ pub(crate) struct ReturningItems {
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 enum ItemKey {
     Znode(ZnodeId),
-    /// The hash of its data.
+    /// The item is recognised by the hash of its data.
     Data(u64),
 }
 
@@ -43,30 +43,30 @@ pub(crate) struct ZnodeId {
 
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ReturningItem {
-    /// Its current znode, or the last one if it has none.
+    /// The item's current znode, or its last one while the item is away.
     pub(crate) znode: ZnodeId,
     pub(crate) away_since: Option<Timestamp>,
-    /// Its data, if it is recognised by that.
+    /// The item's data, if the item is recognised by its data.
     pub(crate) data: Option<Arc<[u8]>>,
-    /// Whether its claims were beside it. The queue shows that only while there is a claim.
+    /// Whether the item's claims were in the same directory as the item. The queue shows this only while a claim exists.
     pub(crate) has_claims_beside: bool,
-    /// Its most recent znodes.
+    /// The most recent znodes that the item has had.
     znodes: VecDeque<ZnodeId>,
-    /// The [number](ZnodeId::number) of its first znode, if it is recognised by its data.
+    /// The [number](ZnodeId::number) of the item's first znode, if the item is recognised by its data.
     pub(crate) chain: Option<u64>,
     pub(crate) times: u32,
-    /// How often it came back within [`QUICK_RETURN_MS`].
+    /// How often the item came back within [`QUICK_RETURN_MS`].
     quick_returns: u32,
-    /// When it came back first.
+    /// The time at which the item first came back.
     pub(crate) since: Timestamp,
     last: Timestamp,
 }
 
-/// Distinguishes a requeue from a producer that repeats the same data.
+/// An item that comes back within this time was probably requeued. After a longer time, a producer may be repeating the same data.
 const QUICK_RETURN_MS: u64 = 250;
-/// Shorter data does not identify an item.
+/// The minimum length of data that can identify an item.
 const MIN_DATA_BYTES: usize = 3;
-/// Limits for each queue.
+/// The maximum number of departures that are remembered for each queue.
 const MAX_DEPARTURES: usize = 1_000;
 const MAX_RETURNED: usize = 100;
 const MAX_ZNODES_PER_ITEM: usize = 250;
@@ -170,7 +170,7 @@ impl ReturningItems {
             .collect();
     }
 
-    /// Forgets the item whose last znode this transaction created.
+    /// Forgets the item whose last znode has this czxid.
     pub(super) fn forget(&mut self, czxid: Zxid) {
         let item = self
             .returned
@@ -212,7 +212,7 @@ impl ReturningItems {
             .find(|item| item.znode == *znode || item.znodes.contains(znode))
     }
 
-    /// The items that came back as new znodes: right away, or at least `times` times.
+    /// Returns the items that came back as new znodes, if they usually did so at once or have done so at least `times` times.
     pub(crate) fn chains(&self, times: u32) -> impl Iterator<Item = &ReturningItem> {
         let items = self.returned.values().map(Arc::as_ref);
         items.filter(move |item| item.chain.is_some() && (item.is_quick() || item.times >= times))
@@ -228,7 +228,7 @@ impl ReturningItems {
                 Arc::make_mut(item).away_since = Some(at);
                 return;
             }
-            // There were two at the same time, so they are different items with the same data.
+            // Two znodes had this data at the same time, so they are different items.
             self.returned.remove(&key);
         }
 
@@ -310,7 +310,7 @@ impl ReturningItems {
 }
 
 impl ZnodeId {
-    /// A hash that fits into a JavaScript number.
+    /// Returns a hash of the id that is small enough for a JavaScript number.
     pub(crate) fn number(&self) -> u64 {
         let hasher = BuildHasherDefault::<DefaultHasher>::new();
         hasher.hash_one((self.czxid, &*self.name)) >> 16
@@ -318,17 +318,17 @@ impl ZnodeId {
 }
 
 impl ReturningItem {
-    /// Whether it mostly came back right after it had left. Otherwise a producer may be repeating the same data.
+    /// Whether the item usually came back right after it had left. If not, a producer may be repeating the same data.
     pub(crate) fn is_quick(&self) -> bool {
         self.quick_returns * 2 > self.times
     }
 
-    /// Whether consumers still claim and return its znode, at about the same pace as before.
+    /// Whether consumers still claim and return the item's znode, at about the same pace as before.
     pub(crate) fn is_still_claimed(&self, now: Timestamp) -> bool {
         self.data.is_none() && self.last.millis_until(now) <= self.max_absence_ms()
     }
 
-    /// An item that is away for much longer than before was processed or moved.
+    /// Returns the longest time for which the item is expected back. An item that stays away much longer than usual was processed or moved.
     fn max_absence_ms(&self) -> u64 {
         let period = self.since.millis_until(self.last);
         (period / u64::from(self.times.max(1)) * 3 + 5_000).min(RETURN_WINDOW_MS)
@@ -351,7 +351,7 @@ fn is_old(at: Timestamp, now: Timestamp) -> bool {
     at.millis_until(now) > RETURN_WINDOW_MS
 }
 
-/// `None` if the data does not identify an item.
+/// Hashes the data of an item. Returns `None` if the data is too short to identify an item.
 fn hash(kind: MemberKind, data: &[u8]) -> Option<u64> {
     let hasher = BuildHasherDefault::<DefaultHasher>::new();
     (item_data(kind, data).len() >= MIN_DATA_BYTES).then(|| hasher.hash_one(data))

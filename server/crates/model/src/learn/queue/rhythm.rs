@@ -15,17 +15,17 @@ use crate::tree::thresholds::Thresholds;
 const MIN_BATCH_ITEMS: u32 = 3;
 /// A batch may last this many times as long as its items have waited.
 const MAX_BATCH_FACTOR: u64 = 3;
-/// A longer gap of the mirror does not count towards a pause.
+/// The longest gap in the mirror that still counts as part of a pause.
 const MAX_LAPSE_MS: u64 = 10_000;
 
-/// One queue at a tick.
+/// The state of one queue at one tick.
 pub(super) struct QueueTick<'a> {
     pub(super) path: &'a ZnodePath,
     pub(super) queue: &'a DetectedQueue,
     pub(super) tree: &'a Tree,
     pub(super) thresholds: &'a Thresholds,
     pub(super) at: Timestamp,
-    /// Since when consumers could take an item. `None` if none is due.
+    /// The time since which consumers could have taken an item, or `None` if no item is due.
     pub(super) due_since: Option<Timestamp>,
     /// The czxid of the first item.
     pub(super) head: Zxid,
@@ -40,35 +40,35 @@ pub(crate) struct QueueRhythm {
     pub(crate) last_departure: Option<Timestamp>,
     /// The last tick at which a consumer had an item.
     pub(crate) last_claim: Option<Timestamp>,
-    /// `None` after a gap of the mirror.
+    /// The time of the previous tick. It is `None` after a gap in the mirror.
     last_tick: Option<Timestamp>,
-    /// The last tick before that gap.
+    /// The time of the last tick before a gap in the mirror.
     interrupted_at: Option<Timestamp>,
-    /// Short pauses before this time are not learned.
+    /// The time before which short pauses are not added to the baseline.
     next_lesson: Timestamp,
     run: Option<Run>,
     crawl: Option<Crawl>,
-    /// How many claims there had ever been at the last tick, unless one existed then.
+    /// The total number of claims ever created, as of the last tick. It is `None` if a claim existed at that tick.
     past_claims: Option<u32>,
 }
 
-/// No item leaves although one is due.
+/// A period in which no item leaves the queue although an item is due.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Pause {
     pub(crate) since: Timestamp,
-    /// Without the long gaps of the mirror, in which consumers may have had no server either.
+    /// The length of the pause without the long gaps in the mirror, during which consumers may have had no server either.
     watched_ms: u64,
     due_since: Timestamp,
     head: Zxid,
     start: Sample,
-    /// The claims then say whether it was ordinary.
+    /// Whether a consumer held a claim for long during this pause. If so, the baseline of claims decides whether that was ordinary.
     had_long_claim: bool,
 }
 
-/// Long pauses that follow each other, while the consumers do not catch up.
+/// A series of long pauses during which the consumers never catch up with the backlog.
 #[derive(Debug, Clone, Copy, PartialEq)]
 pub(crate) struct Crawl {
-    /// The start of the first pause, and the end of the last one.
+    /// The sample at the start of the first pause. `last` is the sample at the end of the last pause.
     pub(crate) first: Sample,
     pub(crate) last: Sample,
     /// The lengths of the last pause and of the one before it, which is 0 if there was none.
@@ -80,17 +80,17 @@ pub(crate) struct Crawl {
 struct Run {
     since: Timestamp,
     departures: u32,
-    /// The time from the start of the previous run, if that was a batch.
+    /// The time between the start of the previous run and the start of this one, if the previous run was a batch.
     interval_ms: Option<u64>,
 }
 
 impl QueueRhythm {
-    /// 0 if no item is due.
+    /// Returns the length of the current pause, or 0 if no item is due.
     pub(crate) fn pause_ms(&self) -> u64 {
         self.pause.map_or(0, |pause| pause.watched_ms)
     }
 
-    /// `None` unless the queue drains in batches.
+    /// Returns the time from one batch to the next, or `None` unless the queue drains in batches.
     pub(crate) fn batch_interval_ms(&self, now: Timestamp) -> Option<u64> {
         let run = self.run?;
         run.interval_ms
@@ -117,7 +117,7 @@ impl QueueRhythm {
         endings: &mut Endings,
         lessons: &mut Lessons,
     ) {
-        // The counters show afterwards whether an item has left during a short lapse.
+        // A short gap in the mirror does not interrupt a pause, because the counters show afterwards whether an item left during the gap.
         let is_short = |at: &Timestamp| at.millis_until(tick.at) <= MAX_LAPSE_MS;
         let last_tick = self
             .last_tick
@@ -168,7 +168,7 @@ impl QueueRhythm {
             lessons.update_baseline(&key, tick.at, |baseline| baseline.note_backlog(backlog));
         }
 
-        // A pause that was not seen from one departure to the next may have been an outage.
+        // A pause is learned only if the console watched it from one departure to the next. Otherwise it may have been an outage.
         let Some(previous) = self.last_tick.and(self.last_departure) else {
             let due_since = self.pause.map(|pause| pause.due_since).or(tick.due_since);
             let waited_ms = due_since.map_or(0, |since| since.millis_until(tick.at));
@@ -191,7 +191,7 @@ impl QueueRhythm {
         endings.learn(&key, ended, uses, tick.thresholds, lessons);
     }
 
-    /// Decides whether the pause that ends now says how long pauses usually are, and notes when the next one may say so.
+    /// Decides whether the pause that ends now should count towards the usual length of pauses. Also sets the time from which the next short pause may count.
     fn shows_rhythm(&mut self, previous_departure: Timestamp, tick: &QueueTick<'_>) -> bool {
         let QueueTick { thresholds, at, .. } = *tick;
         let pause_ms = self.pause_ms();
@@ -199,13 +199,13 @@ impl QueueRhythm {
         if pause_ms >= thresholds.min_overdue_ms() {
             self.skip_possible_batch(pause_ms, tick);
         } else if pause_ms < thresholds.long_pause_ms() {
-            // An idle consumer takes an item at once. Without claims, that does not show how long the next one would have to wait.
+            // An idle consumer takes a new item at once. Without claims, that says nothing about how long a second item would have to wait.
             let was_idle = previous_departure.millis_until(at) >= thresholds.min_overdue_ms();
             if at < self.next_lesson || (was_idle && tick.queue.claims.is_none()) {
                 return false;
             }
 
-            // A few busy seconds are no rhythm.
+            // Short pauses are sampled at intervals, so that a few busy seconds cannot set the usual time.
             self.next_lesson = Timestamp(at.0.saturating_add_unsigned(thresholds.long_pause_ms()));
         }
         true
@@ -231,7 +231,7 @@ impl QueueRhythm {
         });
     }
 
-    /// Items that have waited may now leave in a batch, whose pace says nothing about the next pause.
+    /// Ignores the short pauses for a while. The items that have piled up may now leave in a batch, whose pace says nothing about the next pause.
     fn skip_possible_batch(&mut self, waited_ms: u64, tick: &QueueTick<'_>) {
         let max_ms = tick.thresholds.queue.saturating_mul(1_000);
         let batch_ms = waited_ms.saturating_mul(MAX_BATCH_FACTOR).min(max_ms);
@@ -262,7 +262,7 @@ impl QueueRhythm {
         endings: &mut Endings,
         lessons: &mut Lessons,
     ) {
-        /// For so long after a claim that was seen, the counters may still be about that one.
+        /// For this long after a claim was learned, a change in the counters may still be due to that same claim.
         const MIN_INTERVAL_MS: u64 = 5_000;
 
         let directory = tick
@@ -287,7 +287,7 @@ impl QueueRhythm {
 }
 
 impl Observations {
-    /// Learns from the claims of the changed items that have left. A returned item does not show how long the work takes.
+    /// Learns the duration of the claim of each item that has left the queue. Items that were put back are ignored, because they do not show how long the work takes.
     pub(super) fn learn_claims(
         &mut self,
         path: &ZnodePath,

@@ -1,5 +1,4 @@
-//! Counts the contenders that came and went between two reads of the mirror: the deletions in the stat of their directory, without
-//! those that the mirror has seen.
+//! Counts the contenders that came and went between two reads of the mirror. Their number is the count of deletions in the directory's stat, minus the deletions that the mirror has seen.
 
 use zooscope_protocol::{LockMode, Member, ZnodePath, Zxid};
 
@@ -10,11 +9,11 @@ use crate::tree::Znode;
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct Deletions {
-    /// The deleted children that were seen or counted. The stat may be behind this number.
+    /// The number of deleted children that were already seen or counted as missed. The directory's stat may lag behind this number.
     known: u32,
-    /// The last transaction up to which the stat and the children have agreed. Later missed contenders were created after it.
+    /// The last transaction at which the stat agreed with the mirrored children. Any contender that is missed later was created after this transaction.
     complete_until: Zxid,
-    /// Whether a long hold may have kept a contender out since then.
+    /// Whether a long hold may have blocked a contender since `complete_until`.
     was_occupied: bool,
 }
 
@@ -38,7 +37,7 @@ impl Deletions {
         }
     }
 
-    /// `capacity` is the number of holders that fill the lock.
+    /// Counts the contenders that were missed in this step, if any. `capacity` is the number of holders that fill the lock.
     pub(super) fn count(
         &mut self,
         directory: &ZnodePath,
@@ -58,7 +57,7 @@ impl Deletions {
             *self = Self::start(directory, change, true);
         }
 
-        // The stat may already lack children whose deletion the mirror has not applied yet.
+        // The stat may already count deletions that the mirror has not applied to the children yet. Those will still be seen, so they are subtracted.
         let listed = u32::try_from(stat.num_children).unwrap_or(0);
         let present = saturating_u32(znode.child_count());
         let deleted = stat
@@ -88,7 +87,7 @@ impl Deletions {
 }
 
 impl Missed {
-    /// The contenders have given up if older ones, which are still there, have blocked them all the time.
+    /// Decides how the missed turns ended. The missed contenders have given up if older contenders, which are still there, blocked them the whole time.
     pub(super) fn outcome(&self, step: &LockStep<'_>, capacity: Option<u32>) -> TurnOutcome {
         let is_older = |czxid: Zxid| czxid <= self.after;
         let has_older = |tenure: &Tenure| is_older(tenure.czxid);
@@ -108,13 +107,13 @@ impl Missed {
         }
     }
 
-    /// Whether a znode was there before all these contenders.
+    /// Whether all missed contenders came after the znode with this czxid.
     pub(super) fn came_after(&self, czxid: Zxid) -> bool {
         czxid <= self.after
     }
 }
 
-/// Where all holds are short, a contender that is gone at once has had its turn. Beside a long hold it may only have tried.
+/// Whether a long hold filled the lock before this step. A contender that vanished at once may then have only tried the lock. If all holds are short, such a contender has had its turn.
 fn is_occupied(step: &LockStep<'_>, capacity: Option<u32>) -> bool {
     let held_by = step.old_lock.map_or(0, |lock| lock.counts.held_by);
     let is_long = |tenure: &Tenure| tenure.since.millis_until(step.change.at) > MAX_READ_DELAY_MS;
@@ -122,7 +121,7 @@ fn is_occupied(step: &LockStep<'_>, capacity: Option<u32>) -> bool {
     capacity.is_none_or(|capacity| held_by >= capacity) && step.before.iter().any(is_long)
 }
 
-/// A writer that waits for readers keeps later readers out, too.
+/// Returns the first waiter of a read/write lock if it is a writer. A writer that waits for readers also blocks all later readers.
 fn waiting_writer(step: &LockStep<'_>) -> Option<Member> {
     let rule = step.lock?.rule;
     let is_shared = matches!(rule, HolderRule::ReadWrite { .. });

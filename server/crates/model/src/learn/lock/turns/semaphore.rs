@@ -10,16 +10,16 @@ use super::{Children, LockStep, MAX_READ_DELAY_MS, TurnEvent, TurnOutcome, Turns
 use crate::recognize::holders::HolderRule;
 use crate::recognize::recipes::DetectedLock;
 
-/// A client of Curator that finds room also has a pending lease, for two round trips.
+/// The time after which a pending lease of Curator counts as blocked. Even a client that finds room has a pending lease for two round trips.
 const MIN_BLOCKED_MS: u64 = 40;
 
 #[derive(Debug, Clone, PartialEq)]
 pub(super) struct Leases {
-    /// How many leases were held when a client of Curator was last kept out.
+    /// The capacity of a Curator semaphore, inferred from the number of leases that were held when a client was last blocked.
     pub(super) capacity: Option<u32>,
     /// The leases that are not granted yet, each with the time at which the console first saw it.
     pending: Vec<(Member, Timestamp)>,
-    /// The first request, if its turn is counted already.
+    /// The request at the front of the line, if its turn has already been counted.
     counted: Option<ZnodePath>,
     /// The requests that have left the front of the line before the mirror has read their lease.
     served: Vec<ServedRequest>,
@@ -45,8 +45,7 @@ impl Leases {
         }
     }
 
-    /// Leases end first, so that a client that gives up is counted once, whichever of its znodes goes first. Then the requests that
-    /// have left claim the new leases.
+    /// Creates the events for one change of a semaphore. Deleted leases are handled first, so that a client that gives up is counted once, whichever of its znodes goes first. Then the new leases are matched with the requests that have left.
     pub(super) fn follow(
         &mut self,
         lock: &DetectedLock,
@@ -84,7 +83,7 @@ impl Leases {
             turns.begin_wait(request);
         }
 
-        // kazoo creates a lease only when there is room, so a full semaphore without a new lease has kept its first client out.
+        // kazoo creates a lease only when there is room. So if a full semaphore has no new lease, a request that left has given up.
         let is_full = lock.rule == HolderRule::KazooSemaphore
             && lock.capacity.is_some_and(|it| lock.counts.held_by >= it);
         let stays_full = is_full && leases.created.is_empty() && leases.deleted.is_empty();
@@ -98,7 +97,7 @@ impl Leases {
             }
         }
 
-        // The other requests that were missed are counted by their leases.
+        // Missed requests are counted here only if they must have given up. The others are counted through their leases.
         if let Some(missed) = self.requests.count(line, &requests, step, lock.capacity)
             && (first.is_some_and(|first| missed.came_after(first.czxid))
                 || is_full && missed.outcome(step, lock.capacity) == TurnOutcome::GaveUp)
@@ -110,7 +109,7 @@ impl Leases {
         }
     }
 
-    /// A lease of Curator is gone that no revision has shown as held.
+    /// Ends the turn of a Curator client whose lease was deleted before any revision showed it as held.
     fn end_pending(
         &mut self,
         index: usize,
@@ -172,7 +171,7 @@ impl Leases {
         }
     }
 
-    /// Returns whether the lease is held now.
+    /// Begins the hold of a pending lease if it has been granted. Returns whether the lease is no longer pending.
     fn grant(
         &mut self,
         lease: &Member,
