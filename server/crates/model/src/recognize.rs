@@ -1,4 +1,4 @@
-//! The first step to a verdict: finds the locks and queues of one tree, with their holders, waiters and items. It knows no time.
+//! Finds the locks and queues in one tree, with their holders, waiters and items. This is the first step towards a verdict, and it does not depend on the time.
 
 pub(crate) mod catalog;
 pub(crate) mod directory_findings;

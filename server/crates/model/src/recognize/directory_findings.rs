@@ -16,7 +16,7 @@ mod lock;
 pub(crate) use foreign::{BlockingChild, blocking_child};
 pub(crate) use lock::of_lock;
 
-/// Above this number, the directory should be recreated.
+/// The sequence number above which the directory should be recreated.
 const SEQUENCE_WARNING: u32 = 2_000_000_000;
 /// The last sequence number. Servers 3.8.0 and 3.9.3 then repeat it forever.
 const SEQUENCE_END: u32 = 2_147_483_647;
@@ -62,7 +62,7 @@ pub(crate) fn foreign_item(
     let directory = queue.other(items)?;
     let (count, first) = directory.foreign_children(&kinds)?;
 
-    // The stat decides, because a change further down does not update this finding.
+    // The number of children is taken from the child's stat, because a change further down would not update this finding.
     let has_children = |name: &str| {
         let child = directory.znode.child(name);
         child.is_some_and(|child| child.stat().num_children > 0)

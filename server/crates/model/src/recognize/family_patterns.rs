@@ -1,4 +1,4 @@
-//! The pattern that siblings share if their names differ only in a number or an id.
+//! Computes the pattern that siblings share if their names differ only in a number or an id.
 
 use std::collections::BTreeMap;
 
@@ -19,7 +19,7 @@ pub fn family_pattern(lock: &ZnodePath) -> ZnodePath {
     family.unwrap_or_else(|| lock.clone())
 }
 
-/// Counts the paths that differ only in their ids, or share a parent. Short-lived paths come in such crowds.
+/// Groups paths into *crowds*, which differ only in their ids or share a parent, and counts each crowd. Short-lived paths usually come in large crowds.
 #[derive(Debug, Default)]
 pub(crate) struct Crowds(BTreeMap<String, usize>);
 

@@ -5,27 +5,27 @@ use zooscope_protocol::Stat;
 use crate::recognize::members::sequence;
 use crate::tree::{Tree, Znode};
 
-/// The map of its children, and a stat that has changed.
+/// The extra memory of a directory: the map of its children, and a stat that has changed.
 const DIRECTORY_BYTES: u64 = 180;
 const INDEXED_DIRECTORY_BYTES: u64 = 150;
 const INDEXED_MEMBER_BYTES: u64 = 100;
 const INDEXED_EPHEMERAL_BYTES: u64 = 1_100;
-/// The state of one lock or queue, which its members share.
+/// The memory for the state of one lock or queue, which is divided among its members.
 const RECIPE_BYTES: u64 = 3_300;
 
 /// The memory of some znodes in bytes.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct Footprint {
     pub tree: u64,
-    /// In the catalogue and the recorder. It is allocated only when the tree is published.
+    /// The memory in the catalogue and the recorder, which is allocated only when the tree is published.
     pub indexes: u64,
 }
 
 impl Footprint {
-    /// A leaf with a short name and without data.
+    /// The memory of a leaf that has a short name and no data.
     pub const MIN_ZNODE_BYTES: u64 = 140;
 
-    /// Of one znode without its children. `siblings` includes the znode itself.
+    /// Estimates the memory of one znode without its children. The count of `siblings` includes the znode itself.
     pub fn of(name: &str, stat: &Stat, data: &[u8], siblings: usize) -> Self {
         let is_directory = u64::from(stat.num_children > 0);
         let is_member = u64::from(sequence::split(name).is_some());
@@ -41,12 +41,12 @@ impl Footprint {
         }
     }
 
-    /// Visits each znode.
+    /// Estimates the memory of a tree by visiting each znode.
     pub fn of_tree(tree: &Tree) -> Self {
         Self::of_subtree("", tree.root(), 1)
     }
 
-    /// In constant time, from the totals of the tree.
+    /// Estimates the memory of a tree roughly, from its totals. Takes constant time.
     pub fn rough_bytes(tree: &Tree) -> u64 {
         let max_data = tree.len() * Tree::DATA_BYTES as u64;
         tree.len() * Self::MIN_ZNODE_BYTES + tree.root().subtree_bytes().min(max_data)

@@ -33,11 +33,11 @@ pub(crate) use semaphore::kazoo_limit;
 pub(crate) enum HolderRule {
     /// The first member holds. Each other one waits for its predecessor.
     First { members: MemberKind, mode: LockMode },
-    /// The first member of each [label](label_of) holds. Each other one waits for its predecessor with that label.
+    /// The first member with each [label](label_of) holds. Every other member waits for its predecessor with the same label.
     FirstOfLabel,
-    /// Several libraries share the directory. The first contender of each holds, unless it is known to wait for another library.
+    /// Several libraries share the directory. The first contender of each library holds, unless it is known to wait for another library.
     SeveralLibraries,
-    /// The readers before the first writer hold, or that writer alone.
+    /// The readers before the first writer hold. If there are none, that writer holds alone.
     ReadWrite {
         members: MemberKind,
         readers: ReaderRule,
@@ -46,9 +46,9 @@ pub(crate) enum HolderRule {
     FirstFew { members: MemberKind, capacity: u32 },
     /// All members hold.
     All(MemberKind),
-    /// The members of a group, which has nothing to hold.
+    /// The members form a group, so there is no lock to hold.
     Group(MemberKind),
-    /// Like `Group`, with the members of all [kinds that a process may choose](MemberKind::REGISTRATIONS).
+    /// Like `Group`, but the members may have any of the [kinds of names that a process may choose](MemberKind::REGISTRATIONS).
     Registrations,
     /// The members wait until their [companion](MemberKind::companion_name) exists, then all hold.
     Barrier(MemberKind),
@@ -67,9 +67,9 @@ pub(crate) enum HolderRule {
 /// Which writer a waiting reader watches.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum ReaderRule {
-    /// The nearest one before it.
+    /// The reader watches the nearest writer before it.
     Nearest,
-    /// The first of all. A reader of the holding writer's session holds too.
+    /// The reader watches the first writer in the directory. A reader in the same session as the holding writer holds too.
     Curator,
 }
 
@@ -110,7 +110,7 @@ impl HolderRule {
         }
     }
 
-    /// False if waiters create no znodes. They only watch or poll, so the tree says nothing about them.
+    /// Whether waiters create znodes. If they only watch or poll, the tree says nothing about them.
     pub(crate) fn shows_waiters(&self) -> bool {
         !matches!(self, Self::Znode { .. } | Self::Child { .. } | Self::Listed)
     }
@@ -133,14 +133,14 @@ impl HolderRule {
             .unwrap_or_default()
     }
 
-    /// The first waiters, the next holder first.
+    /// Returns the first waiters in their order, starting with the one that will hold next.
     pub(crate) fn waiters(&self, directory: &Directory<'_>, limit: usize) -> Vec<Member> {
         self.contenders(directory)
             .map(|contenders| contenders.waiters(limit))
             .unwrap_or_default()
     }
 
-    /// The znodes of the leading waiters, up to the first that `still_waits` in a later tree.
+    /// Returns the waiters at the front of the line that have since stopped waiting. The list ends before the first waiter for which `still_waits` is true.
     pub(crate) fn served_waiters(
         &self,
         directory: &Directory<'_>,
@@ -162,7 +162,7 @@ impl HolderRule {
         self.contenders(directory)?.member(path)
     }
 
-    /// Like [`Self::member`], for many znodes. Some rules scan the directory first, which this does only once.
+    /// Returns a function that works like [`Self::member`], for looking up many znodes. Some rules must scan the directory first, and this way they do so only once.
     pub(crate) fn member_finder<'a>(
         &self,
         directory: &Directory<'a>,
@@ -233,7 +233,7 @@ impl HolderRule {
         }
     }
 
-    /// The first znode of [that inner lock](Self::request_directory), even if its client has a pending lease.
+    /// Returns the first znode in the semaphore's [inner lock](Self::request_directory), even if its client already has a pending lease.
     pub(crate) fn first_request(&self, directory: &Directory<'_>) -> Option<Member> {
         match self {
             Self::KazooSemaphore => Semaphore::kazoo(directory).first_request(),
@@ -258,7 +258,7 @@ impl HolderRule {
         self.member_kind()?.companion_name()
     }
 
-    /// When a lease ended by the clock of its holder, although its znode still exists.
+    /// Returns the time at which a lease ended according to its holder's clock, if it has ended although its znode still exists.
     pub(crate) fn lease_ended_at(
         &self,
         directory: &Directory<'_>,
@@ -280,7 +280,7 @@ impl HolderRule {
         Some((path, lease_end(znode.data())?))
     }
 
-    /// The resource for which a znode contends. Empty unless several share the directory.
+    /// Returns the resource for which a znode contends. The result is empty unless several resources share the directory.
     pub(crate) fn resource<'a>(&self, contender: &'a ZnodePath) -> &'a str {
         if *self == Self::FirstOfLabel {
             label_of(contender.name())
@@ -330,7 +330,7 @@ impl HolderRule {
             )?)),
             Self::SeveralLibraries => Box::new(SeveralLibraries::new(directory)),
             Self::FirstFew { members, capacity } => {
-                // Any holder that leaves makes room.
+                // A waiter waits for the directory as a whole, because any holder that leaves makes room.
                 let waits_for = WaitsFor::Znode(Some(directory.path.clone()));
                 Box::new(OrderedLock {
                     waits_for,
@@ -392,7 +392,7 @@ fn all_hold_at_last_number(directory: &Directory<'_>, members: MemberKind) -> bo
         && first().is_some_and(|first| first.sequence == i32::MAX)
 }
 
-/// Curator's mutex and its semaphore at one path, which ignore each other (observed with 5.9.0).
+/// A Curator mutex and a Curator semaphore at the same path. The two ignore each other (observed with 5.9.0).
 struct SideBySide<'a>([Box<dyn Contenders + 'a>; 2]);
 
 impl Contenders for SideBySide<'_> {
@@ -451,9 +451,9 @@ impl Contenders for SingleZnode {
 }
 
 struct OrderedLock<'a> {
-    /// `None` without members.
+    /// The members, or `None` if the directory has none.
     directory: Option<MemberDirectory<'a>>,
-    /// `None` if each member's name gives its mode.
+    /// The mode of all members, or `None` if each member's name gives its mode.
     mode: Option<LockMode>,
     max_holders: usize,
     /// The state of the holders.

@@ -1,4 +1,4 @@
-//! The sizes of a tree that is too large to keep: its large directories and those with locks, each with the totals below it.
+//! Summarises a tree that is too large to keep in memory. The outline has the large directories and those with locks, each with the totals of its subtree.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -17,12 +17,12 @@ mod tests;
 
 /// A few members are enough to recognise a lock or a queue.
 const MAX_SAMPLED_MEMBERS: usize = 4;
-/// A directory with a lock is kept as long as one with this many bytes.
+/// The weight of a lock when directories are pruned: one lock counts as much as this many bytes.
 const LOCK_WEIGHT: u64 = 1024 * 1024;
-/// A guess for a child in a directory that cannot be listed. It includes the listing, which a scan would need.
+/// The assumed memory for each child of a directory that cannot be listed. It includes the memory for the listing, which a scan would need.
 const UNLISTED_ZNODE_BYTES: u64 = 600;
 const MAX_LARGEST: usize = 10;
-/// A hundred tables of the same size would fill the list.
+/// The maximum number of siblings among the largest subtrees. Otherwise a hundred tables of the same size would fill the list.
 const MAX_LARGEST_SIBLINGS: usize = 3;
 
 /// The result of an [`OutlineBuilder`].
@@ -34,10 +34,10 @@ pub struct Outline {
 #[derive(Debug, Default)]
 struct Directory {
     name: Box<str>,
-    /// Of everything below it. `locks` includes the directory itself, because its members are below it.
+    /// The size of everything below the directory. `locks` also counts the directory itself, because its members are below it.
     size: SubtreeSize,
     children: Vec<Self>,
-    /// Whether it has subdirectories that were too small to keep, and whether those have locks.
+    /// Whether subdirectories were dropped because they were too small. `has_dropped_locks` tells whether any of them had locks.
     has_dropped: bool,
     has_dropped_locks: bool,
 }
@@ -52,7 +52,7 @@ pub struct OutlineBuilder {
     znodes: u64,
     kept: usize,
     max_kept: usize,
-    /// Lighter directories are not kept. It doubles whenever there are too many.
+    /// The weight below which a directory is dropped. It doubles whenever too many directories are kept.
     min_weight: u64,
 }
 
@@ -71,12 +71,12 @@ struct PartialDirectory {
 }
 
 impl Outline {
-    /// Without the root itself.
+    /// Returns the size of the whole tree, not counting the root itself.
     pub fn total(&self) -> SubtreeSize {
         self.root.size
     }
 
-    /// The largest first. A directory that consists of little more than one subdirectory is represented by that.
+    /// Returns the largest subtrees, the largest first. If a directory consists of little more than one subdirectory, only that subdirectory is listed.
     pub fn largest(&self) -> Vec<LargeSubtree> {
         let mut largest = Vec::new();
         let mut candidates = self.root.largest_children(&ZnodePath::root(), MAX_LARGEST);
@@ -120,7 +120,7 @@ impl Directory {
             .collect()
     }
 
-    /// Drops the light directories below it, and returns the number of those that stay. Recurses at most [`Tree::MAX_DEPTH`] deep.
+    /// Drops the directories below this one that weigh less than `min_weight`, and returns how many remain. Recurses at most [`Tree::MAX_DEPTH`] deep.
     fn prune(&mut self, min_weight: u64) -> usize {
         let light = self
             .children
@@ -137,7 +137,7 @@ impl Directory {
 }
 
 impl OutlineBuilder {
-    /// It keeps at most `max_directories` complete directories, of about 150 bytes each.
+    /// Creates a builder that keeps at most `max_directories` complete directories, of about 150 bytes each.
     pub fn new(declarations: Arc<Declarations>, max_directories: usize) -> Self {
         Self {
             declarations,
@@ -196,7 +196,7 @@ impl OutlineBuilder {
         Some(id)
     }
 
-    /// Each of these children must be passed to [`Self::add`] or [`Self::missing`].
+    /// Announces how many children a directory has. Each of them must then be passed to [`Self::add`] or [`Self::missing`].
     pub fn list(&mut self, directory: PendingDirectory, children: usize) {
         if let Some(partial) = self.open.get_mut(&directory) {
             partial.unread = children + 1;
@@ -204,7 +204,7 @@ impl OutlineBuilder {
         self.finish_child(Some(directory));
     }
 
-    /// For a directory that is too large to list. Its children are estimated from their number.
+    /// Finishes a directory that is too large to list. The size of its children is estimated from their number.
     pub fn skip_listing(&mut self, directory: PendingDirectory) {
         if let Some(partial) = self.open.get_mut(&directory) {
             let children = u64::from(partial.record.stat.num_children.unsigned_abs());
@@ -218,7 +218,7 @@ impl OutlineBuilder {
         self.list(directory, 0);
     }
 
-    /// A listed child was deleted in the meantime.
+    /// Reports that a listed child was deleted before it could be read.
     pub fn missing(&mut self, parent: Option<PendingDirectory>) {
         self.finish_child(parent);
     }
@@ -227,7 +227,7 @@ impl OutlineBuilder {
         Outline { root: self.root }
     }
 
-    /// Closes the directory after its last child, and so on upwards.
+    /// Counts one child as read. After its last child a directory is complete, which may in turn complete its ancestors.
     fn finish_child(&mut self, mut parent: Option<PendingDirectory>) {
         while let Some(id) = parent
             && let Some(partial) = self.open.get_mut(&id)
@@ -267,7 +267,7 @@ impl OutlineBuilder {
         }
     }
 
-    /// Frees a quarter of the places, so that it is rarely needed.
+    /// Drops the lightest directories until a quarter of the capacity is free, so that pruning is rarely needed.
     fn prune(&mut self) {
         while self.kept > self.max_kept / 4 * 3 {
             self.min_weight = self.min_weight.saturating_mul(2);
@@ -296,7 +296,7 @@ impl PartialDirectory {
         }
     }
 
-    /// Recognises a lock or a queue in a tree that has only this directory and the sample of its members.
+    /// Finishes a directory and checks whether it is a lock or a queue. The check runs on a small tree with only this directory and the sample of its members.
     fn complete(mut self, declarations: &Arc<Declarations>) -> Directory {
         if self.members.is_empty() {
             return self.directory;

@@ -21,12 +21,12 @@ pub(crate) struct QueueItems<'a> {
     member_index: &'a MemberIndex,
     members: &'a Members,
     claims: Option<&'a Znode>,
-    /// `directory` without hidden znodes and masked data.
+    /// The same directory as the caller may see it, without hidden znodes and masked data.
     visible_directory: &'a Znode,
 }
 
 impl<'a> QueueItems<'a> {
-    /// `None` if the queue is empty.
+    /// Returns the items of a queue, or `None` if the queue is empty.
     pub(crate) fn of(
         tree: &'a Tree,
         indexes: &'a MemberIndexes,
@@ -72,18 +72,18 @@ impl<'a> QueueItems<'a> {
         }
     }
 
-    /// The name of the first item without a claim, visible or not. `None` if very many are taken.
+    /// Returns the name of the first item without a claim, even if that item is hidden. Returns `None` if all scanned items are taken.
     pub(crate) fn first_untaken(&self) -> Option<&'a str> {
         let mut names = self.names().take(TakenItems::MAX_SCANNED);
         let name = names.find(|name| self.claim(name).is_none())?;
         Some(name)
     }
 
-    /// The number of items besides `own` that consumers take before a new one with this priority. `None` if there are very many.
+    /// Counts the items, other than `own`, that consumers would take before a new item with this priority. Returns `None` if there are too many to count.
     pub(crate) fn count_up_to_priority(&self, priority: i32, own: &str) -> Option<usize> {
         const MAX_SCANNED: usize = 10_000;
 
-        // Curator has the sign of the priority in the upper digits, too.
+        // The cast drops the upper digits, in which Curator repeats the sign of the priority.
         let is_ahead = |position: &&Position| position.primary as i32 <= priority;
         let ordered = &self.members.ordered;
         if ordered.iter().next_back().filter(is_ahead).is_some() {
@@ -230,9 +230,9 @@ impl<'a> QueueItems<'a> {
             })
     }
 
-    /// The position of a name, even if its znode is gone.
+    /// Returns the position that an item with this name has in the queue, even if its znode is gone.
     fn position_of(&self, name: &str) -> Option<Position> {
-        // Some kinds are recognised by the start of their data, which all items of a queue share.
+        // Some kinds are recognised by the start of their data. All items of a queue share that start, so the first item can stand in for a deleted one.
         let deleted = self
             .directory
             .child(&self.members.first()?.name)?
@@ -260,7 +260,7 @@ impl<'a> QueueItems<'a> {
             return format!("{number:08x}");
         }
         let primary = position.primary.cast_unsigned() ^ (1 << 63);
-        // Requests of the same millisecond differ only in their names.
+        // Zuul's requests from the same millisecond differ only in their names.
         let name = match self.queue.item_kind {
             MemberKind::ZuulRequest => &*position.name,
             _ => "",
@@ -276,7 +276,7 @@ impl<'a> QueueItems<'a> {
             (MemberKind::ZuulRequest | MemberKind::NodepoolRequest, _) => {
                 Some(request_priority(&child.position))
             }
-            // The first of the nine digits is the sign, which the other eight contain too.
+            // The first of the nine digits is the sign. It can be dropped, because the other eight digits contain the sign too.
             (MemberKind::CuratorItem, ItemNameShape::Priority) => {
                 Some(i64::from(child.position.primary as u32 as i32))
             }
@@ -294,13 +294,13 @@ impl<'a> QueueItems<'a> {
     }
 }
 
-/// `None` unless the znode has several messages.
+/// Counts the messages in an item's znode. Returns `None` unless there are several.
 pub(crate) fn message_count(znode: &Znode) -> Option<MessageCount> {
     let size = usize::try_from(znode.stat().data_length).ok()?;
     MessageCount::of(znode.data(), size)
 }
 
-/// The data of an item without Curator's framing. If several messages share a znode, the first one.
+/// Returns the data of an item without Curator's framing. If several messages share a znode, it returns the first one.
 pub(crate) fn item_data(kind: MemberKind, data: &[u8]) -> &[u8] {
     match kind {
         MemberKind::CuratorItem | MemberKind::DeadLetter => {

@@ -55,7 +55,7 @@ pub(crate) use zookeeper::has_lock_word;
 pub enum Evidence {
     /// A run of the real software against ZooKeeper showed it.
     Run,
-    /// From the source or the documentation.
+    /// It was only read in the source or the documentation.
     Read,
 }
 
@@ -65,9 +65,7 @@ impl Evidence {
     }
 }
 
-/// The recipes that may be anywhere, in the order in which they are tried.
-/// Recipes that check subdirectories or siblings come before those that only check the
-/// names of the children. Uncertain ones come last.
+/// The recipes that may occur at any path, in the order in which they are tried. Recipes that check subdirectories or siblings come before those that only check the names of the children. Uncertain recipes come last.
 static RECIPES: &[&Recipe] = &[
     &kazoo::SEMAPHORE,
     &kazoo::SALT_SEMAPHORE,
@@ -133,7 +131,7 @@ static RECIPES: &[&Recipe] = &[
     &curator::GROUP_MEMBER,
 ];
 
-/// Tried last, and never inside an application, whose description says which of its directories are locks and queues.
+/// The recipes that guess from the shape of a directory. They are tried last, and never inside an application, because its description says which of its directories are locks and queues.
 static SHAPES: &[&Recipe] = &[
     &shapes::PERSISTENT_LOCK,
     &shapes::QUEUE,
@@ -150,17 +148,17 @@ struct Recipe {
     names: &'static [&'static str],
     /// How the layout is known.
     evidence: Evidence,
-    /// The application that it reveals, for one that has no [`KnownApplication`] of its own.
+    /// The application that this recipe reveals, if that application has no [`KnownApplication`] of its own.
     used_by: Option<&'static str>,
     structure: Structure,
-    /// `Likely` if other applications may create the same layout. Actions are then disabled.
+    /// How sure a match is. It is `Likely` if other applications may create the same layout, and actions are then disabled.
     confidence: Confidence,
     /// The layout, as a sentence.
     layout: &'static str,
-    /// Why the console never acts on it.
+    /// The reason why the console never acts on this recipe, if there is one.
     protection: Option<Guidance>,
     release: ReleaseRule,
-    /// Whether its application tries the held lock on a timer, to see if the holder is alive. Failed attempts are then no fault.
+    /// Whether the application periodically tries the held lock to see if the holder is alive. Failed attempts are then not a fault.
     is_probed: bool,
     /// The possible names of the directory. Empty for any name.
     directory: &'static [&'static str],
@@ -168,9 +166,9 @@ struct Recipe {
     siblings: &'static [&'static str],
     /// An additional condition that the directory must meet.
     matches: fn(&Directory<'_>) -> bool,
-    /// Lowers the confidence to `Likely` if it returns false.
+    /// A further test of the directory. If it fails, the confidence is lowered to `Likely`.
     is_certain: fn(&Directory<'_>) -> bool,
-    /// Whether locks and elections both create these znodes. A mutex that is only likely always counts as such.
+    /// Whether both locks and elections create these znodes. A mutex whose confidence is only `Likely` is always treated this way.
     is_shared: fn(&Directory<'_>) -> bool,
 }
 
@@ -185,19 +183,19 @@ enum Structure {
 enum QueueLayout {
     /// The items are the children of this kind. There are no claims.
     Children(MemberKind),
-    /// As `Children`, with claims beside the items while there are any.
+    /// Like `Children`, but consumers may create claims beside the items.
     WithClaims(MemberKind),
-    /// As `Children`, with a lock for each taken item in [a sibling](MemberKind::item_locks).
+    /// Like `Children`, but each taken item has a lock in [a sibling directory](MemberKind::item_locks).
     Locked(MemberKind),
-    /// As `Children`, with claims in a lock path beside the queue if it was built with one.
+    /// Like `Children`, but if the Curator queue was built with a lock path, the claims are in that sibling directory.
     Curator,
-    /// kazoo's `LockingQueue`: in the subdirectories `entries` and `taken`.
+    /// kazoo's `LockingQueue`, which keeps its items in the subdirectory `entries` and its claims in `taken`.
     Kazoo,
     /// TaskFlow's job board: jobs and claims are both children.
     TaskFlow,
 }
 
-/// The defaults of double barriers.
+/// The default values for the recipes of double barriers.
 const DOUBLE_BARRIER: Recipe = Recipe {
     protection: Some(Guidance::Tried(
         "A participant of a double barrier holds nothing that could be released. If it keeps the others from leaving, end its \
@@ -208,7 +206,7 @@ const DOUBLE_BARRIER: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Members of groups have the same names as participants, so the signal or a watch on it must show the barrier.
+/// Whether a directory is a double barrier. The members of a group have the same names as participants, so either the signal znode or a watch on it must exist.
 fn is_barrier(directory: &Directory<'_>) -> bool {
     is_open_barrier(directory) || directory.watch_pattern() == WatchPattern::Barrier
 }
@@ -219,7 +217,7 @@ fn is_open_barrier(directory: &Directory<'_>) -> bool {
         .any(|name| directory.znode.child(name).is_some())
 }
 
-/// The defaults of elections in which the leader creates a single ephemeral znode.
+/// The default values for elections in which the leader creates a single ephemeral znode.
 const LEADER_ZNODE: Recipe = Recipe {
     structure: Structure::Lock(
         LockKind::Election,
@@ -231,16 +229,15 @@ const LEADER_ZNODE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The defaults of directories in which each running member has an ephemeral znode with a name of its own.
+/// The default values for registries, in which each running member has an ephemeral znode with a name of its own.
 const REGISTRY: Recipe = Recipe {
     structure: Structure::group(MemberKind::Ephemeral),
     ..Recipe::DEFAULT
 };
 
-/// The directories to which the console moves dead letters. `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`
-/// persistent, with the item's data and ACL, and below it `origin`, the JSON of a `DeadLetterOrigin`. Path and czxid identify an
-/// item as long as the ensemble exists, so a name is never used twice. The origin has a znode of its own so that the item's data
-/// stays unchanged.
+/// The directories to which the console moves dead letters.
+///
+/// A dead letter is a persistent znode with the item's data and ACL, named `letter-<8 digits of a hash of the item's path>-<its czxid, 19 digits>`. Path and czxid identify an item as long as the ensemble exists, so a name is never used twice. The child `origin` contains a `DeadLetterOrigin` as JSON. It is a separate znode so that the item's data stays unchanged.
 const DEAD_LETTERS: Recipe = Recipe {
     names: &["zooscope.DeadLetters"],
     evidence: Evidence::Run,
@@ -348,7 +345,7 @@ fn all_recipes() -> impl Iterator<Item = (Option<&'static KnownApplication>, &'s
 }
 
 pub fn built_in_recipes() -> Vec<BuiltInRecipe> {
-    // Variants of a recipe have the same layout.
+    // The variants of a recipe have the same layout, and are listed only once.
     let mut layouts = BTreeSet::new();
     let recipes = all_recipes().map(|(_, recipe)| recipe);
     let recipes = recipes.filter(|recipe| layouts.insert(recipe.layout));
@@ -366,7 +363,7 @@ fn names_of(names: &[&str]) -> RecipeNames {
     RecipeNames(names.iter().map(|name| (*name).to_owned()).collect())
 }
 
-/// The lock at a directory whose recipe is known by its names. The znodes that identified it are not examined again.
+/// Builds the lock at a directory when the names of its recipe are already known. The znodes that once identified the recipe are not examined again.
 pub(crate) fn lock_by_recipe(
     directory: &Directory<'_>,
     names: &RecipeNames,
@@ -393,7 +390,7 @@ pub(crate) fn lock_by_recipe(
         _ => None,
     });
 
-    // Variants of a recipe have the same names.
+    // The variants of a recipe have the same names, so choose the one that best fits the directory and the confidence.
     let (application, recipe, kind, rule) = named.min_by_key(|(_, recipe, _, rule)| {
         (!rule.applies_to(directory), recipe.confidence != confidence)
     })?;
@@ -435,7 +432,7 @@ pub(crate) fn detect(
     Some(detected)
 }
 
-/// Also returns the application, if the recipe is one of its own.
+/// Detects a lock or a queue with the built-in recipes. If the recipe belongs to an application, that application is returned too.
 fn detect_built_in(
     directory: &Directory<'_>,
     applications: &ApplicationRoots,
@@ -554,7 +551,7 @@ fn is_single_lock(znode: &Znode) -> bool {
     znode.is_ephemeral() && (is_symfony_token(znode.data()) || clients::is_k3zkutil_lock(znode))
 }
 
-/// Adds this directory, and those in the tree whose recognition depends on it.
+/// Adds a directory to `found`, together with every directory whose recognition depends on it.
 pub(crate) fn dependent_directories(
     tree: &Tree,
     directory: &ZnodePath,
@@ -578,7 +575,7 @@ pub(crate) fn dependent_directories(
     };
 
     found.insert(directory.clone());
-    // These are recognised by their neighbours, and Flink's `locks` also by the data of their parent.
+    // The parts of a recipe are recognised by their siblings, and Flink's `locks` also by the data of its parent. So they depend on this directory.
     found.extend(
         PARTS
             .iter()

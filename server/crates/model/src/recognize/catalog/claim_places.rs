@@ -1,4 +1,4 @@
-//! The directories of claims that were declared or learned. They can be anywhere, so no name leads from them to their queues.
+//! The directories of claims that were declared or learned. Such a directory can be anywhere, so its queues cannot be found from its name.
 
 use std::collections::BTreeSet;
 
@@ -7,7 +7,7 @@ use zooscope_protocol::ZnodePath;
 
 use crate::set_entry;
 
-/// A clone costs two pointers.
+/// The links between queues and their directories of claims. A clone costs two pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct ClaimPlaces {
     pub(super) by_queue: OrdMap<ZnodePath, ZnodePath>,
@@ -31,7 +31,7 @@ impl ClaimPlaces {
         self.by_directory.contains_key(directory)
     }
 
-    /// Adds the old and the new directory to `changed`.
+    /// Sets the directory of claims of a queue, and adds both the old and the new directory to `changed`.
     pub(super) fn set(
         &mut self,
         queue: &ZnodePath,

@@ -15,11 +15,11 @@ use crate::tree::{Difference, Tree, Znode};
 /// A number for each [`family_pattern`].
 pub(crate) type FamilyCounts = SmallMap<ZnodePath, u32>;
 
-/// A clone costs a few pointers.
+/// The facts about all directories of a tree. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Directories {
     pub(crate) findings: OrdMap<ZnodePath, Arc<Vec<Finding>>>,
-    /// By parent, see [`is_left_over`].
+    /// The number of [left-over](is_left_over) directories under each parent.
     pub(crate) left_over: OrdMap<ZnodePath, u32>,
     pub(crate) left_over_by_family: FamilyCounts,
     pub(crate) sizes: Sizes,

@@ -7,7 +7,7 @@ use zooscope_protocol::{SessionId, Timestamp, ZnodePath};
 use super::count;
 use crate::tree::{Tree, Znode};
 
-/// A clone costs a few pointers.
+/// An index of the ephemeral znodes by their session. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct EphemeralIndex {
     znodes: OrdSet<(SessionId, Timestamp, ZnodePath)>,
@@ -64,7 +64,7 @@ impl EphemeralIndex {
         self.counts.keys().copied()
     }
 
-    /// The sessions whose number of znodes differs.
+    /// Returns the sessions that own a different number of znodes than in `earlier`.
     pub(crate) fn changed_sessions(&self, earlier: &Self) -> impl Iterator<Item = SessionId> {
         let changes = earlier.counts.diff(&self.counts);
         changes.map(|change| match change {

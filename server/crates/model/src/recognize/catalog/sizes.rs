@@ -1,4 +1,4 @@
-//! The znodes with much data or many children, by size. It does not depend on the limit, so that only findings need the configuration.
+//! An index of the znodes with much data or many children, sorted by size. The index does not depend on the configured limit, so only the findings need the configuration.
 
 use imbl::OrdSet;
 use zooscope_protocol::ZnodePath;
@@ -7,14 +7,14 @@ use crate::recognize::members::sequence;
 use crate::tree::Znode;
 use crate::tree::thresholds::Thresholds;
 
-/// Smaller sizes are far from any limit that can be configured.
+/// The smallest size that is indexed. Anything smaller is far from any limit that can be configured.
 const MIN_BYTES: usize = Thresholds::MIN_JUTE_MAXBUFFER as usize / 2;
 
-/// A clone costs a few pointers.
+/// The large znodes of a tree. A clone costs a few pointers.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(crate) struct Sizes {
     pub(crate) data: SizeIndex,
-    /// The lists of children.
+    /// The znodes by the size of their list of children.
     pub(crate) lists: SizeIndex,
 }
 
@@ -22,7 +22,7 @@ pub(crate) struct Sizes {
 pub(crate) struct SizeIndex(OrdSet<(usize, ZnodePath)>);
 
 impl Sizes {
-    /// Whether a znode without children has an entry.
+    /// Whether a znode's data is large enough to be indexed.
     pub(super) fn includes(znode: &Znode) -> bool {
         data_bytes(znode) >= MIN_BYTES
     }
@@ -40,7 +40,7 @@ impl Sizes {
 }
 
 impl SizeIndex {
-    /// The sizes from `bytes` on, each with its znode.
+    /// Returns the znodes whose size is at least `bytes`, each with that size.
     pub(crate) fn at_least(&self, bytes: usize) -> impl Iterator<Item = &(usize, ZnodePath)> {
         self.0.range((bytes, ZnodePath::root())..)
     }
@@ -68,7 +68,7 @@ fn data_bytes(znode: &Znode) -> usize {
 fn is_chunk(path: &ZnodePath, znode: &Znode) -> bool {
     const CHUNK_BYTES: usize = 1_000_000;
 
-    // A time in seconds has ten digits, too.
+    // The leading zeros are required because a Unix time in seconds has ten digits, too.
     let is_numbered = path.name().starts_with("00000") && sequence::parse(path.name()).is_some();
     (MIN_BYTES..=CHUNK_BYTES).contains(&data_bytes(znode))
         && (is_numbered || znode.child("0000000001").is_some())
@@ -78,7 +78,7 @@ fn is_chunk(path: &ZnodePath, znode: &Znode) -> bool {
 /// names of the same length.
 pub(crate) fn list_bytes(znode: &Znode) -> usize {
     const SAMPLE_SIZE: usize = 16;
-    /// The header, the length of the list, a stat.
+    /// The size of the reply's header, the length of the list and the stat.
     const ENVELOPE_BYTES: usize = 88;
     const LENGTH_BYTES: usize = 4;
 

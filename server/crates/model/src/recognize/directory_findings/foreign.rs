@@ -22,7 +22,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
         None => (name, effect_of_later_child(*kinds.first()?)),
     };
 
-    // The critical effects advise deleting the child, but one with a number may be the contender of an unknown application.
+    // A critical finding advises deleting the child. A numbered child gets only a warning, because it may be the contender of an unknown application.
     let is_numbered = name.and_then(sequence::split).is_some();
     let (severity, effect) = if severity == Severity::Critical && is_numbered {
         (Severity::Warn, ForeignChildEffect::MayBeContender)
@@ -44,7 +44,7 @@ pub(super) fn foreign_child(directory: &Directory<'_>, rule: &HolderRule) -> Opt
 
 /// A child that keeps the next contender from getting the lock.
 pub(crate) struct BlockingChild<'a> {
-    /// `None` if it was counted but not found.
+    /// The child's name, or `None` if the counts show such a child but the sample did not contain it.
     pub(crate) name: Option<&'a str>,
 }
 
@@ -106,7 +106,7 @@ fn false_holder<'a>(
     })
 }
 
-/// How the library with these contenders reacts to a foreign child that is not first.
+/// Returns how the library that creates these contenders reacts to a foreign child which does not sort first.
 fn effect_of_later_child(contenders: MemberKind) -> (Severity, ForeignChildEffect) {
     match contenders {
         MemberKind::CuratorLock

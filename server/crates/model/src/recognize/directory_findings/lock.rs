@@ -1,4 +1,4 @@
-//! Contenders of a lock that block each other or outlive their client.
+//! Finds the contenders of a lock that block each other or outlive their client.
 
 use zooscope_protocol::finding::deadlocks::LeakedContender;
 use zooscope_protocol::finding::holders::PersistentContender;
@@ -35,7 +35,7 @@ fn kazoo_object(name: &str) -> Option<&str> {
     name.get(..32)
 }
 
-/// Two znodes of one kazoo lock object, which knows only one of them. When the other one has the lock, nobody releases it.
+/// Finds two znodes that were created by one kazoo `Lock` object. The object knows only one of them, so when the other gets the lock, nobody releases it.
 fn leaked_contender(
     directory: &Directory<'_>,
     rule: &HolderRule,
@@ -102,7 +102,7 @@ fn leaked_contender(
     None
 }
 
-/// A contender that remains when its client dies.
+/// Finds a persistent contender, which would remain if its client died.
 fn persistent_contender(
     directory: &Directory<'_>,
     rule: &HolderRule,

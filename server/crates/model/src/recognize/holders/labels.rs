@@ -8,12 +8,12 @@ use super::{Contenders, LockCounts};
 use crate::recognize::members::{MemberDirectory, Position, sequence};
 use crate::saturating_u32;
 
-/// Limits the work for each change. Later contenders are shown as waiters.
+/// The number of contenders that are examined, which limits the work for each change. Later contenders are shown as waiters.
 const MAX_SCANNED: usize = 1_000;
 
-/// The name of a contender without its number, such as `cart_lock_`. Empty if it has a unique id or a mode, which name no resource.
+/// Returns the *label* of a contender: its name without the number, such as `cart_lock_`. The label is empty if the name contains a unique id or a mode, because those name no resource.
 pub(crate) fn label_of(name: &str) -> &str {
-    /// The last part of a UUID has so many digits. The id of a session has more.
+    /// The minimum length of a unique id. The last part of a UUID has this many digits, and the id of a session has more.
     const MIN_ID_LENGTH: usize = 12;
 
     let label = sequence::split(name).map_or("", |(label, _)| label);
@@ -43,9 +43,9 @@ pub(crate) fn label_of(name: &str) -> &str {
 
 pub(super) struct Resources<'a> {
     directory: MemberDirectory<'a>,
-    /// Those with waiters first.
+    /// The holders, starting with those that have waiters.
     holders: Vec<&'a Position>,
-    /// By waiter.
+    /// The predecessor of each waiter.
     predecessors: BTreeMap<&'a Position, &'a Position>,
 }
 

@@ -1,4 +1,4 @@
-//! The end of a lease, from the data of its znode.
+//! Reads the time at which a lease ends from the data of its znode.
 
 use serde_json::Value;
 use zooscope_protocol::Timestamp;
@@ -24,7 +24,7 @@ pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
     }
 
     let lease: Value = serde_json::from_slice(data).ok()?;
-    // helix-lock 1.4.3.
+    // This is the format of helix-lock 1.4.3.
     if lease.pointer("/simpleFields/OWNER").is_some() {
         let timeout = lease.pointer("/simpleFields/TIMEOUT")?.as_str()?;
         return unix_time(timeout.parse().ok()?);
@@ -38,7 +38,7 @@ pub(crate) fn lease_end(data: &[u8]) -> Option<Timestamp> {
     }
 }
 
-/// The years 2001 to 2096. Other numbers may be durations.
+/// Reads a number as a Unix time if it falls in the years 2001 to 2096. Other numbers may be durations.
 fn unix_time(number: f64) -> Option<Timestamp> {
     let millis = [number, number * 1_000.0]
         .into_iter()

@@ -10,7 +10,7 @@ use crate::recognize::members::{Directory, MemberKind, Members, Position, sequen
 use crate::saturating_u32;
 use crate::tree::Name;
 
-/// The kinds of contenders in a directory, if there are several and one of them identifies its library. Otherwise empty.
+/// Returns the kinds of contenders in a directory, if there are several and at least one of them identifies its library. Otherwise the list is empty.
 pub(crate) fn library_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     let index = directory.member_index;
     let Some(index) = index.filter(|index| index.members.len() > 1) else {
@@ -30,7 +30,7 @@ pub(crate) fn library_kinds(directory: &Directory<'_>) -> Vec<MemberKind> {
     if is_shared { kinds } else { Vec::new() }
 }
 
-/// The rule of a library among its own contenders. `None` unless they queue for a lock.
+/// Returns the rule that a library applies among its own contenders, or `None` if members of this kind do not queue for a lock.
 fn own_rule(members: MemberKind) -> Option<HolderRule> {
     let first = |mode| HolderRule::First { members, mode };
     let read_write = |readers| HolderRule::ReadWrite { members, readers };
@@ -136,7 +136,7 @@ impl<'a> SeveralLibraries<'a> {
         }
     }
 
-    /// The first members in a state, among all that hold by their own library's rule and the first `own_waiters` of its waiters.
+    /// Returns the first `limit` members that have this state. From each library it considers all holders by that library's own rule, and the first `own_waiters` waiters.
     fn first_in(&self, state: MemberState, own_waiters: usize, limit: usize) -> Vec<Member> {
         let members = self.libraries.iter().flat_map(|(kind, library)| {
             let own = library.holders(usize::MAX).into_iter();

@@ -14,12 +14,12 @@ struct Entry {
 }
 
 pub(super) struct HolderList {
-    /// The znode as a holder without an identity.
+    /// The semaphore's znode, described as a holder without an identity.
     znode: Member,
     entries: Vec<Entry>,
 }
 
-/// Whether a znode is such a semaphore and has a holder. Zuul sorts the keys.
+/// Whether a znode is a Zuul semaphore with at least one holder. The test relies on Zuul sorting the keys of its JSON.
 pub(crate) fn is_holder_list(znode: &Znode) -> bool {
     znode.data().starts_with(br#"[{"buildset_path":"#)
 }
@@ -27,7 +27,7 @@ pub(crate) fn is_holder_list(znode: &Znode) -> bool {
 impl HolderList {
     pub(super) fn of(directory: &Directory<'_>) -> Self {
         let znode = Member {
-            // The time of an entry is not stored. It is not later than the last change.
+            // Zuul does not store when an entry was added. The znode's last change is an upper bound for that time.
             created: directory.znode.stat().mtime,
             ..single_holder(directory.path.clone(), directory.znode, LockMode::Lease)
         };
@@ -37,7 +37,7 @@ impl HolderList {
     }
 }
 
-/// The complete entries. The mirror truncates a long list.
+/// Parses the entries that are complete. The last one may be cut off, because the mirror truncates a long list.
 fn parse_entries(data: &[u8]) -> Option<Vec<Entry>> {
     let end = data.windows(2).rposition(|pair| pair == b"\"}")? + 2;
     serde_json::from_slice(&[&data[..end], b"]"].concat()).ok()
@@ -63,7 +63,7 @@ impl Contenders for HolderList {
         Vec::new()
     }
 
-    /// No path identifies one of the holders.
+    /// Always returns `None`, because the holders have no znodes that a path could identify.
     fn member(&self, _: &ZnodePath) -> Option<Member> {
         None
     }

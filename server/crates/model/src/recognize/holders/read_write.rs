@@ -1,4 +1,4 @@
-//! Read/write locks: the readers before the first writer hold, or that writer alone. Some contenders hold out of turn.
+//! Finds the holders of read/write locks: the readers before the first writer, or else that writer alone. Some contenders also hold out of turn.
 
 use std::collections::BTreeSet;
 
@@ -28,9 +28,7 @@ impl<'a> ReadWrite<'a> {
             .filter(|writer| members.first() == Some(writer))
     }
 
-    /// The readers that hold together with a writer of the same session (a downgrade). Only Curator allows it. From 5.5 on such a reader
-    /// repeats the writer's number. Before, it gets a new one, like a waiting reader of another thread, and the layout does not show which
-    /// one it is.
+    /// Returns the readers that hold together with a writer of the same session (a downgrade), which only Curator allows. From 5.5 on, such a reader repeats the writer's number. In earlier versions it gets a new number, so it looks just like a waiting reader of another thread.
     fn downgraded(&self) -> Vec<&'a Position> {
         if self.readers != ReaderRule::Curator {
             return Vec::new();
@@ -48,7 +46,7 @@ impl<'a> ReadWrite<'a> {
             .into_iter()
             .flat_map(|session| self.directory.members.owned_by(session));
 
-        // The number shows it even if the owners are unknown.
+        // A reader with the writer's own number is a downgrade even if the owners are unknown.
         let next = self
             .directory
             .members
@@ -88,14 +86,14 @@ impl<'a> ReadWrite<'a> {
         }
     }
 
-    /// The holders that have a contender before them which should block them, in their order.
+    /// Returns the contenders that hold although an earlier contender should block them, in their order.
     fn out_of_turn(&self) -> BTreeSet<Position> {
         let downgraded = self.downgraded().into_iter().cloned();
         let all = downgraded.chain(self.directory.holders_out_of_turn());
         all.filter(|position| !self.has_turn(position)).collect()
     }
 
-    /// Takes logarithmic time, because a timeline asks for each of thousands of contenders.
+    /// Whether a contender holds the lock. This must take only logarithmic time, because a timeline asks it for each of thousands of contenders.
     fn holds(&self, position: &Position) -> bool {
         self.has_turn(position)
             || self.directory.holds_out_of_turn(position)

@@ -10,7 +10,7 @@ use crate::saturating_u32;
 use crate::tree::Znode;
 
 pub(super) struct Semaphore<'a> {
-    /// The first waiter watches the children of this directory.
+    /// The directory of the leases. The first waiter watches its children.
     leases_path: Option<ZnodePath>,
     leases: Option<MemberDirectory<'a>>,
     queue: Option<MemberDirectory<'a>>,
@@ -59,7 +59,7 @@ impl<'a> Semaphore<'a> {
             .map(Znode::stat)
     }
 
-    /// The first waiter's lease before it is granted. It is the newest lease of that session, created after the waiter queued.
+    /// Returns the first waiter's lease while it is not yet granted. That is the newest lease of the waiter's session, if it was created after the waiter queued.
     ///
     /// Curator creates a lease as soon as it is first in the queue. kazoo does so only when one is free, so all its leases are held.
     fn pending(&self) -> Option<&Position> {
@@ -132,7 +132,7 @@ impl Contenders for Semaphore<'_> {
 
     fn waiters(&self, limit: usize) -> Vec<Member> {
         let pending = self.pending();
-        // The pending lease and the first place in the queue are one waiter.
+        // The pending lease and the first znode in the queue belong to the same waiter, which must be listed only once.
         let rest = self
             .queue
             .iter()

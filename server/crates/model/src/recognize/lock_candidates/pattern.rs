@@ -40,8 +40,7 @@ pub(super) fn is_decisive(catalog: &Catalog, directory: &Directory<'_>) -> bool 
         && (contenders(directory).is_some() || may_be_barrier())
 }
 
-/// In a failover, members may watch each other like waiters for a moment, and a waiter renews its watch at each handover. So a queue is
-/// assumed, and any pattern is given up, only if two successive reports agree.
+/// Updates the pattern of a directory from a report. Two successive reports must agree before `Queue` is accepted, or a known pattern is replaced. One report can mislead: in a failover, members may briefly watch each other like waiters, and a waiter renews its watch at each handover.
 pub(super) fn follow(
     evidence: &mut WatchEvidence,
     catalog: &Catalog,
@@ -95,7 +94,7 @@ fn contenders<'a>(directory: &Directory<'a>) -> Option<&'a Members> {
         .filter(|members| members.has_several_sessions() && !is_address(members))
 }
 
-/// The first members. `None` if the owner of one is unknown.
+/// Returns the first members with their sessions, or `None` if the owner of any of them is unknown.
 fn owned_members(directory: &Directory<'_>, members: &Members) -> Option<Vec<OwnedMember>> {
     let owned = |name: &str| {
         let (path, znode) = directory.child(name)?;
@@ -110,14 +109,14 @@ fn owned_members(directory: &Directory<'_>, members: &Members) -> Option<Vec<Own
     first.map(|position| owned(&position.name)).collect()
 }
 
-/// Whether a report has all watches of these members, as they were after the last change of their directory.
+/// Whether a report covers the sessions of all these members, and is newer than the last change of their directory.
 fn is_complete(directory: &Directory<'_>, members: &[OwnedMember], watches: &LockWatches) -> bool {
     let changed = directory.znode.stat().pzxid;
     let mut members = members.iter();
     members.all(|member| watches.covers(member.session, changed.max(member.czxid)))
 }
 
-/// `None` if the report does not tell.
+/// Decides whether the members wait at a double barrier. Returns `None` if the report is inconclusive.
 fn barrier_pattern(
     directory: &Directory<'_>,
     kind: MemberKind,
@@ -126,7 +125,7 @@ fn barrier_pattern(
     let members = owned_members(directory, directory.members(kind)?)?;
     let signal = directory.path.child(kind.companion_name()?).ok()?;
 
-    // The watches have fired once the signal exists.
+    // Once the signal znode exists, the watches on it have fired and are no longer reported.
     let is_open = directory.znode.child(signal.name()).is_some();
     let waits = |member: &OwnedMember| watches.contains(member.session, &signal);
     if is_open || members.iter().any(waits) {
@@ -136,7 +135,7 @@ fn barrier_pattern(
     is_complete(directory, &members, watches).then_some(WatchPattern::Other)
 }
 
-/// `None` if the report does not tell.
+/// Decides whether the members watch each other like the waiters of a lock. Returns `None` if the report is inconclusive.
 fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<WatchPattern> {
     let members = owned_members(directory, contenders(directory)?)?;
     if is_mutual(&members, watches) {
@@ -146,7 +145,7 @@ fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<Wat
         return Some(WatchPattern::Queue);
     }
 
-    // A lock is still one if a later waiter has lost its watch.
+    // Only the front of the line can disprove a lock, because a later waiter may simply have lost its watch.
     let other_session = members
         .iter()
         .position(|member| Some(member.session) != members.first().map(|first| first.session))?;
@@ -155,7 +154,7 @@ fn queue_pattern(directory: &Directory<'_>, watches: &LockWatches) -> Option<Wat
         .then_some(WatchPattern::Other)
 }
 
-/// Whether each member watches an earlier one and none its successor.
+/// Whether each member watches an earlier member, and no member watches its successor.
 fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     members.windows(2).enumerate().all(|(index, pair)| {
         let [first, second] = pair else {
@@ -170,8 +169,7 @@ fn is_queue(members: &[OwnedMember], watches: &LockWatches) -> bool {
     })
 }
 
-/// Whether each member watches its successor, the first and all others watch each other, or they watch each other in a ring. One
-/// contender that caches the directory of its lock shows none of these, if there are more than two.
+/// Whether the members watch each other in one of three shapes: a chain in which each watches its successor, a star around the first member, or a ring. With more than two members, a single contender that caches the lock's directory produces none of these shapes.
 fn is_mutual(members: &[OwnedMember], watches: &LockWatches) -> bool {
     let Some((first, later)) = members.split_first() else {
         return false;

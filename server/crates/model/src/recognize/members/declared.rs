@@ -1,4 +1,4 @@
-//! The settings of paths, and the layouts that they declare.
+//! Declarations: the settings that operators attach to paths, and the layouts of locks and queues that these describe.
 //!
 //! Declarations match only on paths and names, so a change of one znode never affects others.
 
@@ -25,14 +25,14 @@ pub use annotation::PathRules;
 pub struct DeclaredRecipe {
     declaration: Declaration,
     path: PathPattern,
-    /// `None` if the console recognises the members by itself.
+    /// The pattern for the names of members, or `None` if the console recognises the members by itself.
     members: Option<Regex>,
     readers: Option<Regex>,
     /// Whether the names of members contain their number.
     pub(crate) is_numbered: bool,
 }
 
-/// The declarations in their order: each field comes from the first that has it and matches the path.
+/// The declarations in order of precedence. For a given path, each field comes from the first declaration that matches the path and sets that field.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub struct Declarations(Vec<Arc<DeclaredRecipe>>);
 
@@ -176,7 +176,7 @@ impl DeclaredRecipe {
         &self.path
     }
 
-    /// Whether it decides which children are members. The items of a queue may have any names, so its kind is enough.
+    /// Whether the declaration decides which children are members. For a queue, declaring the kind is enough, because its items may have any names.
     pub(crate) fn is_layout(&self) -> bool {
         self.has_names() || self.declaration.kind == Some(DeclaredKind::Queue)
     }
@@ -185,12 +185,12 @@ impl DeclaredRecipe {
         self.members.is_some()
     }
 
-    /// The kind of a layout, which always has one.
+    /// Returns the declared kind. A declaration that describes a layout always has one.
     pub(crate) fn kind(&self) -> DeclaredKind {
         self.declaration.kind.unwrap_or(DeclaredKind::Mutex)
     }
 
-    /// Whether it describes a znode that is a lock by itself, and not a directory.
+    /// Whether the declaration describes a znode that is itself a lock, and not a directory of contenders.
     pub(crate) fn is_single_znode(&self) -> bool {
         self.kind() == DeclaredKind::SingleZnode
     }
@@ -257,7 +257,7 @@ impl DeclaredRecipe {
         })
     }
 
-    /// In a queue without declared names, each child is an item unless a library has named it. `by_name` is its usual class.
+    /// Classifies a child of a queue that was declared without names. Every child is then an item, unless its name belongs to a known library. `by_name` is the kind that its name alone would give it.
     pub(crate) fn classify_any_item(
         &self,
         name: &Name,
@@ -269,7 +269,7 @@ impl DeclaredRecipe {
         });
         let is_claim = znode.is_ephemeral() && claimed_item(name).is_some();
 
-        // An item may have children. With `**`, such a child is a queue of its own.
+        // An item may have children. But if the declared path ends with `**`, a child with children is a queue of its own.
         let is_directory = znode.stat().children_created() > 0
             && self.declaration.path.ends_with("**")
             || matches!(&**name, "entries" | "taken" | "lock" | "locks");
@@ -324,12 +324,12 @@ impl DeclaredRecipe {
                     other => displayable(&other.to_string()),
                 }
             }
-            // More digits would be truncated.
+            // Only the first bytes are encoded, because a longer text would be truncated anyway.
             IdentityDecoder::Hex => displayable(&hex::encode(&data[..data.len().min(128)])),
         }
     }
 
-    /// The prefix of a new item like this one, if ZooKeeper can append the number.
+    /// Returns the prefix with which to create a new item like the one with this name. Returns `None` unless the name ends with a number that ZooKeeper can append.
     pub(crate) fn prefix<'a>(&self, name: &'a str) -> Option<&'a str> {
         let Some(members) = &self.members else {
             return sequence::split(name).map(|(prefix, _)| prefix);
@@ -374,7 +374,7 @@ impl Declarations {
         self
     }
 
-    /// Those that apply to a cluster, by their rank: the configured ones first, and then the most specific path.
+    /// Returns the declarations that apply to a cluster, in order of precedence. Those from the configuration come first, and within each group the most specific path comes first.
     pub fn ranked(&self, cluster: &str, is_configured: impl Fn(&Declaration) -> bool) -> Self {
         let mut ranked = self.0.clone();
         ranked.retain(|declared| declared.declaration.applies_to(cluster));
@@ -413,12 +413,12 @@ impl Declarations {
         self.0.iter().filter(|declared| declared.is_layout())
     }
 
-    /// Whether a znode without children may be a lock or a queue.
+    /// Whether any declaration sets a kind, in which case even a znode without children may be a lock or a queue.
     pub(crate) fn has_kinds(&self) -> bool {
         self.iter().any(|declaration| declaration.kind.is_some())
     }
 
-    /// Those that say what a path is.
+    /// Returns the declarations that match a path and set its kind.
     fn with_kind_at<'a>(
         &'a self,
         path: &ZnodePath,
@@ -438,7 +438,7 @@ impl Declarations {
             .peek()
             .filter(|first| first.kind() != DeclaredKind::Plain)?;
 
-        // The names may come from a less specific setting than the kind.
+        // The names of the members may come from a less specific declaration than the one that sets the kind.
         let has_fitting_names = |other: &&Arc<DeclaredRecipe>| {
             other.has_names()
                 && match first.kind() {
@@ -507,7 +507,7 @@ impl Declarations {
     }
 }
 
-/// A time or an id may end in ten digits, too. The digits of a sequence number begin with a zero for the first billion items.
+/// Returns the number at the end of a name if it is likely a sequence number. A time or an id may also end in ten digits, but a sequence number begins with a zero for the first billion items.
 fn likely_number(name: &str) -> Option<i32> {
     let (_, number) = sequence::split(name)?;
     (0..1_000_000_000).contains(&number).then_some(number)
@@ -517,7 +517,7 @@ fn is_name_char(c: char) -> bool {
     c.is_ascii_alphanumeric() || matches!(c, '-' | '_' | '.')
 }
 
-/// It ends with a hash, because many locks have the same name.
+/// Makes up a name for a declaration from its path. The name ends with a hash, because many locks have the same last segment.
 fn default_name(Declaration { cluster, path, .. }: &Declaration) -> String {
     let bytes = cluster.iter().chain([path]).flat_map(|text| text.bytes());
     let hash = bytes.fold(0_u32, |hash, byte| {
@@ -532,7 +532,7 @@ fn default_name(Declaration { cluster, path, .. }: &Declaration) -> String {
     format!("{}-{hash:08x}", stem.trim_end_matches('-'))
 }
 
-/// `role` is `member` or `reader`, for the error.
+/// Compiles a pattern for names. `role` is `member` or `reader`, and is used in the error message.
 fn regex(key: &'static str, role: &str, text: &str) -> Result<Regex, DeclarationError> {
     const MAX_CHARS: usize = 512;
     /// The maximum size of a compiled regular expression.
@@ -560,7 +560,7 @@ fn regex(key: &'static str, role: &str, text: &str) -> Result<Regex, Declaration
         })
 }
 
-/// Keeps only the last line of the error. The other lines draw the pattern and an arrow.
+/// Describes an invalid regular expression. Only the last line of the error is kept, because the other lines draw the pattern and an arrow.
 pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     let text = error.to_string();
     let reason = text
@@ -571,7 +571,7 @@ pub(crate) fn invalid_regex(error: &regex::Error) -> String {
     format!("the regular expression is invalid: {reason}")
 }
 
-/// All other fields are derived from the declaration.
+/// Only the declaration is compared, because all other fields are derived from it.
 impl PartialEq for DeclaredRecipe {
     fn eq(&self, other: &Self) -> bool {
         self.declaration == other.declaration

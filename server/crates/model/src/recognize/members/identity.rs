@@ -13,9 +13,9 @@ use crate::tree::Znode;
 
 const MAX_CHARS: usize = 200;
 
-/// The JSON fields that identify a client. The first that exists is used. `holder`: kazoo 2.11, `NonBlockingLease`. `pid`: Mesos,
-/// `MasterInfo` (`master@10.0.0.1:5050`). `brokerId`, `serviceUrl` and `httpUrl`: Pulsar. `HostName`: Vitess. `id`: Helix. The rest is
-/// common in service registries.
+/// The JSON fields that identify a client. The first field that exists is used.
+///
+/// kazoo 2.11 writes `holder` in a `NonBlockingLease`. Mesos writes `pid` in its `MasterInfo` (`master@10.0.0.1:5050`). Pulsar writes `brokerId`, `serviceUrl` and `httpUrl`, Vitess writes `HostName`, and Helix writes `id`. The other fields are common in service registries.
 const JSON_FIELDS: [&str; 12] = [
     "holder",
     "holderIdentity",
@@ -36,7 +36,7 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
     match kind {
         // Java's WriteLock writes two constant bytes.
         MemberKind::ApacheLock if data == [0x12, 0x34] => return None,
-        // aiozk writes when a lease ends.
+        // aiozk writes only the time at which the lease ends.
         MemberKind::AiozkLease => return None,
         // Curator's `Revoker` overwrites the data of a holder that it asks to release.
         MemberKind::CuratorLock if data == Step::REVOKE_MESSAGE.as_bytes() => return None,
@@ -52,7 +52,7 @@ pub(crate) fn decode_identity(kind: MemberKind, name: &str, data: &[u8]) -> Opti
         MemberKind::HiveLock => {
             return hive_client(as_text(data)?).as_deref().and_then(displayable);
         }
-        // `TSERV_CLIENT=host:9997` for a tablet server.
+        // A tablet server writes `TSERV_CLIENT=host:9997`.
         MemberKind::AccumuloLock => return displayable(as_text(data)?.rsplit('=').next()?),
         MemberKind::AccumuloTableLock => {
             let (_, transaction) = as_text(data)?.split_once(':')?;
@@ -118,7 +118,7 @@ pub(crate) fn address_in(bytes: &[u8]) -> Option<&str> {
     str::from_utf8(address.as_bytes()).ok()
 }
 
-/// Whether a text is a state, a version, a time, a list or a structure without content, which any member may write.
+/// Whether a text is a payload that does not identify its writer: a state, a version, a time, a list or an empty structure.
 pub(crate) fn is_payload(text: &str) -> bool {
     const STATES: [&str; 36] = [
         "active",
@@ -182,7 +182,7 @@ pub(crate) fn is_payload(text: &str) -> bool {
         || !text.contains(char::is_alphanumeric)
 }
 
-/// The host and port or the id in JSON, whatever else it has.
+/// Returns the host and port, or the id, from JSON data. All other fields are ignored.
 pub(crate) fn id_in_data(data: &[u8]) -> Option<String> {
     const ID_FIELDS: [&str; 6] = [
         "id",
@@ -229,7 +229,7 @@ fn is_plain_name(data: &[u8]) -> bool {
     as_text(data).is_some_and(is_name) && !is_default_of_curator(data)
 }
 
-/// The process that the name of a registration tells.
+/// Extracts the process from the name of a registration znode.
 fn process_in_name(name: &str) -> Option<String> {
     if let Some((host, port)) = hbase_server(name) {
         return Some(format!("{host}:{port}"));
@@ -275,13 +275,13 @@ fn process_in_url(name: &str) -> Option<String> {
     })
 }
 
-/// Also true for the beginning of an object, because long data is truncated.
+/// Whether a text is a JSON object. The beginning of an object counts too, because long data is truncated.
 fn is_json_object(text: &str) -> bool {
     let content = text.trim_start().strip_prefix('{');
     content.is_some_and(|content| content.trim_start().starts_with(['"', '}']))
 }
 
-/// A text or a whole number.
+/// Returns the value of a field if it is a string or a whole number.
 fn json_scalar(json: &Value, key: &str) -> Option<String> {
     match json.get(key)? {
         Value::String(text) if !text.is_empty() => Some(text.clone()),
@@ -301,7 +301,7 @@ fn json_endpoint(json: &Value) -> Option<String> {
     endpoint(json).or_else(|| json.as_object()?.values().find_map(endpoint))
 }
 
-/// The first texts of an object without a known field.
+/// Returns the first strings in an object, as a fallback for objects that have no known field.
 fn json_texts(json: &Value) -> Option<String> {
     const MAX_TEXTS: usize = 3;
     const SECRET_WORDS: [&str; 5] = ["credential", "key", "pass", "secret", "token"];
@@ -323,7 +323,7 @@ fn json_client(name: &str, text: &str) -> Option<String> {
     }
 
     let json: Value = serde_json::from_str(text).ok()?;
-    // Kafka's `/controller`.
+    // Kafka's `/controller` has the id of the broker.
     if let Some(broker) = json.get("brokerid").and_then(Value::as_i64) {
         let is_kraft = json["kraftControllerEpoch"].as_i64() >= Some(0);
         let role = if is_kraft {
@@ -333,11 +333,11 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         };
         return Some(format!("{role} {broker}"));
     }
-    // A member of Patroni, whose znode has its name.
+    // A member of Patroni has a `conn_url`, and its znode is named after the member.
     if json.get("conn_url").is_some() {
         return Some(name.to_owned());
     }
-    // A broker of Kafka, whose znode has its id. Without a plain listener it has only `endpoints`.
+    // The znode of a Kafka broker is named after the id of the broker. Without a plain listener, its data has only `endpoints`.
     let port = json.get("port").and_then(Value::as_u64);
     let host_and_port = |key| Some(format!("{}:{}", field(&json, key)?, port?));
     let endpoint = || {
@@ -354,11 +354,11 @@ fn json_client(name: &str, text: &str) -> Option<String> {
         let role = if is_broker { "broker " } else { "" };
         return Some(format!("{role}{name} ({address})"));
     }
-    // Curator's `ServiceDiscovery`, whose `name` is that of the whole group.
+    // Curator's `ServiceDiscovery` is identified by its address, because its `name` is that of the whole group.
     if let Some(address) = host_and_port("address") {
         return Some(address);
     }
-    // helix-lock, whose `id` is a constant.
+    // helix-lock is identified by its owner, because its `id` is a constant.
     if let Some(owner) = json.pointer("/simpleFields/OWNER").and_then(Value::as_str) {
         return Some(owner.to_owned());
     }

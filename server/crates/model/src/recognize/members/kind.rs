@@ -4,7 +4,7 @@ use zooscope_protocol::{LockMode, SessionId};
 
 use crate::tree::{Name, Znode};
 
-/// The naming scheme of the members of a recipe. Ephemeral unless it says otherwise.
+/// The naming scheme of the members of a recipe. Members are ephemeral unless the variant says otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub(crate) enum MemberKind {
     /// `<32 hex>__lock__<seq>` and `<32 hex>__rlock__<seq>`, used by kazoo.
@@ -28,7 +28,7 @@ pub(crate) enum MemberKind {
     /// `queue-<seq><seq>` and longer, persistent and framed: a Curator consumer returned an item, and its old name became the prefix of the
     /// new one.
     CuratorGrown,
-    /// The name of an item in a queue's lock path.
+    /// A claim in the lock path of a Curator queue. It has the name of its item.
     CuratorItemLock,
     /// `qn-<seq>`, persistent, used by Curator and ZooKeeper's own recipes.
     SimpleItem,
@@ -112,13 +112,13 @@ pub(crate) enum MemberKind {
     NodepoolRequest,
     /// `<seq>` alone, ephemeral, used by Vitess among others.
     BareLock,
-    /// Any other name with a number.
+    /// Any other ephemeral znode whose name ends with a number.
     Sequential,
-    /// Any other name with a number, persistent. Also txzookeeper's `entry-<seq>`, whose lifetime each producer chooses.
+    /// Any other persistent znode whose name ends with a number. This includes txzookeeper's `entry-<seq>`, which each producer may also make ephemeral.
     NumberedItem,
-    /// A name that ends in `lock`, persistent, that never had children.
+    /// A persistent znode whose name ends in `lock`, and which has never had children.
     LockZnode,
-    /// Any other name without a number.
+    /// Any other ephemeral znode, with no number in its name.
     Ephemeral,
     /// `letter-<8 digits of a hash>-<the item's czxid, 19 digits>`, persistent, created by this console.
     DeadLetter,
@@ -135,22 +135,22 @@ pub(crate) enum MemberKind {
 pub(crate) enum ItemNameShape {
     Plain,
     Id,
-    /// A time in this century. Consumers do not take the item earlier.
+    /// The name contains a time in this century, before which consumers do not take the item.
     Delay,
-    /// A time in another century, or an id.
+    /// The name contains a hexadecimal field that is either an id or a time in another century.
     Hex,
-    /// It has the length of a time in this century, but is more likely an id.
+    /// The name contains a field with the length of a time in this century, but the field is more likely an id.
     LikelyId,
     Priority,
 }
 
-/// The position of a member among those of its kind. They are compared field by field.
+/// The position of a member among the members of its kind. Positions are compared field by field.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) struct Position {
-    /// Compared before the number: a priority, a time in milliseconds, a czxid, or 0.
+    /// The sort key that is compared before the sequence number: a priority, a time in milliseconds, a czxid, or 0.
     pub(crate) primary: i64,
     pub(crate) sequence: i32,
-    /// A writer is before a reader with the same number.
+    /// The member's mode. A writer sorts before a reader with the same number.
     pub(crate) mode: LockMode,
     pub(crate) name: Name,
 }
@@ -162,12 +162,12 @@ pub(crate) struct ClassifiedChild {
     pub(crate) shape: ItemNameShape,
     pub(crate) position: Position,
     pub(crate) session: Option<SessionId>,
-    /// False also if its lifetime is unknown.
+    /// Whether the znode is known to be persistent. This is false if its lifetime is unknown.
     pub(crate) is_persistent: bool,
 }
 
 impl MemberKind {
-    /// The kinds of names that a process may choose to register. One directory can have several, because an id may end in ten digits.
+    /// The kinds of names under which a process may register itself. One directory can have several of these kinds, because an id may happen to end in ten digits.
     pub(crate) const REGISTRATIONS: [Self; 9] = [
         Self::Ephemeral,
         Self::Sequential,
@@ -180,7 +180,7 @@ impl MemberKind {
         Self::AiozkMember,
     ];
 
-    /// Whether its members contend, so it matters which session owns them.
+    /// Whether members of this kind contend, so that it matters which session owns them.
     pub(crate) fn contends(self) -> bool {
         !matches!(
             self,
@@ -219,7 +219,7 @@ impl MemberKind {
         )
     }
 
-    /// The sibling of the items' directory in which a consumer holds a kazoo lock with the name of its item.
+    /// Returns the name of the sibling directory in which consumers lock items of this kind. Each lock there is a kazoo lock with the name of its item.
     pub(crate) fn item_locks(self) -> Option<&'static str> {
         match self {
             Self::ZuulRequest => Some("locks"),
@@ -247,7 +247,7 @@ impl MemberKind {
         )
     }
 
-    /// Whether each waiter is known to watch its predecessor, with a data or an exists watch: observed, or read in the library's source.
+    /// Whether each waiter is known to set a data or exists watch on its predecessor. This was either observed, or read in the library's source.
     pub(crate) fn watches_predecessor(self) -> bool {
         matches!(
             self,

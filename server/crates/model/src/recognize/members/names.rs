@@ -273,14 +273,14 @@ impl NamedZnode<'_> {
         self.session.is_some() || (self.may_be_ephemeral() && is_claim_directory(self.directory))
     }
 
-    /// An ephemeral member without a number. Its position is its czxid.
+    /// Classifies the znode as an ephemeral member without a number, which is ordered by its czxid.
     fn unnumbered_member(&self, kind: MemberKind) -> Option<ClassifiedChild> {
         let czxid = self.znode.stat().czxid.0;
         self.may_be_ephemeral()
             .then(|| self.member(kind, LockMode::Lease, czxid, 0))
     }
 
-    /// Names that begin with a guid, by which Curator and go-zookeeper find their znode after a lost connection.
+    /// Classifies the names that begin with a guid. Curator and go-zookeeper use the guid to find their znode after a lost connection.
     fn protected(&self) -> Option<ClassifiedChild> {
         let rest = self.name.strip_prefix("_c_")?;
         if !self.may_be_ephemeral() {
@@ -326,7 +326,7 @@ impl NamedZnode<'_> {
         }
 
         match rest {
-            // Salt makes them persistent.
+            // Any lifetime is accepted here, because Salt makes its leases persistent.
             "" => Some(self.member(
                 MemberKind::KazooLease,
                 LockMode::Lease,
@@ -445,7 +445,7 @@ impl NamedZnode<'_> {
         }
 
         if label == "flock#" {
-            // The mode of an unreadable request is unknown. As a writer it is shown as waiting for all before it.
+            // The mode of an unreadable request is unknown. It is treated as a writer, so it is shown as waiting for all requests before it.
             let mode = match self.znode.data().starts_with(b"READ:") {
                 true => LockMode::Read,
                 false => LockMode::Write,
@@ -506,7 +506,7 @@ pub(super) fn hbase_server(name: &str) -> Option<(&str, u16)> {
     Some((host, port.parse().ok()?))
 }
 
-/// Labels that contain the owner of the znode: `x-<session>-` and `<session>-<node>-n_`.
+/// Classifies the labels that contain the session which owns the znode: `x-<session>-` and `<session>-<node>-n_`.
 fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMode)> {
     // If the owner is unknown, any number of the length of a session id counts.
     let is_owner = |text: &str, radix: u32, format: fn(i64) -> String| match znode.stat().owner() {
@@ -539,7 +539,7 @@ fn label_with_session(label: &str, znode: &Znode) -> Option<(MemberKind, LockMod
         .then_some((MemberKind::SolrCandidate, LockMode::Candidate))
 }
 
-/// `<label>-<32 hex>-` (`SequentialRecipe`).
+/// Classifies the labels of aiozk's `SequentialRecipe`, which have the form `<label>-<32 hex>-`.
 fn aiozk_label(label: &str) -> Option<(MemberKind, LockMode)> {
     let (label, guid) = label.strip_suffix('-')?.rsplit_once('-')?;
     if !is_guid(guid) || label.is_empty() {
@@ -578,8 +578,7 @@ fn other_label(label: &str) -> Option<(MemberKind, LockMode)> {
 
 /// Parses the name of a Curator item after `queue-`. Returns its shape, sort key and sequence number.
 fn parse_curator_item(rest: &str, created: Timestamp) -> Option<(ItemNameShape, i64, i32)> {
-    // Curator compares names as texts. The first nine characters of a number or a priority have the same order as texts and as a hexadecimal
-    // number.
+    // Curator sorts names as text. The first nine characters of a number or a priority sort the same way when they are read as a hexadecimal number.
     let sort_key = || {
         rest.get(..9)
             .and_then(|digits| i64::from_str_radix(digits, 16).ok())
@@ -618,8 +617,7 @@ fn parse_curator_time(field: &str) -> Option<i64> {
     (has_time_width && is_upper_hex(field)).then(|| i64::from_str_radix(field, 16).unwrap_or(0))
 }
 
-/// Decimal ids, such as phone numbers, also read as hexadecimal times. Fewer than one time in a hundred has no letter, so such a field
-/// counts as a time only near the creation of its item.
+/// Decides whether a hexadecimal field is a time or an id. Decimal ids, such as phone numbers, also parse as hexadecimal times, but fewer than one real time in a hundred has no letter. So a field without letters counts as a time only if it is near the creation of its item.
 fn time_shape(field: &str, time: i64, created: Timestamp) -> ItemNameShape {
     const TIME_DIGITS: usize = 11;
     const MAX_DISTANCE_MS: u64 = 30 * 24 * 3_600_000;

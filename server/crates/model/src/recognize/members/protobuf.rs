@@ -1,5 +1,4 @@
-//! Protocol buffers of Hadoop, HBase and Mesos. Without the definition of the message only its texts and small numbers can be
-//! read, which are names, hosts and ports.
+//! Decodes the protocol buffers of Hadoop, HBase and Mesos. Without the definition of a message, only its strings and small numbers can be read. These are the names, hosts and ports.
 
 use zooscope_protocol::text::protobuf::{Value, read_field, strip_hbase_header};
 

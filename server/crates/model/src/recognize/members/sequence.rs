@@ -20,8 +20,7 @@ pub(crate) fn parse(text: &str) -> Option<i32> {
     }
 }
 
-/// Splits a name into its prefix and its number. One `-` before ten digits belongs to the prefix: `lock-1000000000` is number 1000000000 of
-/// `lock-`.
+/// Splits a name into its prefix and its number. A single `-` before ten digits belongs to the prefix, so `lock-1000000000` has the prefix `lock-` and a positive number.
 pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     let digits = name.bytes().rev().take_while(u8::is_ascii_digit).count();
     let before = &name[..name.len() - digits];
@@ -35,10 +34,9 @@ pub(crate) fn split(name: &str) -> Option<(&str, i32)> {
     Some((prefix, parse(number)?))
 }
 
-/// Whether the counter of a directory can have given this number. Times and ids have ten digits, too, and `order-123456789` reads like a
-/// number after the overflow.
+/// Whether this number can have come from the directory's counter. Times and ids also have ten digits, and `order-123456789` looks like a negative number after the counter has overflowed.
 pub(crate) fn fits_counter(number: i32, directory: &Znode) -> bool {
-    /// The directory's stat may be older than its children.
+    /// How far a number may be ahead of the counter, because the directory's stat may be older than its children.
     const MAX_COUNTER_LAG: i64 = 10_000;
 
     let created = i64::from(directory.stat().children_created());

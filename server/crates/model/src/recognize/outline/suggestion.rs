@@ -1,4 +1,4 @@
-//! Finds patterns for `leave_out` with which the rest of a tree fits, and which cost as few locks as possible.
+//! Suggests patterns for `leave_out` that make the rest of a tree fit into memory, while leaving out as few locks as possible.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -12,19 +12,19 @@ use crate::tree::{ALWAYS_MIRRORED, LeaveOut};
 
 const MAX_PATTERNS: usize = 10;
 const MAX_CANDIDATES: usize = 300;
-/// A candidate must have this fraction of the tree.
+/// A subtree is a candidate only if it has at least `1 / MIN_SHARE` of the tree's memory.
 const MIN_SHARE: u64 = 200;
 
-/// What is given up with a subtree, the least first.
+/// What the console loses when a subtree is left out, from the least to the most serious.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Loss {
     Data,
-    /// Ephemeral znodes, or znodes that could not be listed.
+    /// The subtree has ephemeral znodes, or znodes that could not be listed.
     Sessions,
     Locks,
 }
 
-/// The attempts in their order: the worst loss, and how many percent of the room the rest may take. The remainder is for growth.
+/// The goals that are tried in turn. Each has the worst acceptable loss, and the percentage of the available memory that the mirrored tree may use. The remaining memory is left for growth.
 const ATTEMPTS: [(Loss, u64); 5] = [
     (Loss::Data, 65),
     (Loss::Sessions, 65),
@@ -33,22 +33,22 @@ const ATTEMPTS: [(Loss, u64); 5] = [
     (Loss::Locks, 85),
 ];
 
-/// Directories that one pattern names.
+/// The directories that one pattern matches.
 struct Group<'a> {
     top: Vec<String>,
     directories: Vec<&'a Directory>,
     bytes: u64,
 }
 
-/// The segments of a pattern for the tops of subtrees, or those that are left of it below a directory.
+/// The segments of a pattern that matches the tops of subtrees. During a descent, these are the segments that are still to be matched.
 type Globs<'a> = &'a [String];
 
 impl Outline {
-    /// Patterns with which the rest takes clearly less than `room_bytes`. Empty if there are none.
+    /// Returns patterns that leave out enough for the rest of the tree to take clearly less than `room_bytes`. The list is empty if no patterns achieve that.
     pub fn suggest(&self, room_bytes: u64) -> Vec<SuggestedPattern> {
         let candidates = self.candidates();
 
-        // A pattern for all children of a directory is often enough alone, but takes the small ones with the large ones.
+        // A pattern for all children of a directory is often enough by itself, but it leaves out the small children along with the large ones. So the search is also run without such patterns.
         let mut narrow = candidates.clone();
         narrow.retain(|top| top.last().is_some_and(|glob| glob != "*"));
 
@@ -65,7 +65,7 @@ impl Outline {
         ATTEMPTS.into_iter().find_map(choose).unwrap_or_default()
     }
 
-    /// Patterns for the tops of subtrees, from the largest on.
+    /// Returns the candidate patterns for the tops of subtrees, starting with the largest subtree.
     fn candidates(&self) -> Vec<Vec<String>> {
         let min_bytes = self.total().memory_bytes / MIN_SHARE;
         let mut groups = Group::new(Vec::new(), vec![&self.root]).subgroups(min_bytes);
@@ -83,7 +83,7 @@ impl Outline {
         candidates
     }
 
-    /// Adds one pattern after the other, until the rest has at most `max_bytes`.
+    /// Chooses one pattern after another, until the rest of the tree takes at most `max_bytes`.
     fn choose(
         &self,
         candidates: &[Vec<String>],
@@ -146,8 +146,7 @@ impl<'a> Group<'a> {
         }
     }
 
-    /// Groups the subdirectories by name, by name without numbers and ids, and all together. A wider group is offered only if it adds
-    /// `min_bytes` to its largest narrower one.
+    /// Groups the subdirectories in three ways: by name, by name without numbers and ids, and all together. A wider group is kept only if it is at least `min_bytes` larger than each narrower group that it includes.
     fn subgroups(&self, min_bytes: u64) -> Vec<Self> {
         let children = || {
             self.directories
@@ -156,7 +155,7 @@ impl<'a> Group<'a> {
         };
         let group_by = |glob_of: fn(&str) -> String| {
             let mut by_glob = BTreeMap::<String, Vec<&'a Directory>>::new();
-            // A pattern cannot name a star itself.
+            // Names that contain `*` are skipped, because a pattern cannot match a literal star.
             for child in children().filter(|child| !child.name.contains('*')) {
                 by_glob.entry(glob_of(&child.name)).or_default().push(child);
             }
@@ -188,19 +187,19 @@ impl<'a> Group<'a> {
 }
 
 impl Directory {
-    /// Those that can be left out. Only the root has no name.
+    /// Returns the children that may be left out. Some children of the root, the only directory without a name, are always mirrored.
     fn optional_children(&self) -> impl Iterator<Item = &Self> {
         let children = self.children.iter();
         children.filter(|child| !self.name.is_empty() || !ALWAYS_MIRRORED.contains(&&*child.name))
     }
 }
 
-/// Without the suffix, `leave_out` would take a last `*` for the children of the top.
+/// Formats a pattern for `leave_out`. Without the suffix `/**`, a final `*` would be read as the children of the top, and not as the top itself.
 fn pattern_below(top: Globs<'_>) -> String {
     format!("/{}/**", top.join("/"))
 }
 
-/// If one pattern is enough, the one that leaves out least. Otherwise the narrowest of those that leave out most.
+/// Picks the next pattern. If a single pattern can remove the `excess`, it picks the one that leaves out least. Otherwise it picks the narrowest of the patterns that leave out most.
 fn best(
     effects: Vec<(Globs<'_>, SuggestedPattern)>,
     excess: u64,
@@ -222,7 +221,7 @@ fn best(
     })
 }
 
-/// Adds the subtrees at or below `directory` that `top` names, without the parts that `chosen` name.
+/// Adds to `effect` the subtrees at or below `directory` that `top` matches, minus the parts that the `chosen` patterns already leave out.
 fn add_matches(
     directory: &Directory,
     top: Globs<'_>,
@@ -263,7 +262,7 @@ fn subtract_chosen(directory: &Directory, chosen: &[Globs<'_>], size: &mut Subtr
     }
 }
 
-/// The rest of the patterns that can still match below a child. `None` if one of them names the child.
+/// Descends into a child, and returns the remaining segments of each pattern that can still match below it. Returns `None` if a pattern matches the child itself.
 fn enter<'a>(patterns: &[Globs<'a>], name: &str) -> Option<Vec<Globs<'a>>> {
     let steps = patterns.iter().filter_map(|globs| globs.split_first());
     let matching = steps.filter(|(glob, _)| glob_matches(glob, name));

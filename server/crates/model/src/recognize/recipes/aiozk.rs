@@ -1,4 +1,4 @@
-//! aiozk (Python), 0.32. All names are `<label>-<32 hex>-<seq>`, ephemeral.
+//! The recipes of aiozk 0.32 (Python). All its members are ephemeral, and are named `<label>-<32 hex>-<seq>`.
 
 use zooscope_protocol::fact::Guidance;
 use zooscope_protocol::{Confidence, LockKind};
@@ -8,7 +8,7 @@ use super::{Evidence, Recipe, Structure};
 use crate::recognize::holders::HolderRule;
 use crate::recognize::members::MemberKind;
 
-/// A waiter asks whether its predecessor exists. If its own znode is deleted, it queues again at the tail.
+/// An aiozk waiter sets an exists watch on its predecessor. If its own znode is deleted, it queues again at the tail.
 const RELEASE: ReleaseRule = ReleaseRule {
     reaction: Guidance::Tried(
         "The old holder is not notified: aiozk still acts as if it held the lock.",
@@ -66,7 +66,7 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Any application may choose such names. A member that is called `worker` has the name of a participant of a double barrier.
+/// aiozk's party. Any application may choose such names, and a member that is called `worker` looks like a participant of a double barrier.
 pub(super) const PARTY: Recipe = Recipe {
     names: &["aiozk.Party"],
     evidence: Evidence::Run,
@@ -80,7 +80,7 @@ pub(super) const PARTY: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `sentinel` is created as soon as there are enough participants.
+/// aiozk's double barrier. It creates `sentinel` as soon as there are enough participants.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["aiozk.DoubleBarrier"],
     evidence: Evidence::Run,

@@ -80,36 +80,36 @@ pub(crate) struct KnownApplication {
     /// The versions in which the layout was found. Empty if that is not known. An application with a recording in `tests/applications`
     /// leaves it empty.
     pub(super) version: &'static str,
-    /// A znode is a root if it has all marks of one signature. Put the rarest mark first: the first scan looks for it.
+    /// The sets of marks that identify the application. A znode is a root if it has all marks of one signature. Put the rarest mark first, because the first scan looks for that one.
     signatures: &'static [&'static [Mark]],
-    /// The children of the root that it creates. At `/` it owns only these.
+    /// The children that the application creates in its root. If the root is `/`, it owns only these.
     children: &'static [&'static str],
-    /// Whether it owns only `children` at any other root, too. Otherwise it owns the root with everything below it.
+    /// Whether the application owns only its `children` even if its root is not `/`. Otherwise it owns the root with everything below it.
     shares_root: bool,
-    /// The siblings of the root that it owns, too.
+    /// The names of the root's siblings that the application also owns.
     owned_siblings: &'static [&'static str],
     /// The znodes with keys or passwords. A pattern may end with `**` for a whole subtree, and begin with `../`.
     secrets: &'static [&'static str],
-    /// The signatures of the znode that has `secrets`, if that is not a root of the application.
+    /// The signatures of the znode below which the `secrets` are, if that znode is not a root of the application.
     secret_signatures: &'static [&'static [Mark]],
-    /// Which of its roots are one application.
+    /// Which of the application's roots belong to the same installation.
     pub(crate) extent: Extent,
-    /// The other applications that it uses in its own znodes.
+    /// The names of other applications whose layouts this application uses inside its own subtree.
     embedded: &'static [&'static str],
-    /// Why its znodes must not be changed and what to do instead.
+    /// The advice for operators: why the application's znodes must not be changed, and what to do instead.
     pub(crate) fix: Guidance,
-    /// Its locks and queues with their directories, in the order in which they are tried.
+    /// The recipes of the application's locks and queues, each with a pattern for its directories. They are tried in this order.
     pub(super) recipes: &'static [(&'static str, &'static Recipe)],
-    /// The main role first.
+    /// The roles for which the application elects a leader, starting with the main role.
     pub(super) leaderships: &'static [Leadership],
-    /// Instead of `leaderships`, if it has never run in a test: the candidates for its main role. Their absence raises no problem.
+    /// The znodes of the candidates for the main role. An application that has never run in a test sets this instead of `leaderships`. If these znodes are missing, no problem is raised.
     pub(crate) unchecked_leader: Option<&'static [&'static str]>,
     pub(super) publications: &'static [Publication],
     /// The directories in which each running member has an ephemeral znode.
     registries: &'static [&'static str],
-    /// The ways of running in which `fix` does not hold. The first that applies counts.
+    /// The unusual modes of the application, in which `fix` is wrong. The first mode that applies is used.
     pub(super) modes: &'static [Mode],
-    /// Further checks. They run once a second for each root.
+    /// Additional checks for faults of the application. They run once a second for each root.
     checks: &'static [fn(&ApplicationRoot<'_>, &mut Vec<Symptom>)],
     /// All faults that `checks` report.
     pub(super) faults: &'static [&'static Fault],
@@ -117,33 +117,33 @@ pub(crate) struct KnownApplication {
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Extent {
-    /// Each root.
+    /// Each root is a separate installation.
     Root,
-    /// The roots with the same parent.
+    /// The roots with the same parent form one installation.
     Siblings,
-    /// All roots, because nothing in the tree tells which of them belong together.
+    /// All roots count as one installation, because nothing in the tree tells which of them belong together.
     Tree,
 }
 
-/// A znode that shows an application. The first segment of its pattern must not be `*` alone.
+/// A znode whose presence is a sign of an application. The first segment of its pattern must not be `*` alone.
 struct Mark {
     pattern: &'static str,
-    /// Gets the name and the znode. It must not look at the children.
+    /// A test that the znode must pass. It receives the name and the znode, and must not look at the children.
     test: fn(&str, &Znode) -> bool,
 }
 
-/// A role that one member has while any member is alive.
+/// A role, such as controller, that one member of an application should have as long as any member is alive.
 pub(super) struct Leadership {
     pub(super) role: &'static str,
-    /// Whether a run had members, but none with this role.
+    /// Whether a test run has shown the case in which members are alive but none has this role.
     pub(super) evidence: Evidence,
-    /// The directories that each have their own leader. Empty for the root.
+    /// A pattern for the directories that each have their own leader. It is empty if there is one leader for the whole root.
     groups: &'static str,
     /// The ephemeral znodes of the members, relative to the group.
     members: &'static [&'static str],
-    /// The znodes of which one exists while a member leads. `$1` and `$2` are the names at the wildcards of `groups`.
+    /// The znodes that show a leader. At least one of them exists while a member leads. `$1` and `$2` stand for the names that match the wildcards of `groups`.
     leader: &'static [&'static str],
-    /// The subtrees with the queues that only the leader works off.
+    /// The subtrees with the queues that only the leader consumes.
     queues: &'static [&'static str],
     /// How long a normal election can take, if that is longer than the thresholds for waiting.
     grace_seconds: u64,
@@ -155,39 +155,38 @@ pub(super) struct Leadership {
     pub(super) fix: Guidance,
 }
 
-/// An election whose winner leads only after it has published itself in other znodes. These are ephemeral znodes of its session. If the
-/// election is a single znode, it is a persistent copy of that znode's data.
+/// An election whose winner leads only after it has published itself in other znodes. Usually the winner publishes itself in ephemeral znodes of its session. If the election is a single znode, it writes a persistent copy of that znode's data instead.
 pub(super) struct Publication {
     pub(super) role: &'static str,
-    /// Whether a run had another leader than the first candidate.
+    /// Whether a test run has shown a published leader that was not the first candidate.
     pub(super) evidence: Evidence,
     pub(super) election: &'static str,
-    /// `$1` and `$2` are the names at the wildcards of `election`.
+    /// A pattern for the znodes in which the winner publishes itself. `$1` and `$2` stand for the names that match the wildcards of `election`.
     published: &'static str,
-    /// The consequence if they name another process than the first candidate, and what to do.
+    /// The advice for the case that the published leader is not the first candidate: the consequence, and what to do.
     pub(super) fix: Guidance,
 }
 
 /// An unusual way in which an application runs, such as a migration.
 pub(crate) struct Mode {
-    /// Gets the root and the time.
+    /// Tests whether the application is in this mode, given its root and the current time.
     applies: fn(&Znode, Timestamp) -> bool,
     /// What the mode is, and what the console cannot see in it.
     pub(crate) summary: Guidance,
     /// Replaces the application's `fix`. For an unknown mode, it also replaces the advice on each fault.
     pub(super) fix: Guidance,
-    /// Whether the process that the leader's znode names is alive, although that znode is persistent.
+    /// Whether the process named in the leader's znode is alive in this mode, although that znode is persistent.
     pub(crate) has_leader: bool,
 }
 
 /// A fault that a check reports.
 #[derive(PartialEq)]
 pub(super) struct Fault {
-    /// For the table of software.
+    /// The name of the fault in the documentation's table of software.
     pub(super) name: &'static str,
-    /// Whether a run had this fault.
+    /// Whether a test run has shown this fault.
     pub(super) evidence: Evidence,
-    /// Its consequence and what to do.
+    /// The consequence of the fault, and what to do about it.
     pub(super) fix: Guidance,
 }
 
@@ -220,20 +219,20 @@ impl KnownApplication {
             .any(|marks| Mark::are_all_in(marks, znode))
     }
 
-    /// The left-out subtree that may have the missing marks of a root. `path` is that of `znode`.
+    /// Returns the left-out subtree that may contain the marks which `znode` lacks to be a root. `path` is the path of `znode`.
     fn left_out_marks(&self, path: &ZnodePath, znode: &Znode) -> Option<ZnodePath> {
         let mut signatures = self.signatures.iter();
         signatures.find_map(|marks| Mark::left_out(marks, path, znode))
     }
 
-    /// Marks that may be left out count as present.
+    /// Whether the application keeps secrets below this znode. Marks that may be in a left-out subtree count as present.
     fn keeps_secrets_in(&self, path: &ZnodePath, znode: &Znode) -> bool {
         self.signatures_of_secrets().any(|marks| {
             Mark::are_all_in(marks, znode) || Mark::left_out(marks, path, znode).is_some()
         })
     }
 
-    /// Without those of a directory that is a root only because of its contenders, such as the lock of each server of Accumulo.
+    /// Returns the signatures of the znodes below which the application keeps secrets. It omits signatures that match a mere lock directory, such as the lock of each Accumulo server.
     fn signatures_of_secrets(&self) -> impl Iterator<Item = &'static [Mark]> {
         let is_lock = |marks: &[Mark]| matches!(marks, [only] if only.pattern.ends_with('*') && !only.pattern.contains('/'));
 
@@ -248,19 +247,19 @@ impl KnownApplication {
             .filter(move |marks| !is_lock(marks))
     }
 
-    /// Whether it owns only its `children` at this root.
+    /// Whether the application owns only its `children` at this root, and not the whole subtree.
     fn is_guest_at(&self, root: &ZnodePath) -> bool {
         self.shares_root || root.is_root()
     }
 
-    /// Whether it owns the path `below` a root.
+    /// Whether the application at `root` owns the relative path `below`.
     fn owns(&self, root: &ZnodePath, below: &str) -> bool {
         let name = pattern::segments(below).next().unwrap_or_default();
         let is_own = |child: &&str| pattern::matches_name(child, name);
         !self.is_guest_at(root) || self.children.iter().any(is_own)
     }
 
-    /// The tops of the subtrees that it owns. If the root `is_taken` by another application, they are its children.
+    /// Returns the tops of the subtrees that the application at `root` owns. If the root `is_taken` by another application, only the application's `children` are returned in its place.
     pub(crate) fn subtrees(&self, tree: &Tree, root: &ZnodePath, is_taken: bool) -> Vec<ZnodePath> {
         let mut subtrees = if is_taken || self.is_guest_at(root) {
             pattern::paths(tree, root, self.children)
@@ -274,14 +273,14 @@ impl KnownApplication {
         subtrees
     }
 
-    /// The znodes of the candidates for its main role, or those in which the leader publishes itself. `None` if it names no role.
+    /// Returns the znodes of the candidates for the application's main role, or those in which its leader publishes itself. Returns `None` if the description names no role.
     pub(crate) fn leader_znodes(&self, tree: &Tree, root: &ZnodePath) -> Option<Vec<ZnodePath>> {
         let checked = self.leaderships.first().map(|main| main.leader);
         let patterns = checked.or(self.unchecked_leader)?;
         Some(pattern::paths(tree, root, patterns))
     }
 
-    /// `None` in its usual mode.
+    /// Returns the unusual mode in which the application runs, or `None` if it runs normally.
     pub(crate) fn mode(
         &self,
         tree: &Tree,
@@ -303,7 +302,7 @@ impl KnownApplication {
         }
     }
 
-    /// For znodes that contradict its description. Of its `fix`, only the tool to check with remains.
+    /// Builds the advice for znodes that contradict the application's description. It keeps only one part of the usual `fix`: the tool to check with.
     fn unknown_mode(&self, known: &'static str) -> Guidance {
         let check = match self.fix {
             Guidance::Untried { check, .. } | Guidance::UnknownMode { check, .. } => check,

@@ -36,9 +36,9 @@ pub(super) const GO_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// zookeeper-client (Rust), 0.11.2, with `LockPrefix::new_shared` or `new_custom`. The application chooses the prefix: its documentation
-/// uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names.
-/// Those are the most common, so they come first. A waiter watches its predecessor.
+/// The lock of zookeeper-client 0.11.2 (Rust), with `LockPrefix::new_shared` or `new_custom`. A waiter watches its predecessor.
+///
+/// The application chooses the prefix: the documentation uses `n-` and `lock-`, and applications use `<anything>-lock-`. php-zookeeper-recipes and hand-written locks use the same names. They are more common, so they are listed first.
 pub(super) const RUST_LOCK: Recipe = Recipe {
     names: &[
         "zookeeper-docs.Lock",
@@ -187,8 +187,7 @@ pub(super) fn is_k3zkutil_lock(znode: &Znode) -> bool {
     })
 }
 
-/// The master of the master-and-workers example of npm's `zookeeper` and of the book on ZooKeeper. The data is the client's id. Tasks stay
-/// after they were assigned, so they are not a queue.
+/// The master in the master-and-workers example, which npm's `zookeeper` and the ZooKeeper book both have. The data is the client's id. The example's tasks stay after they are assigned, so they are not a queue.
 pub(super) const NODE_MASTER: Recipe = Recipe {
     names: &["npm-zookeeper.Master"],
     confidence: Confidence::Likely,

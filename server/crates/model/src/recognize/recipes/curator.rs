@@ -182,7 +182,7 @@ pub(super) fn is_semaphore(directory: &Directory<'_>) -> bool {
     semaphore_parts(directory).is_some()
 }
 
-/// Whether `locks` in a directory is the inner lock of a semaphore. With only foreign children it may be a lock of its own.
+/// Whether the child `locks` of a directory is the inner lock of a semaphore. If `locks` has only foreign children, it may be a separate lock.
 pub(super) fn has_inner_lock(directory: &Directory<'_>) -> bool {
     semaphore_parts(directory).is_some_and(|[_, inner]| !matches!(inner, (0, 1..)))
 }
@@ -200,7 +200,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     ),
     layout: "`<uuid>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
     matches: |directory| {
-        // `ObjectStreamConstants`.
+        // A serialised Java object begins with these bytes (`ObjectStreamConstants`).
         let is_java_object = |znode: &Znode| znode.data().starts_with(&[0xac, 0xed]);
 
         let parent = || {
@@ -236,7 +236,7 @@ pub(super) const DUBBO_INSTANCES: Recipe = Recipe {
     ..super::REGISTRY
 };
 
-/// Spring Cloud Zookeeper 5.0.1.
+/// The service instances of Spring Cloud Zookeeper 5.0.1.
 pub(super) const SPRING_CLOUD_INSTANCES: Recipe = Recipe {
     names: &["spring-cloud.ServiceRegistry", "curator.ServiceDiscovery"],
     evidence: Evidence::Run,
@@ -316,8 +316,7 @@ pub(super) const QUEUE_SHARD: Recipe = Recipe {
     ..QUEUE
 };
 
-/// `DistributedIdQueue`. Consumers sort by number. An id of eight or more upper-case hexadecimal digits looks like a time; another id, or a
-/// majority of implausible times, shows that they are ids.
+/// `DistributedIdQueue`, whose consumers sort by number. An id of eight or more upper-case hexadecimal digits looks like the time of a delay queue. Such fields are taken for ids if any item has another kind of id, or if most of the times are implausible.
 pub(super) const ID_QUEUE: Recipe = Recipe {
     names: &["curator.DistributedIdQueue"],
     evidence: Evidence::Run,

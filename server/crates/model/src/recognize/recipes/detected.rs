@@ -31,13 +31,13 @@ pub(crate) enum Detection {
 
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DetectedRecipe {
-    /// Empty if it is declared.
+    /// The libraries and classes that create this layout. The list is empty for a declared recipe.
     pub(crate) names: &'static [&'static str],
     pub(crate) declared: Option<Arc<DeclaredRecipe>>,
     pub(crate) confidence: Confidence,
-    /// Why the console never acts on it.
+    /// The reason why the console never acts on this lock or queue, if there is one.
     protection: Option<Guidance>,
-    /// The name of the application that owns it.
+    /// The name of the application that owns this lock or queue.
     pub(crate) application: Option<&'static str>,
     /// See [`Recipe::used_by`].
     pub(crate) used_by: Option<&'static str>,
@@ -49,7 +49,7 @@ pub(crate) struct DetectedRecipe {
 #[derive(Debug, Clone, PartialEq)]
 pub(crate) struct DetectedLock {
     pub(crate) recipe: DetectedRecipe,
-    /// By the tree and the declarations. `ClusterState::kind_of` also knows the recent holds.
+    /// The kind according to the tree and the declarations. `ClusterState::kind_of` also considers the recent holds.
     pub(crate) kind: LockKind,
     pub(crate) kind_evidence: KindEvidence,
     pub(crate) capacity: Option<u32>,
@@ -79,7 +79,7 @@ pub(crate) struct DetectedQueue {
     pub(crate) findings: Vec<Finding>,
 }
 
-/// The claim of a consumer whose item does not exist.
+/// A consumer's claim on an item that does not exist.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) struct OrphanedClaim {
     pub(crate) path: ZnodePath,
@@ -94,7 +94,7 @@ impl Detection {
         }
     }
 
-    /// Whether the console may list its members. Otherwise they are unknown, not absent.
+    /// Whether the console may list the members. If it may not, they are unknown, not absent.
     pub(super) fn is_visible(&self, directory: &Directory<'_>) -> bool {
         let directories = match self {
             Self::Lock(lock) if matches!(lock.rule, HolderRule::Znode { .. }) => Vec::new(),
@@ -115,7 +115,7 @@ impl Detection {
         }
 
         let directories = match self {
-            // A znode that has no children is complete.
+            // A single-znode lock is complete if it has no children, even at the top of a left-out subtree.
             Self::Lock(lock) if matches!(lock.rule, HolderRule::Znode { .. }) => {
                 return directory.znode.is_left_out() && directory.znode.stat().num_children != 0;
             }
@@ -162,7 +162,7 @@ impl DetectedRecipe {
         }
     }
 
-    /// Everything that an application owns is protected, whatever its recipe allows elsewhere.
+    /// Sets the owning application. Everything that an application owns is protected, even if the recipe allows actions elsewhere.
     pub(super) fn assign_to(&mut self, application: Option<&'static KnownApplication>) {
         self.application = application.map(|application| application.name);
         self.protection = self
@@ -174,7 +174,7 @@ impl DetectedRecipe {
         self.protection.is_some()
     }
 
-    /// Why the console never acts on it.
+    /// Returns the reason why the console never acts on this lock or queue, if there is one.
     pub(crate) fn protection(&self) -> Option<Protection> {
         let text = RecipeText::new(self.protection?);
 
@@ -216,9 +216,9 @@ impl DetectedRecipe {
 }
 
 impl DetectedLock {
-    /// Whether its members could as well be claims of a queue's items.
+    /// Whether the members of this lock could instead be claims on the items of a queue.
     pub(crate) fn may_be_claims(&self) -> bool {
-        // kazoo may repeat a name, but it has a random id like the unique ones.
+        // Names with a random id are not those of claims. kazoo may reuse a name, but its names contain a random id too.
         let has_random_names = self.release.pin == super::IdentityPin::UniqueName
             || self
                 .recipe
@@ -281,7 +281,7 @@ impl DetectedLock {
         }
     }
 
-    /// Whether it is known to be a mutex, but its waiters create no znodes.
+    /// Whether this is known to be a mutex whose waiters create no znodes.
     pub(crate) fn may_have_unseen_waiters(&self) -> bool {
         let is_known = matches!(
             self.kind_evidence,
@@ -302,7 +302,7 @@ impl DetectedLock {
     /// Whether the directory has no members. The companion that some recipes create beside them may remain: the last participant of a
     /// Curator double barrier deletes `ready` after its own znode.
     pub(crate) fn is_empty(&self, directory: &Znode) -> bool {
-        // The znode of such an election is its own leader.
+        // A single-znode election is never empty, because its znode is the leader.
         if self.kind == LockKind::Election && matches!(self.rule, HolderRule::Znode { .. }) {
             return false;
         }
@@ -342,7 +342,7 @@ impl DetectedQueue {
             });
 
         let mut recipe = DetectedRecipe::new(recipe, directory);
-        // Curator items and ClickHouse items differ only in their data.
+        // Curator items and ClickHouse items differ only in their data, so an unreadable item could be either.
         if item_kind == MemberKind::CuratorItem && oldest.is_some_and(|item| !item.readable()) {
             recipe.confidence = Confidence::Likely;
         }
@@ -364,7 +364,7 @@ impl DetectedQueue {
         })
     }
 
-    /// Whether only its shape is known, so that the way its items leave decides. A moved item would no longer be ephemeral.
+    /// Whether the queue was recognised only by its shape, so that the order in which its items leave must confirm it. All items must be persistent, because an ephemeral item would not stay ephemeral when it is moved.
     pub(crate) fn is_hand_written(&self, directory: &Directory<'_>) -> bool {
         let items = directory.members(self.item_kind);
 
@@ -474,13 +474,13 @@ impl QueueLayout {
 pub(crate) struct TakenItems {
     pub(crate) in_flight: Option<u32>,
     pub(crate) consumers: Option<BTreeSet<SessionId>>,
-    /// When the first of them was taken.
+    /// The time at which the oldest claim was created.
     pub(crate) since: Option<Timestamp>,
     pub(crate) orphans: Vec<OrphanedClaim>,
 }
 
 impl TakenItems {
-    /// Beyond this number claims are only counted.
+    /// The maximum number of claims that are examined. Any further claims are only counted.
     pub(crate) const MAX_SCANNED: usize = 1_000;
     const NONE: Self = Self {
         in_flight: Some(0),
@@ -489,8 +489,7 @@ impl TakenItems {
         orphans: Vec::new(),
     };
 
-    /// Counts the items whose lock has a holder. Unused locks stay for hours, so the smaller directory is scanned. `None` if both are too
-    /// large, or if the locks are private or left out.
+    /// Counts the items whose lock has a holder. Unused locks stay for hours, so the smaller of the two directories is scanned. Returns `None` if both are too large, or if the locks are private or left out.
     fn scan_locks(items: &Znode, locks: Option<&Znode>) -> Option<Self> {
         let Some(locks) = locks else {
             return Some(Self::NONE);
@@ -517,8 +516,7 @@ impl TakenItems {
         })
     }
 
-    /// Counts the claims in a declared or learned directory, where they can have any names. It may be a container that the server has
-    /// removed. If another queue or a lock shares it, a claim without an item is no fault.
+    /// Counts the claims in a declared or learned directory, where claims can have any names. The directory may be missing, because the server removes empty containers. If it `is_shared` with another queue or a lock, a claim without an item is not reported as an orphan.
     pub(crate) fn scan_place(
         queue: &Directory<'_>,
         place: &ZnodePath,
@@ -582,8 +580,7 @@ impl TakenItems {
             MemberKind::ItemClaim,
         ];
         let Some(members) = kinds.into_iter().find_map(|kind| index?.members(kind)) else {
-            // An empty `taken` of kazoo and a job board without claims show that no item is taken. Another empty directory may only be
-            // named like a lock path.
+            // If kazoo's `taken` is empty, or a job board has no claims, then no item is taken. Any other empty directory proves nothing, because it may only be named like a lock path.
             let is_known = taken.name() == "taken" || taken == items_path;
             return is_known.then_some(Self::NONE);
         };

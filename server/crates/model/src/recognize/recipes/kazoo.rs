@@ -85,7 +85,7 @@ pub(super) const SEMAPHORE: Recipe = Recipe {
             || kazoo_limit(directory.znode).is_some() && directory.all_are(MemberKind::KazooLease);
         !has_persistent_leases(directory) && (is_semaphore(directory) || is_held())
     },
-    // Other children may be leases that another application created, or the directory also serves another purpose.
+    // Foreign children make the match uncertain. They may be leases that another application created, or the directory may also serve another purpose.
     is_certain: |directory| {
         directory.member_count(MemberKind::KazooLease) == directory.znode.child_count()
     },
@@ -170,8 +170,7 @@ fn has_numeric_name(directory: &Directory<'_>) -> bool {
     !name.is_empty() && name.bytes().all(|byte| byte.is_ascii_digit())
 }
 
-/// `DoubleBarrier`. The required number of participants is not stored. All wait until `ready` exists. The first one to leave deletes it, so
-/// leaving looks like entering.
+/// kazoo's `DoubleBarrier`. The required number of participants is not stored. All participants wait until `ready` exists. The first one to leave deletes `ready`, so a barrier that is being left looks like one that is being entered.
 pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
     names: &["kazoo.DoubleBarrier"],
     evidence: Evidence::Run,
@@ -180,8 +179,7 @@ pub(super) const DOUBLE_BARRIER: Recipe = Recipe {
         HolderRule::Barrier(MemberKind::KazooLease),
     ),
     layout: "`<32 hex>` ephemeral for each participant. All wait for `ready`, which is created once there are enough.",
-    // The leases of a semaphore have the same names; its directory has the limit as data. Persistent znodes with such names can be
-    // anything.
+    // The leases of a semaphore have the same names, but a semaphore's directory has its limit as data. Persistent znodes with such names can be anything.
     matches: |directory| {
         kazoo_limit(directory.znode).is_none()
             && !has_persistent_leases(directory)

@@ -10,9 +10,9 @@ use crate::recognize::holders::HolderRule;
 use crate::recognize::members::{Declarations, Directory, MemberKind};
 
 impl DetectedLock {
-    /// Makes a lock certain if a setting says that it is one. Makes a mutex an election, or the reverse, by the strongest evidence. Both have the same holder.
+    /// Applies the declarations and the other evidence to a detected lock. A guessed lock becomes certain if a setting declares it. The strongest evidence then decides between a mutex and an election, which have the same holder.
     pub(crate) fn judged(mut self, declarations: &Declarations, directory: &Directory<'_>) -> Self {
-        // No setting says whether the contenders of several libraries exclude each other.
+        // A lock that several libraries share stays uncertain, because no setting says whether their contenders exclude each other.
         let is_uncertain = matches!(
             self.recipe.confidence,
             Confidence::Likely | Confidence::Observed
@@ -69,7 +69,7 @@ impl DetectedLock {
         }
     }
 
-    /// Vault 1.21 and valkeyrie elect with go-zookeeper's lock. Their leader writes its name into the directory.
+    /// Whether the holder has written to the lock's directory. Vault 1.21 and valkeyrie hold elections with go-zookeeper's lock, and their leader writes its name there.
     fn has_holder_written(&self, directory: &Directory<'_>) -> bool {
         let stat = directory.znode.stat();
         if self.rule.member_kind() != Some(MemberKind::GoLock) || stat.version <= 0 {
@@ -81,8 +81,7 @@ impl DetectedLock {
     }
 }
 
-/// Whether a whole name says election, in any case and with any separators. `leader-board` does not. Kazoo's example elects at
-/// `/electionpath`.
+/// Whether a whole name denotes an election, in any case and with any separators. `leader-board` does not. `electionpath` does, because kazoo's example uses that name.
 pub(super) fn says_election(name: &str) -> bool {
     const NAMES: [&str; 11] = [
         "elect",

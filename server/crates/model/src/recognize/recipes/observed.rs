@@ -1,4 +1,4 @@
-//! Locks that only the behaviour of their clients has shown. `learn/handovers.rs` collects that evidence.
+//! Recognises the locks that are known only from the behaviour of their clients. `learn/handovers.rs` collects that evidence.
 
 use zooscope_protocol::tree::lock::KindEvidence;
 use zooscope_protocol::{Confidence, LockKind, RecipeNames, ZnodePath};
@@ -18,7 +18,7 @@ const NUMBERED_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Only a setting makes such a directory a lock. Its oldest znode holds.
+/// A lock whose contenders have no numbers, so that the oldest znode holds. A directory is taken for such a lock only if a setting says so.
 const UNNUMBERED_LOCK: Recipe = Recipe {
     names: &["unknown.UnnumberedLock"],
     protection: Some(NO_UNIQUE_NAMES),
@@ -32,7 +32,7 @@ const RESOURCE_LOCKS: Recipe = Recipe {
 };
 
 impl DetectedLock {
-    /// Whether only the behaviour of its clients suggests a lock: no library, no name and no declaration.
+    /// Whether only the behaviour of the clients suggests that this is a lock. No library, name or declaration supports it.
     pub(crate) fn is_guess(&self, path: &ZnodePath, holder: Option<&ZnodePath>) -> bool {
         let label = holder.and_then(|holder| sequence::split(holder.name()));
         let is_named = || {
@@ -54,7 +54,7 @@ impl DetectedLock {
             && !is_named()
     }
 
-    /// Whether it is shown as one lock, although its clients choose their own labels.
+    /// Whether this directory is shown as one lock but may contain several, because its clients choose their own labels.
     pub(crate) fn may_have_resources(&self) -> bool {
         matches!(
             self.rule,
@@ -67,7 +67,7 @@ impl DetectedLock {
             && self.is_unsettled()
     }
 
-    /// Whether the tree leaves open what it is, so that its handovers decide.
+    /// Whether the tree alone cannot tell what this path is, so that its handovers must decide.
     pub(crate) fn is_unsettled(&self) -> bool {
         matches!(
             self.recipe.confidence,
@@ -81,12 +81,12 @@ impl DetectedLock {
         ) && !self.recipe.is_protected()
     }
 
-    /// Whether the console may propose a release. A user may also release other locks.
+    /// Whether the console knows the lock well enough to propose a release. A user may still release other locks.
     pub(crate) fn is_release_known(&self) -> bool {
         self.recipe.confidence != Confidence::Likely && self.release.pin != IdentityPin::Never
     }
 
-    /// The names may be those of a library, but nothing shows that its code runs.
+    /// Marks a lock as confirmed by its handovers. The effects of a release stay unknown: the names may be those of a library, but nothing shows that the library's code is running.
     pub(super) fn confirmed(mut self) -> Self {
         let pin = match self.rule {
             HolderRule::Znode { .. } => IdentityPin::Reread,
@@ -103,7 +103,7 @@ impl DetectedLock {
     }
 }
 
-/// Corrects what the tree suggests by the roles that are known.
+/// Corrects what was `found` in the tree, using the roles that were learned.
 pub(super) fn detect(
     directory: &Directory<'_>,
     roles: &Roles,
@@ -141,7 +141,7 @@ pub(super) fn detect(
     Some(Detection::Lock(lock.confirmed()))
 }
 
-/// `None` unless these are the names of a numbered lock without a known layout.
+/// Builds the lock for one of this module's recipes, given the recipe's names. Returns `None` for the names of any other recipe.
 pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option<DetectedLock> {
     if RESOURCE_LOCKS.names.iter().eq(&names.0) {
         return apply(&RESOURCE_LOCKS, directory).map(DetectedLock::confirmed);
@@ -157,7 +157,7 @@ pub(super) fn by_names(directory: &Directory<'_>, names: &RecipeNames) -> Option
         .map(DetectedLock::confirmed)
 }
 
-/// The form that a znode has if it is a lock. `None` if it has no holder, or the order of its contenders is unknown.
+/// Builds the lock that a znode would be if it were one. Returns `None` if it would have no holder, or if the order of its contenders is unknown.
 pub(super) fn any_lock(directory: &Directory<'_>, may_be_single: bool) -> Option<DetectedLock> {
     let lock = if directory.znode.is_ephemeral() {
         apply(&shapes::SINGLE_LOCK, directory).filter(|_| may_be_single)
@@ -215,7 +215,7 @@ fn has_single_locks(directory: &ZnodePath, roles: &Roles) -> bool {
         })
 }
 
-/// The form of lock that a znode could be. `guess` is what the tree suggests there.
+/// Returns the role that a znode would have if it turned out to be a lock. `guess` is the lock that the tree suggests at that path.
 pub(crate) fn possible_role(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,
@@ -228,7 +228,7 @@ pub(crate) fn possible_role(
     let is_candidate =
         first_label(directory, members).and_then(kind_of_label) == Some(LockKind::Election);
 
-    // An id with ten digits only looks like a sequence number. The directory's stat may lag behind its children.
+    // A number far beyond the directory's counter is an id with ten digits, not a sequence number. This margin allows for the directory's stat lagging behind its children.
     const MAX_LAG: i64 = 10_000;
     let number = directory.members(members)?.first()?.sequence;
     let is_id = i64::from(number) > i64::from(directory.znode.stat().children_created()) + MAX_LAG;
@@ -236,7 +236,7 @@ pub(crate) fn possible_role(
     (!is_candidate && !is_id && !is_named_as_election(directory.path)).then_some(Role::NumberedLock)
 }
 
-/// The same for a znode that would be a lock by itself.
+/// Like [`possible_role`], for a znode that would be a lock by itself.
 pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Role> {
     let is_leaf =
         znode.readable() && znode.child_count() == 0 && znode.stat().children_created() == 0;
@@ -250,7 +250,7 @@ pub(crate) fn possible_single_role(path: &ZnodePath, znode: &Znode) -> Option<Ro
     }
 }
 
-/// The kind of the children that would stand in line. Persistent ones need a lock's name, and so a guess.
+/// Returns the kind of the children that would be the contenders. Persistent children count only if the tree already suggests a lock, which takes a name like a lock's.
 pub(crate) fn contender_kind(
     directory: &Directory<'_>,
     guess: Option<&DetectedLock>,
@@ -261,7 +261,7 @@ pub(crate) fn contender_kind(
     }
 }
 
-/// `None` if there are several, because their order is unknown.
+/// Returns the only kind of numbered contenders in a directory. Returns `None` if there are several kinds, because their order is unknown.
 fn numbered_kind(directory: &Directory<'_>) -> Option<MemberKind> {
     let kinds = directory
         .member_index?

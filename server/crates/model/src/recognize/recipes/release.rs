@@ -11,12 +11,12 @@ pub(super) const NO_UNIQUE_NAMES: Guidance = Guidance::Description(
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) struct ReleaseRule {
     pub(crate) pin: IdentityPin,
-    /// Whether the holder can be asked to release, by writing `__REVOKE__` as its data. If not, the reason.
+    /// Whether the holder can be asked to release the lock, by writing `__REVOKE__` as its data. The error explains why it cannot.
     pub(crate) revoke: Result<(), Guidance>,
     /// How the old holder reacts to the release.
     pub(crate) reaction: Guidance,
     pub(crate) old_holder: OldHolder,
-    /// The effect of a late release by the old holder. `None` if it never releases, or if that was not tried.
+    /// What happens if the old holder unlocks after it was released. This is `None` if it never unlocks, or if that was not tested.
     pub(crate) late_release: Option<Guidance>,
     /// How a waiter reacts if its znode is deleted. It explains why waiters are never deleted.
     pub(crate) waiter_deleted: Guidance,
@@ -29,19 +29,18 @@ pub(crate) enum OldHolder {
     Unknown,
 }
 
-/// Guards against deleting a newer znode with the same name.
+/// The way in which a release avoids deleting a newer znode with the same name.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum IdentityPin {
-    /// Its name is never used twice.
+    /// The znode's name is never used twice.
     UniqueName,
-    /// Its name is never used twice while its parent exists, so the parent is pinned.
+    /// The znode's name is never used twice while its parent exists, so the parent is pinned.
     Parent,
-    /// Its name may be reused: write its own data back and compare the stat.
+    /// The znode's name may be reused, so the console writes the znode's own data back and compares the stat.
     Touch,
-    /// Its name may be reused, but clients may watch it. A write would use up their watches, so that they miss the deletion. It is only
-    /// read again right before.
+    /// The znode's name may be reused, and clients may watch the znode. A write would use up their watches, and they would miss the deletion. So the console only reads the znode again just before deleting it.
     Reread,
-    /// It is never deleted, because the consequences are unknown or harmful.
+    /// The znode is never deleted, because the consequences are unknown or harmful.
     Never,
 }
 

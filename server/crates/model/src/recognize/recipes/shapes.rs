@@ -1,4 +1,4 @@
-//! Layouts of unknown applications, recognised by their shape. The shape alone is never more than likely.
+//! Recognises the layouts of unknown applications by their shape. A shape alone never gives more confidence than `Likely`.
 
 use std::collections::BTreeSet;
 
@@ -10,7 +10,7 @@ use crate::recognize::holders::{HolderRule, lease_end};
 use crate::recognize::members::{Directory, MemberKind, sequence};
 use crate::tree::Znode;
 
-/// Nobody takes the entries of such directories, although old ones are deleted.
+/// Words that mark a directory as a log and not a queue. Old entries of a log are deleted, but nobody consumes them.
 const LOG_WORDS: [&str; 15] = [
     "audit",
     "backup",
@@ -29,7 +29,7 @@ const LOG_WORDS: [&str; 15] = [
     "version",
 ];
 const ITEM_WORDS: [&str; 7] = ["entry", "item", "job", "message", "msg", "request", "task"];
-/// In addition to the words for members of a group.
+/// Words that mark the registration of a process, in addition to the words for the members of a group.
 const PRESENCE_WORDS: [&str; 6] = ["active", "alive", "heartbeat", "id", "live", "node"];
 
 /// txzookeeper 0.9.8, `ReliableQueue`. Its items are ephemeral by default. Other applications use the same names.
@@ -58,7 +58,7 @@ pub(super) const QUEUE: Recipe = Recipe {
             return false;
         };
 
-        // One znode that nothing has followed may be anything.
+        // A directory that has only ever had one child could be anything.
         let is_in_use = directory.znode.stat().children_created() > 1;
         let is_log = has_word(label, &LOG_WORDS) || has_word(directory.path.name(), &LOG_WORDS);
         is_in_use && (has_claims(directory) || !is_log && !is_membership(label))
@@ -66,7 +66,7 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Lists of processes have this shape too, so the names or a claim must show that the children are work.
+/// A queue of ephemeral items. Lists of processes have the same shape, so the names or a claim must show that the children are work.
 pub(super) const EPHEMERAL_QUEUE: Recipe = Recipe {
     structure: Structure::Queue(
         QueueKind::Fifo,
@@ -85,7 +85,7 @@ pub(super) const EPHEMERAL_QUEUE: Recipe = Recipe {
     ..QUEUE
 };
 
-/// Its contenders have no session, so their watches cannot be attributed to them.
+/// A lock with persistent contenders. They have no session, so no watch can be attributed to them.
 pub(super) const PERSISTENT_LOCK: Recipe = Recipe {
     names: &["unknown.PersistentLock"],
     structure: Structure::mutex(MemberKind::NumberedItem),
@@ -121,7 +121,7 @@ pub(super) const LEASE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The other clients get `NodeExists` and watch the znode. They create nothing, so they are not listed as waiters.
+/// A lock that is a single znode. The other clients get `NodeExists` and watch the znode. They create nothing, so they are not listed as waiters.
 pub(super) const SINGLE_LOCK: Recipe = Recipe {
     names: &["unknown.SingleZnodeLock"],
     structure: Structure::single(LockKind::Mutex, LockMode::Exclusive),
@@ -142,7 +142,7 @@ pub(super) const SINGLE_ELECTION: Recipe = Recipe {
     ..SINGLE_LOCK
 };
 
-/// An application's lock keeps its recipe, but gets this rule and confidence: see `DetectedLock::new`.
+/// A directory with the contenders of several libraries. An application's lock keeps its own recipe in that case, but `DetectedLock::new` gives it the same rule and confidence.
 pub(super) const SEVERAL_LIBRARIES: Recipe = Recipe {
     names: &["mixed.Lock"],
     structure: Structure::Lock(LockKind::Mutex, HolderRule::SeveralLibraries),
@@ -162,7 +162,7 @@ fn sequential_label<'a>(directory: &Directory<'a>, kind: MemberKind) -> Option<&
     (fits_counter && is_leaf && directory.all_are(kind)).then_some(label)
 }
 
-/// `curator::GROUP_MEMBER` decides about a directory that has only names of no known form.
+/// Whether a directory is a group in which each session has registered once. Directories in which no name has a known form are left to `curator::GROUP_MEMBER`.
 fn is_group(directory: &Directory<'_>) -> bool {
     const MAX_SCANNED: usize = 100;
 
@@ -235,7 +235,7 @@ pub(crate) fn is_presence_name(name: &str) -> bool {
     is_membership(name.trim_end_matches('s')) || has_word(name, &PRESENCE_WORDS)
 }
 
-/// Whether a znode is a lock if another session watches it. Clients also watch the addresses and the liveness of services.
+/// Whether a znode would count as a lock if another session watched it. Registrations are excluded, because clients also watch the addresses and the liveness of services.
 pub(crate) fn may_be_watched_lock(path: &ZnodePath, znode: &Znode) -> bool {
     let name = path.name();
     let parent_name = path.segments().rev().nth(1).unwrap_or_default();

@@ -9,7 +9,7 @@ use zooscope_protocol::{Confidence, LockKind};
 use super::applications::{APPLICATIONS, KnownApplication};
 use super::{Evidence, IdentityPin, RECIPES, Recipe, Structure, shapes};
 
-/// The prefixes of recipe names, each with the versions in which the layouts were found. Libraries that are missing here never ran.
+/// The known libraries by the prefix of their recipe names, each with the versions in which its layouts were found. A library that is missing here has never been run.
 const LIBRARIES: &[(&str, &str, Evidence)] = &[
     ("aiozk", "0.32", Evidence::Run),
     ("curator", "2.13, 5.7, 5.9", Evidence::Run),
@@ -34,10 +34,10 @@ const LIBRARIES: &[(&str, &str, Evidence)] = &[
 /// A library or an application.
 #[derive(Debug, Clone)]
 pub struct Software {
-    /// For a library, the prefix of its recipe names.
+    /// The name of the software. For a library, this is the prefix of its recipe names.
     pub name: &'static str,
     pub is_application: bool,
-    /// Empty if its layouts do not come from a specific version, or if it has a recording.
+    /// The versions in which the layouts were found. This is empty if they do not come from a specific version, or if the software has a recording.
     pub version: &'static str,
     pub capabilities: Vec<Capability>,
 }
@@ -47,9 +47,9 @@ pub struct Software {
 pub struct Capability {
     pub subject: Subject,
     pub evidence: Evidence,
-    /// All that the console says about the software's behaviour there.
+    /// Everything that the console says about the software's behaviour for this capability.
     pub guidance: Vec<Guidance>,
-    /// The actions that it offers without a declaration.
+    /// The actions that the console offers here without a declaration.
     pub actions: Vec<(RecipeAction, Evidence)>,
 }
 
@@ -96,7 +96,7 @@ pub fn known_software() -> Vec<Software> {
         .collect();
     let mut all: Vec<Software> = names.into_iter().map(library).collect();
 
-    // The likely variants of an application's recipes are no library.
+    // An application's recipes have variants that are only `Likely`. These must not be listed as a library.
     let is_application = |name: &str| {
         APPLICATIONS
             .iter()
@@ -141,7 +141,7 @@ fn library(name: &'static str) -> Software {
 fn application(application: &KnownApplication) -> Software {
     let mut capabilities = Vec::new();
     for (directory, recipe) in application.recipes {
-        // The console never releases these, so only the reason for that is shown.
+        // The console never acts on an application's locks and queues, so only the reason for that is shown.
         capabilities.push(Capability {
             guidance: vec![recipe.protection.unwrap_or(application.fix)],
             ..Capability::of_recipe(recipe, vec![directory])
@@ -188,7 +188,7 @@ fn application(application: &KnownApplication) -> Software {
     }
 }
 
-/// `layout` is the evidence that this library creates the recipe's layout.
+/// Lists the actions that a recipe allows for one library. `layout` is the evidence that this library creates the recipe's layout.
 fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeAction, Evidence)> {
     if recipe.protection.is_some() || recipe.confidence == Confidence::Likely {
         return Vec::new();
@@ -203,7 +203,7 @@ fn actions(recipe: &Recipe, library: &str, layout: Evidence) -> Vec<(RecipeActio
             let release = (RecipeAction::Release, layout.only_if(is_tried));
             let release = (rule.pin != IdentityPin::Never).then_some(release);
 
-            // Other libraries only share the layout with the one that listens for requests.
+            // Only the recipe's first library listens for requests to release. The others merely share its layout.
             let listens = prefixes(recipe).next() == Some(library);
             let revoke = (RecipeAction::Revoke, layout.only_if(listens));
             let revoke = rule.revoke.is_ok().then_some(revoke);

@@ -7,7 +7,7 @@ use super::release::ReleaseRule;
 use super::{Evidence, QueueLayout, Recipe, Structure};
 use crate::recognize::members::{Directory, MemberKind, Members, WatchPattern, sequence};
 
-/// `WriteLock` in Java. A waiter asks whether its predecessor exists.
+/// ZooKeeper's `WriteLock` in Java. A waiter sets an exists watch on its predecessor.
 pub(super) const WRITE_LOCK: Recipe = Recipe {
     names: &["zookeeper.WriteLock"],
     evidence: Evidence::Run,
@@ -29,8 +29,7 @@ pub(super) const WRITE_LOCK: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// `LeaderElectionSupport` in Java. A candidate asks whether its predecessor exists. It fails if a child has another name, because it
-/// expects a number in every name. Tutorials use the same names with rules of their own.
+/// ZooKeeper's `LeaderElectionSupport` in Java. A candidate sets an exists watch on its predecessor. It fails if any child has another kind of name, because it expects a number in every name. Tutorials use the same names with rules of their own.
 pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
     names: &[
         "zookeeper.LeaderElectionSupport",
@@ -55,7 +54,7 @@ pub(super) const LEADER_ELECTION_SUPPORT: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The lock in C (`zoo_lock.c`). A waiter asks whether its predecessor exists.
+/// ZooKeeper's lock in C (`zoo_lock.c`). A waiter sets an exists watch on its predecessor.
 pub(super) const C_LOCK: Recipe = Recipe {
     names: &["zookeeper-c.zoo_lock"],
     evidence: Evidence::Run,
@@ -96,7 +95,7 @@ pub(super) const QUEUE: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// The shared lock of the documentation.
+/// The shared lock that ZooKeeper's documentation describes.
 pub(super) const DOCUMENTED_SHARED_LOCK: Recipe = Recipe {
     names: &["zookeeper-docs.SharedLock"],
     structure: Structure::read_write(MemberKind::SharedLock),
@@ -153,7 +152,7 @@ pub(super) const DOCUMENTED_ELECTION_OF_NUMBERS: Recipe = Recipe {
     ..DOCUMENTED_ELECTION
 };
 
-/// Its names differ from those of [`DOCUMENTED_ELECTION`], because the history has no watches and knows a recipe only by its names.
+/// An election whose candidates watch each other. Its recipe names differ from those of [`DOCUMENTED_ELECTION`], because the history has no watches and can tell recipes apart only by their names.
 pub(super) const MUTUAL_ELECTION: Recipe = Recipe {
     names: &["zookeeper-docs.LeaderElection", "unknown.Election"],
     structure: Structure::election(MemberKind::Sequential),
@@ -196,12 +195,12 @@ fn kind_by_names(directory: &Directory<'_>, members: MemberKind) -> Option<LockK
     kind_of_label(label).or_else(|| names.into_iter().find_map(kind_of_name))
 }
 
-/// Whether the members watch each other as no lock does. If a name says lock, their clients may only cache the directory.
+/// Whether the members watch each other in a way that the contenders of a lock never would. This does not count if the names suggest a lock, because its clients may only be caching the directory.
 pub(super) fn watches_rule_out_lock(directory: &Directory<'_>, members: MemberKind) -> bool {
     directory.watch_pattern() == WatchPattern::Mutual && !is_named_as_lock(directory, members)
 }
 
-/// Whether processes register in a directory such as `members`, with names that a lock library also uses.
+/// Whether a directory such as `members` is a list of processes, although its children have names that a lock library also uses.
 pub(super) fn is_list_of_members(directory: &Directory<'_>, members: MemberKind) -> bool {
     directory.watch_pattern() != WatchPattern::Queue
         && is_membership(directory.path.name().trim_end_matches('s'))
@@ -235,9 +234,9 @@ const ELECTION_WORDS: [&str; 9] = [
     "leaders",
     "master",
 ];
-/// In addition to words that end in `lock`.
+/// The words that suggest a lock, in addition to all words that end in `lock`.
 const LOCK_WORDS: [&str; 5] = ["latch", "locks", "mutex", "mutexes", "semaphore"];
-/// These mark a group, whatever the directory is called.
+/// The words that mark a child as the member of a group, whatever its directory is called.
 const MEMBER_WORDS: [&str; 14] = [
     "agent", "broker", "client", "consumer", "host", "instance", "member", "peer", "provider",
     "replica", "server", "service", "session", "worker",

@@ -150,7 +150,7 @@ fn is_web_url(url: &str) -> bool {
 }
 
 impl DeclaredRecipe {
-    /// Whether its note and its `actions` apply: at and below its path, and to the dead letters there.
+    /// Whether the declaration's note and `actions` apply to a path. They apply at and below the declared path, and to the dead letters there.
     pub(crate) fn covers(&self, path: &ZnodePath) -> bool {
         self.path.covers_tree_of(path)
     }
@@ -174,7 +174,7 @@ impl Declarations {
         notes
     }
 
-    /// Set if any declaration switches actions off for a znode.
+    /// Returns the protection of a znode for which any declaration switches actions off.
     pub(crate) fn actions_off(&self, path: &ZnodePath) -> Option<Protection> {
         let mut all = self.0.iter();
         let declared =
@@ -200,7 +200,7 @@ impl Declarations {
             .filter(|claims| claims != queue)
     }
 
-    /// In seconds, or in items for the depth.
+    /// Returns a declared limit for a path. A time is in seconds, and a depth is a number of items.
     pub(crate) fn limit(&self, path: &ZnodePath, limit: Limit) -> Option<u32> {
         let mut all = self.0.iter();
         all.find_map(|declared| {
@@ -222,7 +222,7 @@ impl Declarations {
         }
     }
 
-    /// The kind at exactly this path, unless it comes with the names of members. That of one znode leaves open if it is an election.
+    /// Returns the kind that is declared for exactly this path, unless the declaration also has names for the members. Single-znode declarations are skipped, because they leave open whether the znode is a lock or an election.
     pub(crate) fn stated_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
         let first = self
             .with_kind_at(path)
@@ -230,7 +230,7 @@ impl Declarations {
         (!first.has_names()).then(|| first.kind())
     }
 
-    /// Like [`Self::stated_kind`], for a znode without children. A pattern that ends in `**` also matches all members, so it does not count.
+    /// Like [`Self::stated_kind`], but for a znode without children. A pattern that ends in `**` does not count here, because it also matches all the members.
     pub(crate) fn stated_leaf_kind(&self, path: &ZnodePath) -> Option<DeclaredKind> {
         let first = self.with_kind_at(path).next()?;
         (!first.has_names() && !first.declaration.path.ends_with("**")).then(|| first.kind())

@@ -38,7 +38,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "wals",
         "zlock#*",
     ],
-    // Clients find an instance by its name there.
+    // Clients look up an instance by its name in `instances`.
     owned_siblings: &["instances"],
     secrets: &["users/*", "delegation_token_keys/*"],
     fix: Guidance::Untried {

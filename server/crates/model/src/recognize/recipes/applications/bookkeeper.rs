@@ -46,8 +46,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// BookKeeper 4.x, `AuditorElector`: `<ledgers>/underreplication/auditorelection`. The data is the bookie. Two auditors were observed
-/// with 4.18.2.
+/// The `AuditorElector` of BookKeeper 4.x, at `<ledgers>/underreplication/auditorelection`. The data names the bookie. Two auditors at once were observed with 4.18.2.
 const BOOKKEEPER_AUDITOR: Recipe = Recipe {
     names: &["bookkeeper.AuditorElector"],
     evidence: Evidence::Run,
@@ -92,18 +91,18 @@ const UNDERREPLICATED_LEDGERS: Fault = Fault {
 
 /// The auditor marks each ledger that lacks a copy, below four levels of directories. A worker deletes the mark after its repair.
 fn underreplicated_ledgers(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
-    /// This runs once a second.
+    /// The maximum number of ledgers that are listed, because this check runs once a second.
     const MAX_LISTED: usize = 2_000;
 
     let Some((directory, top)) = root.find("underreplication/ledgers").pop() else {
         return;
     };
-    // Progress among the left-out ledgers would go unnoticed.
+    // The check is skipped if some ledgers are left out, because progress among them would go unnoticed.
     if top.is_partial() {
         return;
     }
 
-    // Paths are expensive, so the ledgers after these are only counted.
+    // Building paths is expensive, so any ledgers beyond the limit are only counted.
     let paths = root
         .tree
         .subtree(&directory)

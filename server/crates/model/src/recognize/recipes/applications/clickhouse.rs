@@ -54,7 +54,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "table_shared_id",
         "temp",
     ],
-    // `ReplicatedAccessStorage`, usually at `/clickhouse/access`: each user and role as SQL, with password hashes. `U` indexes the users.
+    // `ReplicatedAccessStorage`, usually at `/clickhouse/access`, stores each user and role as SQL, including password hashes. Its child `U` indexes the users.
     secrets: &["uuid/*"],
     secret_signatures: &[
         &[Mark::at("uuid"), Mark::at("U")],
@@ -139,7 +139,7 @@ fn is_query(_: &str, znode: &Znode) -> bool {
     znode.data().starts_with(b"version: ") && znode.data_contains("\nquery: ")
 }
 
-/// Without `FROM ZKPATH`, the statement succeeds but skips the tables that the server which runs it lacks (26.9.2).
+/// The advice includes `FROM ZKPATH`. Without it, the statement succeeds but skips any table that is missing on the server which runs it (26.9.2).
 const INACTIVE_REPLICA: Fault = Fault {
     name: "inactive replica",
     evidence: Evidence::Run,
@@ -151,7 +151,7 @@ const INACTIVE_REPLICA: Fault = Fault {
     },
 };
 
-/// A replica that is down keeps its znodes, except `is_active`. Its server creates `host` with them.
+/// Finds the replicas that are down. Such a replica keeps all its znodes except `is_active`. Its server creates `host` together with those znodes.
 fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     for (path, replica) in root.find("replicas/*") {
         let (Some(host), None) = (replica.child("host"), replica.child("is_active")) else {
@@ -174,7 +174,7 @@ fn inactive_replicas(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     }
 }
 
-/// Such as `ch-1:9000`. The znode is empty until its replica has been active.
+/// Reads a server's address, such as `ch-1:9000`, from a replica's `host` znode. That znode is empty until the replica has been active.
 fn server_address(host: &Znode) -> Option<String> {
     let text = str::from_utf8(host.data()).ok()?;
     let field = |label| text.lines().find_map(|line| line.strip_prefix(label));
@@ -273,7 +273,7 @@ fn unfinished_hosts(query: &Znode) -> BTreeSet<&str> {
     let list = list.and_then(|list| str::from_utf8(list).ok());
     let listed = list.unwrap_or_default().split('\'').skip(1).step_by(2);
 
-    // A long query pushes the list out of the mirrored data.
+    // The hosts in `active` count too, because a long query can push the list of hosts out of the mirrored data.
     let active = query.child("active").into_iter().flat_map(Znode::children);
     listed
         .chain(active.map(|(host, _)| host))

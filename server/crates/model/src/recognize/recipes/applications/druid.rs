@@ -35,7 +35,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// Druid's coordinator and overlord: a Curator `LeaderLatch` each.
+/// Druid's coordinator and overlord, which each use a Curator `LeaderLatch`.
 const DRUID_LEADER: Recipe = Recipe {
     names: &["druid.LeaderSelector", "curator.LeaderLatch"],
     structure: Structure::election(MemberKind::CuratorLatch),

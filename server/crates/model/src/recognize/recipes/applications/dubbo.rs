@@ -65,7 +65,7 @@ fn is_url(name: &str, _: &Znode) -> bool {
     name.contains("%3A%2F%2F")
 }
 
-/// The name is a Java interface with its package, and the data a list of applications.
+/// Whether a znode is one of Dubbo's mappings: its name is a Java interface with its package, and its data is a list of applications.
 fn is_mapping(name: &str, znode: &Znode) -> bool {
     let is_class = |class: &str| class.starts_with(|first: char| first.is_ascii_uppercase());
     let is_listed = |byte: &u8| byte.is_ascii_alphanumeric() || b",-_.".contains(byte);
@@ -84,7 +84,7 @@ const MISSING_PROVIDER: Fault = Fault {
     ),
 };
 
-/// With application discovery, `providers` is empty although the applications in `mapping` have instances (3.3.6).
+/// Reports a service that has no provider. With application discovery, `providers` is empty even if the applications in `mapping` have instances (3.3.6).
 fn missing_provider(service: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let mut consumers = service.find("consumers/*");
     consumers.retain(|(_, consumer)| consumer.is_ephemeral());
@@ -140,7 +140,7 @@ fn may_have_instances(service: &ApplicationRoot<'_>) -> bool {
         return true;
     }
 
-    // The instances are in `services` beside the default group, and otherwise in the group itself.
+    // For the default group, the instances are in its sibling `services`. For any other group, they are in the group itself.
     let beside = group
         .parent()
         .and_then(|parent| service.tree.get(&parent)?.child("services"));

@@ -96,8 +96,7 @@ const ORPHANED_SHARD: Fault = Fault {
     ),
 };
 
-/// Observed with 3.0.4. While `necessary` exists, the next run waits until no shard runs, and then assigns the shards again. Without it, a
-/// shard stays with its instance even if that is gone.
+/// Finds the shards of a job that have stopped. While `necessary` exists, the next run waits until no shard is running, and then reassigns the shards. Without it, a shard stays with its instance even if that instance is gone. Both were observed with 3.0.4.
 fn stopped_shards(job: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some(instances) = job
         .znode

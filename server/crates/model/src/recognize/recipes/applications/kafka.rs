@@ -16,7 +16,7 @@ use crate::tree::Znode;
 
 mod migration;
 
-/// The checks run once a second.
+/// A limit for the work of each check, because the checks run once a second.
 const MAX_SCANNED: usize = 50_000;
 
 /// The directories of deletions and of reassignments.
@@ -43,7 +43,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "migration",
     ],
     shares_root: true,
-    // SCRAM credentials, the passwords of keystores, and tokens.
+    // These znodes contain SCRAM credentials, the passwords of keystores, and tokens.
     secrets: &[
         "config/users/*",
         "config/brokers/*",
@@ -101,7 +101,7 @@ const KAFKA_CONTROLLER: Recipe = Recipe {
     ..LEADER_ZNODE
 };
 
-/// `/config/changes/config_change_<seq>`, persistent, is a log that every broker reads, not a queue.
+/// The registry of Kafka's brokers. There is no recipe for the persistent `/config/changes/config_change_<seq>`, because it is a log that every broker reads, not a queue.
 const KAFKA_BROKERS: Recipe = Recipe {
     names: &["kafka.Brokers"],
     evidence: Evidence::Run,
@@ -168,7 +168,7 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     let Some((path, topics)) = root.find("brokers/topics").pop() else {
         return;
     };
-    // A stopped cluster misses no broker, and a broker in KRaft mode has no znode.
+    // The check is skipped if no broker is registered, because the cluster was then stopped. It is also skipped during a migration, because a broker in KRaft mode has no znode.
     if pattern::is_absent(root.znode, "brokers/ids/*") || migration::has_begun(root.znode) {
         return;
     }
@@ -221,9 +221,9 @@ fn stalled_reassignments(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     });
 }
 
-/// The brokers on which the moving partitions of a topic will be. Until then, `partitions` has both the old and the new ones.
+/// Returns the brokers to which the partitions of a topic are being moved. Until the move ends, `partitions` lists both the old and the new brokers.
 fn reassignment_targets(topic: &Znode) -> Option<Vec<i64>> {
-    // The end of `adding_replicas` or `removing_replicas`, unless it is empty.
+    // This text occurs only if `adding_replicas` or `removing_replicas` is not empty.
     if !topic.data_contains("_replicas\":{\"") {
         return None;
     }
@@ -244,7 +244,7 @@ fn is_missing(root: &ApplicationRoot<'_>, broker: i64) -> bool {
     pattern::is_absent(root.znode, &format!("brokers/ids/{broker}"))
 }
 
-/// Other clusters have brokers with the same id.
+/// Identifies a broker's process. The root is included because other clusters have brokers with the same id.
 fn process(root: &ApplicationRoot<'_>, broker: i64) -> String {
     format!("{} {broker}", root.path)
 }
@@ -256,7 +256,7 @@ fn brokers(list: &Value) -> impl Iterator<Item = i64> {
         .filter_map(Value::as_i64)
 }
 
-/// `None` also if the data is longer than the mirror keeps.
+/// Parses a znode's data as JSON. Returns `None` if it is invalid, or longer than the mirror keeps.
 fn json(znode: &Znode) -> Option<Value> {
     serde_json::from_slice(znode.data()).ok()
 }
@@ -328,7 +328,7 @@ fn offline_partitions(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom>) {
     });
 }
 
-/// Kafka writes no space, but a tool that has edited the state may.
+/// Whether a partition's state has the leader -1. Kafka writes no space after the colon, but a tool that has edited the state may.
 fn has_no_leader(state: &Znode) -> bool {
     state.data_contains("\"leader\":-1") || state.data_contains("\"leader\": -1")
 }

@@ -26,8 +26,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `group.cpp`, `contender.cpp`. The data is the master's address as a protocol buffer or as JSON. `log_replicas`, beside the masters, is
-/// membership.
+/// The election of Mesos masters (`group.cpp`, `contender.cpp`). The data is the master's address, as a protocol buffer or as JSON. The sibling `log_replicas` is only a list of members.
 const MESOS_MASTER: Recipe = Recipe {
     names: &["mesos.MasterContender"],
     structure: Structure::election(MemberKind::MesosMaster),
@@ -40,14 +39,14 @@ const MESOS_MASTER: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Any application may use these names.
+/// The same election, recognised by the names alone. Any application may use these names.
 pub(in crate::recognize::recipes) const MESOS_MASTER_BY_NAMES: Recipe = Recipe {
     confidence: Confidence::Likely,
     protection: None,
     ..MESOS_MASTER
 };
 
-/// Looks for the `UPID` of a master, in JSON as in a protocol buffer.
+/// Whether the data contains the `UPID` of a master, which looks the same in JSON and in a protocol buffer.
 fn is_master(_: &str, znode: &Znode) -> bool {
     znode.data_contains("master@")
 }

@@ -45,7 +45,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     ..KnownApplication::DEFAULT
 };
 
-/// `DeletedNodeWorker` deletes a node that is in use and has no lock. Normally nobody waits.
+/// The lock of a Nodepool node, for which normally nobody waits. `DeletedNodeWorker` deletes a node that is in use and has no lock.
 const NODE_LOCK: Recipe = Recipe {
     names: &["nodepool.NodeLock", "kazoo.Lock"],
     evidence: Evidence::Run,

@@ -96,7 +96,7 @@ fn is_paused(cluster: &ApplicationRoot<'_>) -> bool {
 
 /// After a clean stop, the znode of a member stays until its session expires (4.1.5).
 fn is_shut_down(cluster: &ApplicationRoot<'_>) -> bool {
-    /// Twice Patroni's default `ttl`. A member that is still there after that is alive.
+    /// The longest time for which the session of a stopped member may last: twice Patroni's default `ttl`. A member whose znode stays longer is alive.
     const MAX_EXPIRY_MS: u64 = 60_000;
 
     cluster.find("members/*").iter().all(|(_, member)| {

@@ -1,5 +1,4 @@
-//! Patterns for the znodes of an application: relative paths in which a segment that ends with `*` matches all longer names with that
-//! prefix. The empty pattern is the znode itself.
+//! Patterns for the znodes of an application. A pattern is a relative path, in which a segment that ends with `*` matches all longer names with that prefix. The empty pattern matches the starting znode itself.
 
 use zooscope_protocol::{ZnodePath, Zxid};
 
@@ -85,7 +84,7 @@ pub(super) fn is_left_out(znode: &Znode, pattern: &str) -> bool {
     znode.is_left_out() || children(znode, segment).any(|(_, child)| is_left_out(child, rest))
 }
 
-/// All matching znodes at or below `znode`, which has this path.
+/// Returns all matching znodes at or below `znode`, with their paths.
 pub(super) fn find<'a>(
     path: &ZnodePath,
     znode: &'a Znode,

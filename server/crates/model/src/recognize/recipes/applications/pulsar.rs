@@ -24,7 +24,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         "schemas",
         "stream",
     ],
-    // The credentials for replication to another cluster.
+    // These znodes contain the credentials for replication to another cluster.
     secrets: &["admin/clusters/*"],
     fix: Guidance::Untried {
         known: "It belongs to Pulsar, which keeps the metadata of its topics here. A change may lose a topic.",

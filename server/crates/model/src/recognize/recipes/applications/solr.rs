@@ -17,7 +17,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     signatures: &[
         &[Mark::at("live_nodes"), Mark::at("collections")],
         &[Mark::at("overseer_elect")],
-        // They are uploaded before the first node starts.
+        // These two znodes are uploaded before the first node starts.
         &[Mark::at("security.json"), Mark::at("configs")],
         &[Mark::at("collections/*/leader_elect")],
         &[Mark::at("overseer/collection-queue-work")],
@@ -77,12 +77,12 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
                 check: "CLUSTERSTATUS and the log on the first candidate's node",
             },
             groups: "collections/*/leader_elect/*/election",
-            // The default of `leaderVoteWait`.
+            // This is the default of Solr's `leaderVoteWait`.
             grace_seconds: 180,
             ..Leadership::DEFAULT
         },
     ],
-    // Observed with 9.10.1, after the leader's candidate was deleted.
+    // A published leader that is not the first candidate was observed with 9.10.1, after the leader's candidate znode was deleted.
     publications: &[
         Publication {
             role: "overseer",
@@ -231,7 +231,7 @@ fn shards_without_candidates(root: &ApplicationRoot<'_>, found: &mut Vec<Symptom
     });
 }
 
-/// False if the state of the collection is mirrored completely, and lacks the shard.
+/// Whether a shard may still exist. It is known not to only if the collection's state is mirrored completely and lacks the shard.
 fn may_exist(collection: &Znode, shard: &str) -> bool {
     collection.child("state.json").is_some_and(|state| {
         let is_complete = usize::try_from(state.stat().data_length) == Ok(state.data().len());

@@ -67,7 +67,7 @@ const STORM_LEADER: Recipe = Recipe {
     ..Recipe::DEFAULT
 };
 
-/// Other applications use this name, too.
+/// The same election, recognised by its name alone. Other applications use this name, too.
 pub(in crate::recognize::recipes) const STORM_LEADER_BY_NAME: Recipe = Recipe {
     confidence: Confidence::Likely,
     protection: None,

@@ -1,4 +1,4 @@
-//! Faults of applications as one tree shows them. A symptom becomes a finding when it lasts.
+//! Finds the *symptoms* of applications: faults that are visible in a single tree. A symptom becomes a finding if it lasts.
 
 use std::sync::Arc;
 
@@ -15,31 +15,30 @@ pub(crate) struct Symptom {
     pub(crate) application: &'static str,
     /// The directory that has the fault.
     pub(crate) about: ZnodePath,
-    /// The znode that shows it.
+    /// The znode that shows the fault.
     pub(crate) evidence: ZnodePath,
     pub(crate) kind: SymptomKind,
-    /// The number of znodes like the evidence. The symptom lasts when it changes.
+    /// The number of znodes that show the same fault as `evidence`. If this number changes, it is still the same symptom.
     pub(crate) count: u32,
-    /// The application's name for the evidence, if that is not the name of its znode. For a backlog or a service, who should do
-    /// the work. For another leader, its address. For a failed member, its state.
+    /// A name to show with the symptom. Usually it is the application's name for the evidence, if that differs from the name of the znode. For a backlog or a service, it is the party that should do the work. For another leader it is the leader's address, and for a failed member it is the member's state.
     pub(crate) name: Option<String>,
-    /// What to do.
+    /// The advice on what to do about the fault.
     pub(crate) fix: Guidance,
-    /// The pieces of a backlog, the oldest first. A long one may lack some.
+    /// The znodes that make up a backlog, the oldest first. The list may be incomplete for a long backlog.
     pub(crate) work: Arc<[ZnodePath]>,
-    /// The subtrees whose queues stand still because of it.
+    /// The subtrees whose queues are stalled by this fault.
     pub(crate) stalled: Vec<ZnodePath>,
-    /// Identifies the process that causes it, and is never shown. The symptoms of one process are one problem.
+    /// A key for the process that causes the fault. It is never shown, and serves to merge the symptoms of one process into one problem.
     pub(crate) process: Option<String>,
-    /// The last write of a process that seems to be silent. The console's clock may be ahead, so the next write restarts the symptom.
+    /// The last write of a process that seems to be silent. Any later write restarts the symptom, because the silence may only be due to the console's clock being ahead.
     pub(crate) heartbeat: Option<Zxid>,
-    /// The last transaction that may have caused it, so it has lasted at least since then. `None` if the tree does not tell.
+    /// The last transaction that may have caused the fault, so the fault has lasted at least since then. It is `None` if the tree does not tell.
     pub(crate) unchanged_since: Option<Zxid>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(crate) enum SymptomKind {
-    /// The evidence is a live member.
+    /// No member has the leading role. The evidence is a live member.
     NoLeader {
         role: &'static str,
         grace_seconds: u64,
@@ -59,7 +58,7 @@ pub(crate) enum SymptomKind {
         is_leader: bool,
         retrying: &'static str,
     },
-    /// The evidence is the first item that the host has not finished.
+    /// A host blocks a queue. The evidence is the first item that the host has not finished.
     BlockedQueue {
         host: String,
         since: Timestamp,
@@ -70,18 +69,18 @@ pub(crate) enum SymptomKind {
     PersistentMembers,
     /// A member is registered, but its ephemeral znode is missing.
     InactiveMember,
-    /// The evidence is the oldest piece of work. If it `is_ordered`, other pieces leave while that one is stuck.
+    /// Work has piled up, and the evidence is the oldest piece of it. If the backlog `is_ordered`, other pieces may leave while the oldest is stuck, so only the oldest shows progress.
     Backlog {
         unit: &'static str,
         is_ordered: bool,
     },
-    /// The evidence is a shard.
+    /// Work is assigned to a member that is gone. The evidence is one of its shards.
     DeadMemberHasWork { member: String },
-    /// The evidence is the shard that still runs. The next run is due within `period_seconds`.
+    /// A running shard blocks the next run of a job, which is due within `period_seconds`. The evidence is that shard.
     JobBlocked { member: String, period_seconds: u64 },
-    /// The evidence is a consumer.
+    /// A service has no provider. The evidence is one of its consumers.
     NoProvider,
-    /// The evidence is the first part.
+    /// Some parts of an application, such as partitions, have no leader. The evidence is the first of them.
     PartWithoutLeader { unit: &'static str },
 }
 
@@ -97,11 +96,11 @@ impl Symptom {
         }
     }
 
-    /// Whether it may go on although the ticks have not found it for a while.
+    /// Whether the fault may still be going on, although no tick has found the symptom for `pause_ms`.
     pub(crate) fn may_return(&self, tree: &Tree, pause_ms: u64) -> bool {
-        /// Two leaders keep replacing each other's znodes, and a candidate that cannot take over leaves between its attempts.
+        /// How long the symptom of a blocked takeover may vanish. Two leaders keep replacing each other's znodes, and a candidate that cannot take over leaves between its attempts.
         const MAX_TAKEOVER_PAUSE_MS: u64 = 10_000;
-        /// Patroni notices that an attempt has failed in its next loop, by default after 10 seconds.
+        /// How long a member's attempt to recover may hide its failure. Patroni notices a failed attempt in its next loop, by default after 10 seconds.
         const MAX_RETRY_MS: u64 = 60_000;
 
         if let SymptomKind::FailedMember { retrying, .. } = self.kind {
@@ -130,7 +129,7 @@ pub(super) struct ApplicationRoot<'a> {
     application: &'static KnownApplication,
 }
 
-/// Linear in the number of roots and of their elections. `leader_session` gives the owner of the first candidate of an election.
+/// Finds the symptoms of all applications, in time linear in the number of roots and their elections. `leader_session` returns the session of the first candidate of an election.
 pub(crate) fn symptoms(
     tree: &Tree,
     applications: &ApplicationRoots,
@@ -181,7 +180,7 @@ impl<'a> ApplicationRoot<'a> {
         pattern::find(self.path, self.znode, pattern)
     }
 
-    /// Whether a znode at one of these patterns could be left out. A check must not take it for absent.
+    /// Whether a znode that matches one of these patterns could be in a left-out subtree. A check must not treat such a znode as absent.
     pub(super) fn leaves_out(&self, patterns: &[&str]) -> bool {
         let is_left_out = |pattern: &&str| pattern::is_left_out(self.znode, pattern);
         patterns.iter().any(is_left_out)
@@ -344,7 +343,7 @@ impl<'a> ApplicationRoot<'a> {
         }
     }
 
-    /// `winner` is the single znode of an election.
+    /// Reports that the winner of an election has not replaced the published leader. `winner` is the election's single znode.
     fn failed_takeover(
         &self,
         publication: &Publication,
@@ -391,7 +390,7 @@ impl<'a> ApplicationRoot<'a> {
         found: &mut Vec<Symptom>,
     ) {
         for (path, directory) in self.find(registry) {
-            // The index spares a healthy registry the scan.
+            // If the member index shows that all children are ephemeral, the registry is healthy and need not be scanned.
             let ephemeral = indexes
                 .get(&path)
                 .and_then(|index| index.members(MemberKind::Ephemeral));

@@ -13,7 +13,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
         &[Mark::at("core/_seal-config")],
     ],
     children: &["audit", "auth", "core", "logical", "sys"],
-    // Its other values are encrypted with these keys.
+    // Only the keys are listed, because Vault encrypts its other values with them.
     secrets: &[
         "core/_keyring",
         "core/_master",

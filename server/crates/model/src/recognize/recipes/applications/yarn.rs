@@ -18,7 +18,7 @@ pub(super) const APPLICATION: KnownApplication = KnownApplication {
     shares_root: true,
     extent: Extent::Tree,
     embedded: &["Hadoop"],
-    // The attempts of an application have the keys of its tokens.
+    // The attempts of a YARN application contain the keys of its tokens.
     secrets: &[
         "ZKRMStateRoot/AMRMTokenSecretManagerRoot",
         "ZKRMStateRoot/ProxyCARoot/caPrivateKey",

@@ -54,11 +54,11 @@ pub(super) const MODES: &[Mode] = &[
     },
 ];
 
-/// The znode `migration`.
+/// The progress of the migration, as stored in the znode `migration`.
 struct Progress<'a> {
     znode: &'a Znode,
     controller: i64,
-    /// The controller creates the znode while it still waits for the brokers, and then copies the metadata.
+    /// Whether the metadata has been copied. The controller creates the znode earlier, while it is still waiting for the brokers.
     has_copied: bool,
 }
 
@@ -74,7 +74,7 @@ impl<'a> Progress<'a> {
         })
     }
 
-    /// `None` unless a KRaft controller owns `controller`. A broker writes the epoch -1.
+    /// Reads the progress if a KRaft controller owns the znode `controller`. A ZooKeeper broker writes the KRaft epoch -1 there.
     fn under_kraft(root: &'a Znode) -> Option<Self> {
         let controller = root
             .child("controller")
