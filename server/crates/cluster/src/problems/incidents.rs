@@ -1,4 +1,6 @@
-//! Turns lasting causes into incidents.
+//! Opens an incident when a cause has lasted long enough, and closes it when the cause has been gone long enough.
+//!
+//! A *stall* is an overdue hold, claim or pause. The incident of a stall stays open for a while after the stall ends, so that a series of stalls becomes one incident.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, HashSet};
 use std::sync::Arc;
@@ -23,21 +25,21 @@ use crate::recorder::summary_database::KEEP_MS;
 pub(super) const INTERVAL: Duration = Duration::from_secs(1);
 /// How long a cause must exist to open an incident, and how long it must be gone to close it.
 const MIN_DURATION: Duration = Duration::from_secs(10);
-/// The same for the ensemble, whose findings already rest on several samples.
+/// Replaces [`MIN_DURATION`] for problems of the ensemble. It is shorter because their findings are already based on several samples.
 const MIN_ENSEMBLE_DURATION: Duration = Duration::from_secs(2);
 /// How long the ensemble's findings need to appear again after a restart.
 const ENSEMBLE_SAMPLES_DURATION: Duration = Duration::from_secs(15);
-/// How long the two reports of the servers take that some findings need.
+/// How long it takes to get two reports from the servers, which some findings need as evidence.
 const WATCH_REPORTS_DURATION: Duration = Duration::from_secs(30);
-/// After a longer time without live data, what was seen before says nothing about a cause that is no incident yet.
+/// The longest gap in live data across which timers are kept. After a longer gap, the causes that are not incidents yet are forgotten.
 const MAX_LAPSE: Duration = Duration::from_secs(60);
-/// How long an incident waits at most for the next overdue hold, claim or pause. Its alert then ends within two minutes of the last one.
+/// The longest time that an incident stays open in case another hold, claim or pause becomes overdue. With this value, the alert ends within two minutes of the last one.
 const MAX_STALL_GAP: Duration = Duration::from_secs(110);
-/// For so long after the end of an incident, the servers may still report that a holder's session has expired.
+/// How long the lesson of an ended incident is still updated. During this time, the servers may still report that a holder's session has expired.
 const LESSON_DELAY_MS: u64 = 300_000;
-/// The examples of one incident in the model are at most a day apart.
+/// Incidents that are at most this far apart may share the examples that their lessons are based on. In the model, the examples of one incident are at most a day apart.
 const MAX_SHARED_LESSON_MS: u64 = 86_400_000;
-/// How often an incident is saved only to note that it lasts.
+/// How often an open incident is saved if only its `seen_at` has changed.
 const SAVE_INTERVAL_MS: i64 = 60_000;
 const MAX_OPEN: usize = 1_000;
 const MAX_KEPT: usize = 5_000;
@@ -50,51 +52,51 @@ pub(super) struct Incidents {
     open: BTreeMap<u64, OpenIncident>,
     /// The ended incidents whose lesson may still change.
     learning: BTreeSet<u64>,
-    /// Overdue holds, claims or pauses that are closer than this are one incident.
+    /// Overdue holds, claims or pauses belong to the same incident if the gap between them is shorter than this.
     stall_gap: Duration,
-    /// The last update with live data.
+    /// The time of the last update with live data.
     live_at: Option<Instant>,
     /// Incidents that were changed or removed since the last save.
     pub(super) unsaved: BTreeSet<u64>,
-    /// Grows whenever an incident may have changed.
+    /// A counter that grows whenever an incident may have changed.
     version: u64,
 }
 
 #[derive(Debug)]
 struct PendingCause {
     since: Timestamp,
-    /// When it last appeared.
+    /// When the cause last appeared.
     appeared: Instant,
-    /// For how long it had been there before that. Only successive stalls add up.
+    /// The total duration of the cause's earlier appearances. It is zero except for successive stalls, whose durations add up.
     earlier: Duration,
     is_stall: bool,
     is_about_ensemble: bool,
-    /// It stays a little after its end, because the mirror shows a release before its outcome is known.
+    /// When the cause disappeared. The entry is kept a little longer, because the mirror shows a release before the outcome of the action is known.
     gone_since: Option<Instant>,
-    /// The last time that it had a blocker, which a user may release.
+    /// The cause as of the last sample in which it had a blocker. If a user releases that blocker, the incident is opened from this copy.
     with_blocker: Option<Cause>,
 }
 
 #[derive(Debug, Default)]
 struct OpenIncident {
-    /// `None` while its cause is there.
+    /// When the incident's cause disappeared, or `None` while the cause is present.
     gone_since: Option<ClockReading>,
     relearning: Option<Relearning>,
-    /// Whether a user has acted on it or changed its setting since its present stall was found. It then waits for no further one.
+    /// Whether a user has acted on the incident or changed its settings since the current stall was found. If so, the incident does not stay open to wait for another stall.
     is_handled: bool,
 }
 
-/// The incident rests on changes that the restarted console has not seen again yet.
+/// Keeps an incident open after a restart of the console. Some findings are based on changes observed over time, and the console needs a while to observe them again.
 #[derive(Debug)]
 struct Relearning {
     restarted: Timestamp,
     time_to_detect: Duration,
-    /// Set with the first live data.
+    /// The time by which the console should have found the fault again. It is set when the first live data arrives.
     deadline: Option<Instant>,
 }
 
 impl Relearning {
-    /// Whether the fault may go on, although the console has not found it yet.
+    /// Returns whether the fault may still exist, although the restarted console has not found it again yet.
     fn may_continue(&self, record: &IncidentRecord, now: Instant) -> bool {
         let mut blockers = record.blockers.iter();
         let is_fixed = if record.blockers.is_empty() {
@@ -108,13 +110,15 @@ impl Relearning {
 }
 
 impl Incidents {
-    /// Continues after a restart.
+    /// Restores the saved incidents after a restart.
+    ///
+    /// The console needs time to find some causes again, so the open incidents get a grace period. Without it, they would close now and open again a moment later.
     pub(super) fn load(
         records: Vec<IncidentRecord>,
         thresholds: &Thresholds,
         now: ClockReading,
     ) -> Self {
-        // The next stall is overdue only after the lowest limit, and a crashed client needs time to come back.
+        // Leave enough time for the next stall to show. A stall becomes overdue only after the lowest limit, and a crashed client needs time to come back.
         let stall_gap = Duration::from_secs(thresholds.waiting.warn.saturating_mul(4));
         let mut incidents = Self {
             stall_gap: stall_gap.saturating_sub(MIN_DURATION).min(MAX_STALL_GAP),
@@ -132,13 +136,12 @@ impl Incidents {
                 let is_about_ensemble = record.finding.is_about_ensemble();
                 let time_to_detect =
                     time_to_detect(&record, thresholds).filter(|_| record.gone_at.is_none());
+                let gone_since = match record.gone_at {
+                    Some(time) => Some(ClockReading { time, ..now }),
+                    None => is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION)),
+                };
                 let open = OpenIncident {
-                    gone_since: match record.gone_at {
-                        Some(time) => Some(ClockReading { time, ..now }),
-                        None => {
-                            is_about_ensemble.then(|| not_before(now, ENSEMBLE_SAMPLES_DURATION))
-                        }
-                    },
+                    gone_since,
                     is_handled: false,
                     relearning: time_to_detect.map(|time_to_detect| Relearning {
                         restarted: now.time,
@@ -155,9 +158,11 @@ impl Incidents {
         incidents
     }
 
-    /// Continues after a time without live data, which counts neither towards opening an incident nor towards closing it. A short
-    /// lapse only holds the timers. After a longer one they start again, as do those that need reports which a new session has lost.
+    /// Adjusts the timers after a gap in live data, so that the gap counts neither towards opening an incident nor towards closing one.
+    ///
+    /// After a short gap, the timers are moved forward by its length. After a long gap they start again. The timers of findings that need the servers' reports also start again after a new session, because the reports were lost with the old session. The ensemble's timers don't depend on live data, and are left alone.
     pub(super) fn resume(&mut self, has_same_session: bool, now: ClockReading) {
+        // The lapse is the length of the gap. It is `None` if the gap was too long, or if this is the first live data.
         let lapse = self
             .live_at
             .map(|at| now.instant.saturating_duration_since(at + INTERVAL))
@@ -171,16 +176,11 @@ impl Incidents {
             pending.is_about_ensemble || lapse.is_some()
         });
 
-        for (
-            id,
-            OpenIncident {
-                gone_since,
-                relearning,
-                ..
-            },
-        ) in &mut self.open
-        {
-            if let Some(relearning) = relearning {
+        for (id, open) in &mut self.open {
+            let gone_since = &mut open.gone_since;
+
+            // The grace period after a restart begins with the first live data.
+            if let Some(relearning) = &mut open.relearning {
                 relearning
                     .deadline
                     .get_or_insert(now.instant + relearning.time_to_detect);
@@ -207,13 +207,13 @@ impl Incidents {
                 Duration::ZERO
             };
 
-            // An end that was seen before the gap keeps its time.
+            // If the cause disappeared before the gap, keep that time as the end of the incident. Only the timer starts again.
             let time = gone_since.map_or(now.time, |gone| gone.time);
             *gone_since = Some(not_before(ClockReading { time, ..now }, delay));
         }
     }
 
-    /// Keeps incidents open whose evidence is paused, until the servers have had time to report again. Call it before each update.
+    /// Keeps incidents open while the queries for their evidence are paused, and afterwards until the servers have had time to report again. Call this before each update.
     pub(super) fn keep_open(&mut self, is_paused: impl Fn(&Finding) -> bool, now: ClockReading) {
         for (id, open) in &mut self.open {
             if self
@@ -226,7 +226,7 @@ impl Incidents {
         }
     }
 
-    /// A restart resets the timer of a pause, and its limit may be above all thresholds. Its incident lasts until the queue moves.
+    /// After a restart, keeps the incident of a queue without a consumer open for as long as the queue does not move. The usual grace period may be too short, because the restart has reset the queue's timer, and its limit may be above all thresholds.
     pub(super) fn follow_pauses(
         &mut self,
         is_stalled: impl Fn(&ZnodePath) -> bool,
@@ -246,8 +246,11 @@ impl Incidents {
         }
     }
 
-    /// Opens, changes and closes incidents. Unless the mirror `is_live`, there are only the ensemble's causes, and other incidents stay
-    /// as they are. One that closes while its fault `is_out_of_sight` is not called resolved.
+    /// Opens, updates and closes incidents from the causes of one sample.
+    ///
+    /// Each serious cause updates its own incident, takes over the incident of one of its symptoms, or waits to become a new incident. Closing comes last, because only then is it known which incidents still have a cause.
+    ///
+    /// If `is_live` is false, `causes` has only the ensemble's causes, and all other incidents stay as they are. An incident for which `is_out_of_sight` returns true closes as unwatched instead of resolved.
     pub(super) fn update(
         &mut self,
         causes: &[Cause],
@@ -265,12 +268,15 @@ impl Incidents {
 
         let mut earlier = std::mem::take(&mut self.pending);
         let mut present: HashSet<u64> = HashSet::new();
-        let is_serious = |cause: &&Cause| cause.finding.severity >= Severity::Warn;
-        for cause in causes.iter().filter(is_serious) {
+        for cause in causes {
+            if cause.finding.severity < Severity::Warn {
+                continue;
+            }
+
             let key = cause.key();
             let own = by_key.remove(&key);
 
-            // A wait that turns out to be a symptom has not ended.
+            // The incident of a wait that has turned out to be a symptom of this cause is still present.
             let absorbed = cause.absorbed_keys().into_iter();
             let absorbed: Vec<u64> = absorbed.filter_map(|key| by_key.remove(&key)).collect();
             present.extend(own.iter().chain(&absorbed));
@@ -284,6 +290,7 @@ impl Incidents {
             }
         }
 
+        // The pending causes that are left in `earlier` were not in this sample. Keep them for a short while, or until live data is back.
         earlier.retain(|_, pending| {
             if !is_live && !pending.is_about_ensemble {
                 return true;
@@ -296,9 +303,12 @@ impl Incidents {
         self.pending.extend(earlier);
         self.mark_seen(&present, now.time);
 
-        // While the whole ensemble is down, its other problems are not reported.
-        let hides_servers = |cause: &Cause| matches!(cause.finding.statement.fact(), Some(FindingFact::EnsembleDown(outage)) if outage.hides_servers());
-        if causes.iter().any(hides_servers) {
+        // While the whole ensemble is down, its other problems cannot be seen, so keep their incidents open.
+        let hides_servers = causes.iter().any(|cause| {
+            let fact = cause.finding.statement.fact();
+            matches!(fact, Some(FindingFact::EnsembleDown(outage)) if outage.hides_servers())
+        });
+        if hides_servers {
             let records = self.open_records();
             let unknown = records.filter(|record| record.finding.is_about_ensemble());
             present.extend(unknown.map(|record| record.id));
@@ -307,8 +317,9 @@ impl Incidents {
         self.close_old(&present, is_live, is_out_of_sight, now);
     }
 
-    /// Ends the incidents whose cause has gone with a change of their settings, also across a restart. Call it after each update
-    /// with live data. A lock that is out of sight because its setting was removed is unwatched instead.
+    /// Closes the incidents whose cause has disappeared because the settings of their lock or queue changed, even if the change came with a restart. Call this after each update with live data.
+    ///
+    /// If a lock is no longer recognised because its setting was removed, its incident is left to close as unwatched instead.
     pub(super) fn follow_settings(
         &mut self,
         declarations: &Declarations,
@@ -327,6 +338,7 @@ impl Incidents {
                 return true;
             }
 
+            // The settings have changed, or are seen for the first time. A change ends the incident only if the cause is absent from this sample and had not already gone by itself.
             let has_kind = rules.iter().any(|rules| rules.kind.is_some());
             let was_gone =
                 open.relearning.is_none() && open.gone_since.is_some_and(|gone| gone.time < now);
@@ -350,6 +362,7 @@ impl Incidents {
         });
     }
 
+    /// Opens an incident if the cause has lasted long enough, and returns its id. Otherwise the cause is remembered as pending. `earlier` is the cause's pending entry from the previous sample.
     fn open_if_lasting(
         &mut self,
         cause: &Cause,
@@ -367,6 +380,7 @@ impl Incidents {
         };
 
         if let Some(earlier) = earlier {
+            // A cause that never disappeared keeps its timer. A stall that follows another stall adds their durations. Any other cause that returns starts from zero.
             match earlier.gone_since {
                 None => {
                     pending.since = earlier.since;
@@ -391,14 +405,14 @@ impl Incidents {
         None
     }
 
-    /// Whether a problem exists, but is no incident yet.
+    /// Returns whether a problem is present, but has not become an incident yet.
     pub(super) fn is_pending(&self, key: &ProblemKey) -> bool {
         self.pending
             .get(key)
             .is_some_and(|pending| pending.gone_since.is_none())
     }
 
-    /// For a cause that needs no confirmation.
+    /// Opens an incident without waiting for its cause to last, unless the problem already has an open incident.
     pub(super) fn open_at_once(&mut self, cause: &Cause, now: Timestamp) {
         if !self
             .open_records()
@@ -408,6 +422,7 @@ impl Incidents {
         }
     }
 
+    /// Sets `seen_at` of the incidents whose cause is present. For this alone, an incident is saved only once in each [`SAVE_INTERVAL_MS`].
     fn mark_seen(&mut self, present: &HashSet<u64>, now: Timestamp) {
         let interval = |time: Timestamp| time.0 / SAVE_INTERVAL_MS;
 
@@ -431,35 +446,37 @@ impl Incidents {
         self.open.keys().filter_map(|id| self.records.get(id))
     }
 
-    /// A mute also covers the next incidents of the same problem, and a lock that stays stuck after its deadlock.
+    /// Returns the end of the mute that an incident for this cause inherits. A mute carries over to later incidents of the same problem, and from a deadlock to a lock that stays stuck after it.
     fn inherited_mute(&self, cause: &Cause, now: Timestamp) -> Option<Timestamp> {
         let key = cause.key();
-        let is_left_over = |record: &IncidentRecord| {
+        let newest = self.records.values().rfind(|record| {
+            if record.key() == key {
+                return true;
+            }
+
             let mut locks = record.finding.deadlocked_locks().into_iter();
             record.until.is_none() && locks.any(|lock| ProblemKey::of_lock(lock) == key)
-        };
-
-        let newest = self
-            .records
-            .values()
-            .rfind(|record| record.key() == key || is_left_over(record))?;
+        })?;
         newest.remaining_mute(now)
     }
 
+    /// Updates an open incident with its cause from the current sample.
     fn observe(&mut self, id: u64, cause: &Cause) {
-        // A brief wait has the same key as the failed attempts that it belongs to, but does not show them.
-        let is_seen_again = |finding: &Finding| {
-            (matches!(finding.profile().evidence, Evidence::Changes(_))
-                || finding.long_hold().is_some())
-                && finding.severity >= Severity::Warn
-        };
         let Some((open, record)) = self.open.get_mut(&id).zip(self.records.get_mut(&id)) else {
             return;
         };
 
-        if cause.findings().any(is_seen_again) {
+        // After a restart, only a finding that is based on observed changes or on a long hold shows that the fault was found again. A brief wait has the same key as a series of failed attempts, but is no evidence of that series.
+        let is_seen_again = cause.findings().any(|finding| {
+            (matches!(finding.profile().evidence, Evidence::Changes(_))
+                || finding.long_hold().is_some())
+                && finding.severity >= Severity::Warn
+        });
+        if is_seen_again {
             open.relearning = None;
         }
+
+        // A new stall has begun, so an earlier action of a user has not fixed the problem.
         if record.gone_at.is_some() {
             open.is_handled = false;
         }
@@ -468,7 +485,7 @@ impl Incidents {
         }
     }
 
-    /// Continues the incident of a symptom as that of its cause.
+    /// Turns the open incident of a symptom into the incident of its cause.
     fn reassign(&mut self, id: u64, cause: &Cause, now: Timestamp) {
         let muted_until = self.inherited_mute(cause, now);
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
@@ -495,8 +512,7 @@ impl Incidents {
         id
     }
 
-    /// Whether an overdue hold, claim or pause began soon after the last incident of its problem. With a high limit, the two incidents
-    /// may still be far apart.
+    /// Returns whether the cause is a stall that began soon after the previous incident of the same problem ended. The start of the stall counts, because with a high limit the new incident opens much later.
     fn follows_stall(&self, cause: &Cause) -> bool {
         let began = cause.finding.began().filter(|_| is_stall(&cause.finding));
         let key = cause.key();
@@ -511,6 +527,9 @@ impl Incidents {
         })
     }
 
+    /// Closes the open incidents whose cause has been gone for long enough. `present` has the incidents whose cause still exists.
+    ///
+    /// Each incident waits for its minimum duration, and the incident of a stall also waits for a possible next stall. The recorded end is the time at which the cause disappeared, not the end of that wait.
     fn close_old(
         &mut self,
         present: &HashSet<u64>,
@@ -531,6 +550,8 @@ impl Incidents {
             }
 
             let since = open.gone_since.get_or_insert(now);
+
+            // The timer does not run while the restarted console may still find the fault again.
             if open
                 .relearning
                 .as_ref()
@@ -538,6 +559,8 @@ impl Incidents {
             {
                 since.instant = since.instant.max(now.instant);
             }
+
+            // Record the end of a stall right away, because its incident may stay open for a while.
             let may_recur = is_stall(&record.finding) && !open.is_handled;
             if is_stall(&record.finding) && record.gone_at.is_none() && open.relearning.is_none() {
                 Arc::make_mut(record).gone_at = Some(since.time);
@@ -563,7 +586,7 @@ impl Incidents {
         });
     }
 
-    /// The newest incident always stays, so that no number is used twice.
+    /// Removes the ended incidents that are too old or exceed the maximum number. The newest incident is always kept, so that no id is used twice.
     pub(super) fn remove_old(&mut self, now: Timestamp) {
         let newest = self.records.keys().next_back().copied();
         let mut surplus = self.records.len().saturating_sub(MAX_KEPT);
@@ -581,7 +604,7 @@ impl Incidents {
         });
     }
 
-    /// Closes incidents as unwatched.
+    /// Closes the affected incidents, and marks them as no longer watched instead of resolved.
     pub(super) fn stop_watching(&mut self, is_affected: impl Fn(&Finding) -> bool, now: Timestamp) {
         self.open.retain(|id, _| {
             let record = self.records.get_mut(id);
@@ -597,7 +620,7 @@ impl Incidents {
         });
     }
 
-    /// Also mutes the later incidents of its problem, because the alert of one that flaps has the number of its first.
+    /// Mutes an incident and all later incidents of the same problem. The later ones are included because the alert of a flapping problem has the id of its first incident.
     pub(super) fn mute(&mut self, id: u64, until: Option<Timestamp>) {
         let key = self.records.get(&id).map(|record| record.key());
         let same = self
@@ -612,16 +635,15 @@ impl Incidents {
         }
     }
 
-    /// Extends the holds that last, and ends the others. Call it with live data.
+    /// Updates the blockers of the open incidents: extends the holds that still exist until `now`, and marks the others as ended. Call this only with live data.
     pub(super) fn follow_holds(&mut self, is_held: impl Fn(&Blocker) -> bool, now: Timestamp) {
-        let has_holder = |record: &&mut Arc<IncidentRecord>| {
-            record.blockers.iter().any(|blocker| blocker.end.is_none())
-        };
-
         for id in self.open.keys() {
-            let Some(record) = self.records.get_mut(id).filter(has_holder) else {
+            let Some(record) = self.records.get_mut(id) else {
                 continue;
             };
+            if record.blockers.iter().all(|blocker| blocker.end.is_some()) {
+                continue;
+            }
 
             let blockers = Arc::make_mut(record).blockers.iter_mut();
             for blocker in blockers.filter(|blocker| blocker.end.is_none()) {
@@ -630,6 +652,7 @@ impl Incidents {
                     continue;
                 }
 
+                // After a gap in the samples, the console does not know when the hold ended.
                 let was_seen = blocker.until.millis_until(now) <= MAX_SAMPLE_GAP_MS;
                 blocker.end = Some(if was_seen {
                     HoldEnd::Left
@@ -641,7 +664,7 @@ impl Incidents {
         }
     }
 
-    /// Notes the blockers whose session has expired. This is no alert. The servers may tell only after the incident has closed.
+    /// Marks the blockers whose session has expired. This sends no alert. Closed incidents are updated too, because the servers may report an expiry only after the incident has closed.
     pub(super) fn record_expiries(&mut self, holds: &[EndedHold]) {
         if holds.is_empty() {
             return;
@@ -653,17 +676,18 @@ impl Incidents {
         let ends: HashMap<_, _> = ends.collect();
 
         for (id, record) in &mut self.records {
-            let expiry = |(index, blocker): (usize, &Blocker)| {
-                let at = *ends.get(&(&blocker.client.znode, blocker.czxid))?;
+            let mut expired = Vec::new();
+            for (index, blocker) in record.blockers.iter().enumerate() {
+                let Some(&at) = ends.get(&(&blocker.client.znode, blocker.czxid)) else {
+                    continue;
+                };
+
+                // If the incident closed without seeing the end of the hold, the expiry is not part of it.
                 let has_outlasted = record.until.is_some() && blocker.end == Some(HoldEnd::NotSeen);
-                (!has_outlasted).then_some((index, at))
-            };
-            let expired: Vec<_> = record
-                .blockers
-                .iter()
-                .enumerate()
-                .filter_map(expiry)
-                .collect();
+                if !has_outlasted {
+                    expired.push((index, at));
+                }
+            }
 
             for (index, at) in expired {
                 let blocker = &mut Arc::make_mut(record).blockers[index];
@@ -674,7 +698,7 @@ impl Incidents {
         }
     }
 
-    /// Notes that an action has deleted the znode of a blocker. Its problem becomes an incident however young it is, so that it has a report.
+    /// Notes that an action has deleted the znode of a blocker. If the blocker's problem is not an incident yet, it becomes one now, so that the action has an incident report.
     pub(super) fn record_release(
         &mut self,
         znode: &ZnodePath,
@@ -685,6 +709,7 @@ impl Incidents {
         let is_released =
             |blocker: &Blocker| blocker.czxid == czxid && blocker.client.znode == *znode;
 
+        // First open incidents for the pending causes with this blocker, so that the loop below records the release in them too.
         let pending = self.pending.values_mut().filter_map(|pending| {
             let cause = pending
                 .with_blocker
@@ -693,10 +718,10 @@ impl Incidents {
         });
         for (cause, since) in pending.collect::<Vec<_>>() {
             let key = cause.key();
-            let is_known = |record: &Arc<IncidentRecord>| {
-                record.key() == key || record.blockers.iter().any(is_released)
-            };
-            if self.open.len() < MAX_OPEN && !self.open_records().any(is_known) {
+            let is_known = self
+                .open_records()
+                .any(|record| record.key() == key || record.blockers.iter().any(is_released));
+            if self.open.len() < MAX_OPEN && !is_known {
                 self.open(&cause, since, now);
             }
         }
@@ -713,7 +738,7 @@ impl Incidents {
             if blocker.end.is_none() {
                 blocker.until = now;
             }
-            // The mirror also sees the markers of this console, which do not name its user.
+            // Don't overwrite a release that names its user. The mirror also reports this console's own releases from their markers, which name no user.
             if !matches!(blocker.end, Some(HoldEnd::Released { .. })) {
                 blocker.end = Some(end.clone());
             }
@@ -722,15 +747,18 @@ impl Incidents {
         }
     }
 
-    /// Notes an action in the open incidents at or above its znode.
+    /// Notes a user's action in each open incident that is about this znode or one of its ancestors.
     pub(super) fn record_action(&mut self, path: &ZnodePath, now: Timestamp) {
-        let is_affected = |record: &&mut Arc<IncidentRecord>| {
-            let mut paths = record.findings().flat_map(Finding::paths);
-            paths.any(|own| path.is_within(own))
-        };
-
         for (id, open) in &mut self.open {
-            if let Some(record) = self.records.get_mut(id).filter(is_affected) {
+            let Some(record) = self.records.get_mut(id) else {
+                continue;
+            };
+            let is_affected = record
+                .findings()
+                .flat_map(Finding::paths)
+                .any(|own| path.is_within(own));
+
+            if is_affected {
                 open.is_handled = true;
                 Arc::make_mut(record).acted_at = Some(now);
                 self.unsaved.insert(*id);
@@ -739,7 +767,7 @@ impl Incidents {
         }
     }
 
-    /// Notes in the incidents that have lately ended what the model has learned from them. Call it after each update with live data.
+    /// Copies into recently ended incidents what the model has learned from them. Call this after each update with live data.
     pub(super) fn follow_lessons(&mut self, state: &ClusterState, now: Timestamp) {
         self.learning.retain(|id| {
             let Some(record) = self.records.get_mut(id) else {
@@ -749,7 +777,7 @@ impl Incidents {
                 return false;
             };
 
-            // A hold outlasts its incident if its waiters have given up.
+            // Keep following the lesson while the incident's hold is still running. A hold outlasts its incident if all waiters have given up.
             let running = stalls.running_stall(state);
             let is_running = running.is_some_and(|stall| Some(stall.since) < record.seen_at);
             let lesson = stalls.lesson(state, now);
@@ -763,7 +791,7 @@ impl Incidents {
         });
     }
 
-    /// Call it after the model has forgotten the incident. Other lessons of its problem may have rested on the same examples.
+    /// Marks the lesson of an incident as forgotten. Call this after the model has forgotten the incident's durations. Other lessons of the same problem are checked again, because they may have been based on the same examples.
     pub(super) fn mark_as_fault(&mut self, id: u64) {
         let Some(record) = self.records.get_mut(&id).map(Arc::make_mut) else {
             return;
@@ -795,7 +823,7 @@ impl Incidents {
         self.records.values().rev().cloned().collect()
     }
 
-    /// The locks of open incidents.
+    /// Returns the locks that open incidents are about, each lock once.
     pub(super) fn open_locks(&self) -> impl Iterator<Item = &ZnodePath> {
         let findings = self.open_records().flat_map(|record| record.findings());
         let locks = findings.filter_map(|finding| match &finding.about {
@@ -826,7 +854,7 @@ fn min_duration(finding: &Finding) -> Duration {
     }
 }
 
-/// A reading for a cause that is gone now, but whose absence counts only after a delay.
+/// Returns a value for `gone_since` that keeps the time of `now` as the end of the incident, but starts the timer for closing it only after `delay`.
 fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     ClockReading {
         instant: now.instant + delay,
@@ -834,16 +862,16 @@ fn not_before(now: ClockReading, delay: Duration) -> ClockReading {
     }
 }
 
-/// `None` if none of its findings rests on changes that a restarted console must see again.
+/// Returns how long a restarted console may need to detect an incident's findings again. Returns `None` if none of them is based on changes that must be observed over time.
 fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Duration> {
-    let time = |finding: &Finding| {
+    let times = record.findings().filter_map(|finding| {
         if let Evidence::Changes(threshold) = finding.profile().evidence {
             return Some(thresholds.time_to_detect(threshold));
         }
 
         let hold = finding.long_hold()?;
         if hold.has_timeouts || hold.demand == Demand::Attempts {
-            // Rare attempts need longer than any threshold: as long as the first time, and the wait for the first of them.
+            // Rare attempts to get the lock can take longer to detect than any threshold. Allow twice as long as the first detection took, to include the wait for the first attempt.
             let first_time = Duration::from_millis(hold.since.millis_until(record.since));
             return Some(
                 thresholds
@@ -852,11 +880,11 @@ fn time_to_detect(record: &IncidentRecord, thresholds: &Thresholds) -> Option<Du
             );
         }
 
-        // The model no longer knows when the hold began, and allows for a wait in line.
+        // After a restart, the model no longer knows when the hold began, and assumes that the holder first waited in line.
         Some(Duration::from_millis(hold.usual_ms?.into()).saturating_mul(hold.waiter_count))
-    };
+    });
 
-    record.findings().filter_map(time).max()
+    times.max()
 }
 
 #[cfg(test)]
@@ -899,13 +927,13 @@ mod tests {
             }
         }
 
-        /// Each finding is a cause.
+        /// Runs the simulation for `seconds`, with each finding as a cause of its own.
         fn run(&mut self, seconds: u64, findings: &[Finding]) -> Vec<String> {
             let causes: Vec<Cause> = findings.iter().cloned().map(Cause::alone).collect();
             self.run_causes(seconds, causes)
         }
 
-        /// Returns each alert as its time, `+` or `-` and the severity. Each cause has a new client every second.
+        /// Runs the simulation for `seconds`, and returns each alert as its time, `+` or `-`, and its severity. Each cause gets a new client every second.
         fn run_causes(&mut self, seconds: u64, mut causes: Vec<Cause>) -> Vec<String> {
             let mut alerts = Vec::new();
             for _ in 0..seconds {
@@ -1005,7 +1033,7 @@ mod tests {
         assert_eq!(run.newest().id, 2);
     }
 
-    /// The client with this session holds `/l` since the second `since`, and blocks `blocked` clients.
+    /// Returns a cause in which the client with this session has held `/l` since the second `since`, and blocks `blocked` clients.
     fn hold(run: &Simulation, session: i64, since: i64, blocked: u32) -> Cause {
         let path = ZnodePath::parse("/l").unwrap();
         let znode = path.child(&format!("holder-{session}")).unwrap();
