@@ -1,4 +1,4 @@
-//! The life cycle of alerts. The metric and all receivers derive from these records, and decide nothing themselves.
+//! Decides when alerts fire, escalate and end. The alert metric and all receivers only reflect these records, and make no decisions of their own.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap};
 use std::sync::Arc;
@@ -13,60 +13,60 @@ use zooscope_protocol::{Finding, Severity, Timestamp};
 use super::incident_record::{FLAP_WINDOW_MS, IncidentRecord, is_same_kind};
 use super::incidents::Incidents;
 
-/// Prometheus repeats a resolved alert for as long.
+/// How long an ended alert is kept. Prometheus repeats a resolved alert for the same time.
 const KEEP_ENDED_MS: u64 = 15 * 60_000;
-/// The finding of an overdue hold, claim or pause may need a few samples to appear.
+/// The extra time that an alert waits after a hold, claim or pause has reached its limit, because the finding may need a few samples to appear.
 const DETECTION_DELAY_MS: u64 = 10_000;
-/// An alert does not wait for a hold, claim or pause whose limit is higher, because that may be ordinary work of hours.
+/// An alert stays open for a running hold, claim or pause only if that has at most this limit. With a higher limit, it may be ordinary work that takes hours.
 const MAX_AWAITED_LIMIT_MS: u64 = 60 * 60_000;
 const MAX_FINDINGS: usize = 2 * Cause::MAX_SYMPTOMS;
 
-/// An alert as it is saved. It covers one incident, or several of a problem that flaps.
+/// The saved form of an alert. An alert covers one incident, or several incidents of a problem that flaps.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct AlertRecord {
-    /// The number of its first incident.
+    /// The alert's id, which is the number of its first incident.
     pub id: u64,
-    /// The number of its newest incident.
+    /// The number of the alert's newest incident.
     pub incident: u64,
-    /// One of each code and scope, in the order in which they appeared. Filters match any of them.
+    /// The alert's findings in the order in which they appeared, one for each code and scope. A filter matches the alert if it matches any of them.
     pub findings: Vec<Finding>,
-    /// It never falls, and does not rise during a mute.
+    /// The alert's severity. It never falls, and does not rise while the incident is muted.
     pub severity: Severity,
     pub state: AlertState,
-    /// Whether it began within ten minutes of an earlier alert of the same problem, or has covered several stalls.
+    /// Whether the alert began within ten minutes of an earlier alert for the same problem, or has covered several overdue holds, claims or pauses.
     pub is_flapping: bool,
 }
 
-/// Receivers consider an alert open until it has ended.
+/// The state of an alert. Receivers treat both `Firing` and `Cooling` as open.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, Serialize, Deserialize)]
 #[serde(rename_all = "snake_case")]
 pub enum AlertState {
     Firing,
-    /// Its incident has ended, but the problem flaps.
+    /// The incident has ended, but the alert stays open because the problem flaps.
     Cooling,
     Ended {
         at: Timestamp,
     },
 }
 
-/// An alert at the last sample, with its newest incident. It is not redacted.
+/// An alert as of the last sample, together with its newest incident. Neither is redacted.
 #[derive(Debug, Clone)]
 pub struct Alert {
     pub record: Arc<AlertRecord>,
     pub incident: Arc<IncidentRecord>,
-    /// Whether the sample has shown its problem, and that is not muted. Openings and escalations wait for this.
+    /// Whether the last sample showed the alert's problem, and the incident is not muted. Receivers are notified of a new or escalated alert only while this is true.
     pub may_page: bool,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Alerts {
     by_id: BTreeMap<u64, Alert>,
-    /// Those that were changed or removed since the last save.
+    /// The ids of the alerts that were changed or removed since the last save.
     pub(super) unsaved: BTreeSet<u64>,
 }
 
 impl AlertRecord {
-    /// An alert that fires for this incident.
+    /// Creates a firing alert for an incident.
     pub fn new(incident: &IncidentRecord) -> Self {
         Self {
             id: incident.id,
@@ -86,7 +86,7 @@ impl AlertRecord {
 }
 
 impl Alert {
-    /// `None` while it is open.
+    /// Returns when the alert ended, or `None` while it is open.
     pub fn ended_at(&self) -> Option<Timestamp> {
         match self.record.state {
             AlertState::Ended { at } => Some(at),
@@ -94,7 +94,7 @@ impl Alert {
         }
     }
 
-    /// The finding that gives the alert its labels, and its severity without hidden findings. `None` if the alert is hidden.
+    /// Returns the finding that gives the alert its labels, and the alert's severity. Both ignore findings that are hidden from the reader. Returns `None` if the whole alert is hidden.
     pub fn identity(&self, reader: &dyn Reader) -> Option<(&Finding, Severity)> {
         let counts = |finding: &&Finding| is_serious(finding) && finding.is_visible_to(reader);
         let first = self.record.findings.iter().find(counts)?;
@@ -102,22 +102,25 @@ impl Alert {
         if self.incident.finding.is_visible_to(reader) {
             return Some((first, self.record.severity));
         }
+
+        // The cause is hidden from the reader, so the severity must not exceed that of the first visible, serious symptom.
         let symptom = self.incident.symptoms.iter().find(counts)?;
         Some((first, self.record.severity.min(symptom.severity)))
     }
 
-    /// A deadlock may begin as a wait each time, so the first finding counts, too.
+    /// Returns whether this alert is about the problem `key`. The alert's first finding counts as well as its newest incident, because a recurring deadlock may begin as a plain wait each time.
     fn is_about(&self, key: &ProblemKey) -> bool {
         let first = self.record.findings.first();
         self.incident.key() == *key || first.is_some_and(|first| ProblemKey::of(first) == *key)
     }
 
+    /// Returns whether the alert's incident ended at least the flap window before `at`.
     fn has_been_quiet(&self, at: Timestamp) -> bool {
         let until = self.incident.until;
         until.is_some_and(|until| until.millis_until(at) >= FLAP_WINDOW_MS)
     }
 
-    /// Takes over the severity and the new findings of its incident. Returns whether it has changed.
+    /// Raises the alert's severity to that of its incident, and adds the incident's new findings. Returns whether the alert has changed.
     fn escalate(&mut self) -> bool {
         let severity = self.incident.finding.severity;
         let mut has_changed = severity > self.record.severity;
@@ -126,12 +129,13 @@ impl Alert {
         }
 
         for finding in self.incident.findings() {
-            let covers = |old: &Finding| {
-                is_same_kind(old, finding) && (is_serious(old) || !is_serious(finding))
-            };
+            // A known finding of the same kind is replaced only if it was not serious and the new one is.
             let known = &self.record.findings;
+            let is_covered = known
+                .iter()
+                .any(|old| is_same_kind(old, finding) && (is_serious(old) || !is_serious(finding)));
 
-            if known.len() < MAX_FINDINGS && !known.iter().any(covers) {
+            if known.len() < MAX_FINDINGS && !is_covered {
                 let known = &mut Arc::make_mut(&mut self.record).findings;
                 known.retain(|old| !is_same_kind(old, finding));
                 known.push(finding.clone());
@@ -141,7 +145,7 @@ impl Alert {
         has_changed
     }
 
-    /// Whether a hold, claim or pause began soon after its incident, and has yet to reach its limit. That limit may be above the window.
+    /// Returns whether the alert should stay open for a hold, claim or pause that began soon after the incident ended and has not reached its limit yet. That limit may be longer than the flap window.
     fn awaits_stall(&self, state: &ClusterState, now: Timestamp) -> bool {
         let lesson = self.incident.lesson;
         let is_ordinary_now = lesson.is_some_and(|lesson| lesson.state == LessonState::Learned);
@@ -155,6 +159,9 @@ impl Alert {
         })
     }
 
+    /// Returns the state that an open alert should have now.
+    ///
+    /// An alert fires while its incident is open, and normally ends with it. The alert of a flapping problem cools instead for as long as the problem may return: during the flap window, while its cause is back but not an incident yet, or while a new stall has yet to reach its limit.
     fn next_state(
         &self,
         incidents: &Incidents,
@@ -179,7 +186,7 @@ impl Alert {
 }
 
 impl Alerts {
-    /// Continues after a restart. An alert whose incident is lost is dropped.
+    /// Restores the saved alerts after a restart. An alert whose incident no longer exists is dropped.
     pub(super) fn load(records: Vec<AlertRecord>, incidents: &Incidents) -> Self {
         let mut alerts = Self::default();
         for record in records {
@@ -201,7 +208,9 @@ impl Alerts {
         self.by_id.insert(alert.record.id, alert);
     }
 
-    /// Follows the incidents after their sample at `now`. `state` is `None` without live data.
+    /// Updates the alerts from the incidents, which must already have been updated for the sample at `now`. `state` is `None` while there is no live data.
+    ///
+    /// First each alert gets the current version of its incident. Then each incident that this sample has shown opens, continues or escalates an alert. Alerts are ended last, so that a new incident can take over the alert of its problem before that alert ends.
     pub(super) fn update(
         &mut self,
         incidents: &Incidents,
@@ -231,8 +240,7 @@ impl Alerts {
         self.set_states(|alert| alert.next_state(incidents, state, now));
     }
 
-    /// Gives a new incident the alert of its problem that receivers still consider open: one that is cooling, or that of a
-    /// deadlock which has just become a stuck lock again.
+    /// Attaches a new incident to an open alert for the same problem, and returns the id of that alert. Such an alert is either cooling, or belongs to a deadlock that has just turned back into a stuck lock.
     fn continue_alert(&mut self, incident: &Arc<IncidentRecord>) -> Option<u64> {
         let key = incident.key();
         let alert = self.by_id.values_mut().rfind(|alert| {
@@ -251,6 +259,8 @@ impl Alerts {
         if is_new {
             self.insert(AlertRecord::new(incident), incident);
         }
+
+        // Take the alert out of the map, so that it can be changed while the other alerts are searched.
         let Some(mut alert) = self.by_id.remove(&id) else {
             return;
         };
@@ -263,7 +273,7 @@ impl Alerts {
         self.by_id.insert(id, alert);
     }
 
-    /// Whether an earlier alert's incident of the same problem ended shortly before this one began.
+    /// Returns whether another alert for the same problem has an incident that ended shortly before this incident began.
     fn has_just_ended(&self, incident: &IncidentRecord) -> bool {
         let key = incident.key();
         let mut ended = self
@@ -273,7 +283,7 @@ impl Alerts {
         ended.any(|alert| !alert.has_been_quiet(incident.since) && alert.is_about(&key))
     }
 
-    /// Ends the alerts whose problem the console no longer watches, also the cooling ones.
+    /// Ends the firing and cooling alerts whose problem the console no longer watches.
     pub(super) fn stop_watching(&mut self, is_affected: impl Fn(&Finding) -> bool, now: Timestamp) {
         self.set_states(|alert| match is_affected(&alert.incident.finding) {
             true => AlertState::Ended { at: now },
@@ -297,7 +307,7 @@ impl Alerts {
         }
     }
 
-    /// Call it after the listener has got the alerts, because it may have missed an ending before a restart.
+    /// Removes the alerts that ended long ago. Call this only after the listener has received the alerts, because it may have missed the end of one before a restart.
     pub(super) fn remove_old(&mut self, now: Timestamp) {
         self.by_id.retain(|id, alert| {
             let is_old = alert
@@ -314,7 +324,7 @@ impl Alerts {
         Some(&self.by_id.get(&id)?.record)
     }
 
-    /// The oldest first.
+    /// Returns all alerts, the oldest first.
     pub(super) fn all(&self) -> Vec<Alert> {
         self.by_id.values().cloned().collect()
     }
