@@ -1,7 +1,6 @@
-//! The loop of a session. It passes events, replies, timers and calls to the [`Tracker`], and carries out what that decides.
+//! Runs the event loop of one session. The driver passes events, replies, timers and calls to the [`Tracker`], and carries out the tracker's outputs.
 //!
-//! The client library separates events from replies, so the driver has one rule: before it passes a reply on, it passes on all events
-//! that had arrived by then. The relay counts them.
+//! The client library delivers events and replies on separate channels, which loses their order. The driver restores the order with one rule: before it passes a reply on, it passes on all events that arrived before that reply. The relay counts the events for this purpose.
 
 use std::collections::{BTreeMap, HashMap, VecDeque};
 use std::pin::pin;
@@ -32,7 +31,7 @@ use super::tree_memory::{LiveMemory, NoRoom};
 use crate::zookeeper::{ConnectionState, Error, WatchEvent, ZnodeEvent};
 
 const MAX_EVENTS_AT_ONCE: usize = 256;
-/// A transaction between `srvr` and the next reply spoils a count of znodes.
+/// How often the server's znodes are counted before giving up. A count is unusable if a transaction happens between `srvr` and the next reply.
 const COUNT_ATTEMPTS: usize = 3;
 
 type NewWatches = Vec<(ZnodePath, ChildWatch)>;
@@ -44,7 +43,7 @@ pub(super) struct Driver {
 
     disconnected: BoxFuture<'static, Error>,
     health: watch::Receiver<Health>,
-    /// It has its own task, so that a long computation here does not look like a silent server.
+    /// The health probe runs in its own task, so that a long computation in the driver is not mistaken for a silent server.
     _probe: AbortOnDropHandle<()>,
 
     events: ReadyChunks<Events>,
@@ -53,7 +52,7 @@ pub(super) struct Driver {
     watch_handles: HashMap<ZnodePath, AbortHandle>,
 
     requests: FuturesUnordered<Answer<'static, (Lane, Reply, NewWatches)>>,
-    /// An update makes the tree grow, so it waits while memory is short.
+    /// The next request of the update lane. It is held back while memory is short, because an update makes the tree grow.
     unsent_update: Option<Request>,
     held_replies: VecDeque<HeldReply>,
 
@@ -63,14 +62,14 @@ pub(super) struct Driver {
 }
 
 struct HeldReply {
-    /// The number of events that must be passed on first.
+    /// The value that `passed_events` must reach before this reply may go to the tracker.
     after_events: u64,
     input: Input,
     watches: NewWatches,
 }
 
 impl Driver {
-    /// Call it before the scan. `events` is `None` without a recursive watch.
+    /// Creates the driver and starts the health probe. Call this before the scan, so that the tracker knows from which transaction on the scan may have missed changes. `events` is `None` if the server has no recursive watch.
     pub(super) fn new(
         reader: Arc<Reader>,
         mirror: Mirror,
@@ -112,7 +111,7 @@ impl Driver {
         }
     }
 
-    /// Takes the events during the scan. Returns when some are lost.
+    /// Passes events to the tracker while the scan is running. Returns only with an error: the connection was lost, or too many znodes have changed.
     pub(super) async fn collect_events(&mut self) -> Error {
         loop {
             tokio::task::coop::consume_budget().await;
@@ -128,7 +127,9 @@ impl Driver {
         }
     }
 
-    /// Continues a scan whose tree is published, for as long as the session can be followed.
+    /// Follows the changes after the scanned tree has been published, until the session is interrupted.
+    ///
+    /// Each turn of the loop gives the tracker one input, carries out all of its outputs, and then waits for the next input. The outputs must be carried out first, because the tracker's next step starts from the revision that they publish.
     pub(super) async fn run(
         &mut self,
         gaps: ScanGaps,
@@ -150,7 +151,7 @@ impl Driver {
                 return Interruption::NoRoom(no_room);
             }
 
-            // The client's channels never make this task yield.
+            // Yield to the runtime now and then. Receiving from the client's channels never does so.
             tokio::task::coop::consume_budget().await;
             let next = self.next_input(&mut publisher).await;
             if matches!(next, Ok(Input::Health(..))) {
@@ -165,8 +166,9 @@ impl Driver {
         }
     }
 
-    /// Makes the mirror stale if its last step was long ago, and returns the present. The session may have survived the pause, but its
-    /// events arrive late. This uses the wall clock, because the monotonic one stands still while the machine is suspended.
+    /// Marks the mirror as stale if the console was paused since the last step, and returns the current time.
+    ///
+    /// The session may have survived the pause, but its events arrive late. The check uses the wall clock, because the monotonic clock stands still while the machine is suspended.
     fn check_pause(&mut self, since: Timestamp, publisher: &mut Publisher<'_>) -> Timestamp {
         let now = self.mirror.clock().now();
         if since.millis_until(now) >= Mirror::MIN_PAUSE_MS {
@@ -191,7 +193,11 @@ impl Driver {
         }
     }
 
+    /// Waits for the tracker's next input.
+    ///
+    /// The sources are polled in a fixed order. A lost connection comes first, because nothing else can be trusted afterwards. A reply is not returned when it arrives, but held until all earlier events have been passed on. Events come late in the order, so that a flood of them cannot starve replies and calls.
     async fn next_input(&mut self, publisher: &mut Publisher<'_>) -> Result<Input, Error> {
+        // Cancel the refresh of a caller that has stopped waiting.
         if let Some((id, _)) = self
             .callers
             .extract_if(.., |_, caller| caller.is_closed())
@@ -209,6 +215,7 @@ impl Driver {
                 biased;
                 error = &mut self.disconnected => return Err(error),
                 Some(fired) = self.child_watches.next() => {
+                    // A watch that the driver has aborted yields an error, and is ignored.
                     if let Ok(directory) = fired {
                         self.watch_handles.remove(&directory);
                         return Ok(Input::ChildWatchFired(directory));
@@ -219,7 +226,7 @@ impl Driver {
                     return Ok(reply.input);
                 }
                 probed = self.health.changed() => {
-                    // Its last result would stand for ever. The next session has a new probe.
+                    // If the probe has crashed, its last result would stay in effect for ever. End the session, because the next one gets a new probe.
                     probed.map_err(|_| Error::Client("the health probe has crashed".to_owned()))?;
                     if let Some(input) = self.receive_health() {
                         return Ok(input);
@@ -239,6 +246,7 @@ impl Driver {
         }
     }
 
+    /// Queues a reply until all events that have arrived so far have been passed to the tracker.
     fn hold(&mut self, input: Input, watches: NewWatches) {
         let after_events = self.reader.session.event_count();
         self.held_replies.push_back(HeldReply {
@@ -248,7 +256,7 @@ impl Driver {
         });
     }
 
-    /// A failed probe waits for no event, because that may be stuck in the same connection.
+    /// Handles a new result of the health probe. A success is held back like any other reply. A failure is returned at once, because the events that it would wait for may be stuck in the same connection.
     fn receive_health(&mut self) -> Option<Input> {
         let health = *self.health.borrow_and_update();
         let input = Input::Health(health, self.reader.session.progress());
@@ -257,12 +265,14 @@ impl Driver {
             self.hold(input, Vec::new());
             return None;
         }
+
+        // Drop earlier successes that are still held, or they would overwrite this failure.
         self.held_replies
             .retain(|reply| !matches!(reply.input, Input::Health(..)));
         Some(input)
     }
 
-    /// Counts events, and adds them to the journal.
+    /// Returns the znode changes among these events, after counting them and adding them to the journal.
     fn receive(&mut self, events: Vec<WatchEvent>) -> Vec<ZnodeEvent> {
         let mut changes = Vec::with_capacity(events.len());
         for event in events {
@@ -306,7 +316,7 @@ impl Driver {
         }
     }
 
-    /// An earlier watch is dropped only now, so that the client does not remove it from the server.
+    /// Starts listening to new child watches. An earlier watch on the same directory is dropped only now that the new one exists, so that the client does not remove the watch from the server.
     fn follow_watches(&mut self, watches: NewWatches) {
         for (directory, watch) in watches {
             let path = directory.clone();
@@ -339,7 +349,9 @@ impl Driver {
         }
     }
 
+    /// Sends the update request that is waiting, if there is enough memory for its reply. Fails if the tree no longer fits.
     fn send_update(&mut self, memory: &mut LiveMemory<'_>, tree: &Tree) -> Result<(), NoRoom> {
+        // A listing alone can be large, so announce its size to the memory budget first.
         if let Some(Request::List(directories)) = &self.unsent_update {
             let known = directories.iter().filter_map(|(path, _)| tree.get(path));
             let counts =
@@ -365,6 +377,7 @@ impl Driver {
     }
 }
 
+/// Sends one request of the tracker and returns its reply. New child watches are added to `watches`.
 async fn execute(
     reader: &Reader,
     request: Request,
@@ -398,6 +411,7 @@ async fn execute(
     }
 }
 
+/// Returns the server's last transaction and its number of znodes at that point, or `None` if there is no reliable count.
 async fn count_znodes(reader: &Reader) -> Result<Option<(Zxid, i64)>, Error> {
     let session = &reader.session;
     for _ in 0..COUNT_ATTEMPTS {
@@ -405,7 +419,7 @@ async fn count_znodes(reader: &Reader) -> Result<Option<(Zxid, i64)>, Error> {
             break;
         };
 
-        // `srvr` takes no lock, so its count may include a part of the next transaction. A later reply would name that one.
+        // `srvr` takes no lock, so its count may include a part of the next transaction. In that case the reply to this ping has a newer zxid, and the count is discarded.
         retry_throttled(|| session.ping()).await?;
         if session.last_zxid() == zxid {
             return Ok(Some((zxid, znodes)));

@@ -41,27 +41,25 @@ use crate::options::Options;
 use crate::zookeeper::{ConnectionState, Error, Reaction, ServerKind};
 
 const RECONNECT_PAUSES: Range<Duration> = Duration::from_millis(250)..Duration::from_secs(2);
-/// Each refused login leaves a session behind that expires. Many of them would look like a mass expiry, to every console.
+/// The shortest and the longest pause after a refused login. The pauses are long because each refused login leaves a session behind that expires, and every console would report many of those as a mass expiry.
 const LOGIN_PAUSES: Range<Duration> = Duration::from_secs(5)..Duration::from_secs(24);
-/// Between sessions that are lost soon, because each reads the whole tree. With its jitter, the pause stays below the 30 seconds
-/// after which a missing session is an outage.
+/// The shortest and the longest pause between sessions that keep getting lost. Pauses are needed because each new session reads the whole tree. Even with jitter, a pause stays below the 30 seconds after which a missing session counts as an outage.
 const RESCAN_PAUSES: Range<Duration> = Duration::from_secs(1)..Duration::from_secs(20);
-/// After a session that has lasted this long, the next one begins at once.
+/// If a session has lasted this long before it is lost, the next session is opened without a pause.
 const STABLE_SESSION: Duration = Duration::from_secs(60);
 const PROGRESS_INTERVAL: Duration = Duration::from_millis(200);
-/// After this many failures in a row, reading the tree once more no longer counts as progress.
+/// After this many failed scans in a row, the batches of further scans no longer count as progress.
 const MAX_FAILED_SCANS: u32 = 3;
 /// How often a cluster that stays disconnected is logged.
 const WARNING_INTERVAL: Duration = Duration::from_secs(60);
 
-/// Decides whether the tree of a scan continues what the cluster has shown so far.
+/// Decides whether a scanned tree belongs to the same ensemble that the cluster has shown so far.
 pub(crate) trait TreeCheck: std::fmt::Debug + Send + Sync {
-    /// `lost_at` is when the previous session ended. It is `None` for the first tree.
+    /// Returns whether the tree may be published. `lost_at` is the time at which the previous session ended, or `None` for the first tree.
     fn admits(&self, tree: &Tree, lost_at: Option<Timestamp>) -> bool;
 }
 
-/// Follows one cluster until cancelled. `session_reports` are published while it is connected. A tree that `check` refuses is never
-/// published, and the mirror then stands still.
+/// Mirrors one cluster until `cancel` fires. While the mirror is connected, it also publishes the `session_reports`. If `check` refuses a tree, that tree is never published and the mirror stops updating.
 pub(crate) async fn follow(
     options: Arc<Options>,
     writer: Writer,
@@ -87,22 +85,22 @@ pub(super) struct Follower {
     memory: Arc<MemoryShare>,
     /// Set while the tree does not fit into memory.
     stopped: Option<StoppedMirror>,
-    /// Whether no scan has completed since the tree last did not fit.
+    /// Whether the tree was dropped for lack of memory, and no scan has completed since.
     is_retrying: bool,
     demand: Demand,
     session_reports: watch::Receiver<Arc<SessionReport>>,
     check: Option<Arc<dyn TreeCheck>>,
     /// Whether a scan has completed. After that, a lost connection only makes the mirror stale.
     has_tree: bool,
-    /// Failed scans since the last complete one.
+    /// The number of failed scans since the last complete one.
     failed_scans: u32,
-    /// Since when events may be missing.
+    /// The time at which the previous session stopped following changes. Events since then may be missing.
     disconnected_since: Option<Instant>,
     /// The last transaction that the previous session saw.
     last_zxid: Zxid,
-    /// Whether the previous session ended because its server went back. New writes may hide that from the next scan.
+    /// Whether the previous session ended because its server went back to an earlier state. This is remembered because new writes may hide the rollback from the next scan.
     has_seen_rollback: bool,
-    /// The last warning about a failed connection, since the last complete scan.
+    /// When a connection failure was last logged. A complete scan resets this.
     last_warning: Option<Instant>,
 }
 
@@ -112,7 +110,7 @@ struct ActiveSession {
     fallback: Option<FallbackCause>,
     /// The ensemble's last transaction when the session began.
     first_zxid: Zxid,
-    /// The server has all transactions that were confirmed before this time.
+    /// The time of the session's first `sync`. The server has all transactions that were confirmed before it.
     synced_at: Instant,
 }
 
@@ -144,6 +142,9 @@ impl Follower {
         }
     }
 
+    /// Runs one session after another, for ever.
+    ///
+    /// The pause between two sessions grows in two cases: while attempts to connect keep failing (`attempt`), and while sessions keep getting lost soon after they were opened (`losses`).
     pub(super) async fn run(&mut self) {
         let mut attempt = 0_u32;
         let mut losses = 0_u32;
@@ -178,14 +179,14 @@ impl Follower {
         }
     }
 
-    /// The number of znodes that the next scan will read. Large values count as one for each KiB.
+    /// Estimates the size of the next scan, in znodes. If the tree has large values, each KiB counts as one znode.
     fn scan_size(&self) -> u64 {
         let info = &self.writer.info;
         let kib = Footprint::rough_bytes(&self.writer.tree) / 1_024;
         info.znodes.max(info.expected).max(kib)
     }
 
-    /// Fails only if it cannot connect.
+    /// Opens a session and uses it until it ends. Returns an error only if the session could not be set up.
     async fn run_session(&mut self) -> Result<(), Error> {
         let (callers, calls) = Callers::channel();
         let mut active = self.connect(callers).await?;
@@ -206,7 +207,7 @@ impl Follower {
         Ok(())
     }
 
-    /// [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
+    /// Opens a session, waits until its server has caught up with the leader, and checks that the root is readable. The errors [`Error::NoNode`] and [`Error::NoAuth`] refer to the root.
     async fn connect(&mut self, callers: Callers) -> Result<ActiveSession, Error> {
         self.writer.set_reader(None);
         let session = self.connector.open().await?;
@@ -235,7 +236,7 @@ impl Follower {
         })
     }
 
-    /// Sets the recursive watch if the server has one, and lets other parts use the session.
+    /// Sets the recursive watch if the server supports it, and makes the session available to the rest of the console.
     async fn activate(&mut self, active: &mut ActiveSession) -> Result<Option<Events>, Error> {
         let session = &*active.reader.session;
         let events = self.set_watch(session).await?;
@@ -250,7 +251,7 @@ impl Follower {
         Ok(events.ok())
     }
 
-    /// Sets the recursive watch, or returns why the server has none.
+    /// Sets the recursive watch and returns its events. The inner error says why the server does not support such a watch.
     async fn set_watch(
         &self,
         session: &dyn Session,
@@ -258,7 +259,7 @@ impl Follower {
         let software = session.software();
         match software.kind {
             ServerKind::Keeper => Ok(Err(FallbackCause::Keeper)),
-            // One unanswered `srvr` does not turn Keeper into ZooKeeper.
+            // A server that was ClickHouse Keeper before is still treated as Keeper if it has only failed to answer `srvr` this time.
             _ if software.version.is_none() && self.writer.info.is_keeper() => {
                 Ok(Err(FallbackCause::Keeper))
             }
@@ -272,12 +273,14 @@ impl Follower {
         }
     }
 
-    /// Scans and follows the changes until something fails. The next session is a new one. The client would resume this one and set
-    /// its watches again, but if the answer to that is lost with the connection, no event arrives any more (seen with
-    /// zookeeper-client 0.11.2).
+    /// Scans the tree, follows its changes until the session is interrupted, and then reports the interruption.
+    ///
+    /// A session is never resumed. The client could resume it and set its watches again, but if the reply to that request is lost with the connection, no event ever arrives again (seen with zookeeper-client 0.11.2).
     async fn follow_session(&mut self, active: ActiveSession, mut driver: Driver) {
         let share = self.memory.clone();
         let mut memory = ScanMemory::new(&share, self.earlier_tree());
+
+        // Events are collected during the scan, because they report changes to znodes that the scan has already read.
         let scanned = tokio::select! {
             biased;
             error = driver.collect_events() => Err(error.into()),
@@ -319,14 +322,14 @@ impl Follower {
             }
         }
 
-        // Sessions may have other clients when the connection is back.
+        // Clear the session details, because a session may have another client address by the time the connection is back.
         self.writer.publish_session_report(Arc::default());
 
         let connection = active.reader.session.connection_state();
         drop((active, driver));
 
         if connection != ConnectionState::Disconnected {
-            // The server refused a request, and may do so again.
+            // The connection is still up, so the server has refused a request. Pause, because it may do so again.
             tokio::time::sleep(RECONNECT_PAUSES.start).await;
         }
     }
@@ -339,7 +342,7 @@ impl Follower {
         })
     }
 
-    /// After a second scan, the new tree may still fit without the old one.
+    /// Handles a scan that ran out of memory. If an earlier tree is still in memory, only that tree is dropped, because the new one may fit without it. Otherwise the mirror stops.
     async fn stop_scan(&mut self, no_room: NoRoom) {
         if self.has_tree {
             info!(
@@ -381,7 +384,9 @@ impl Follower {
         self.memory.release(status == ClusterStatus::TooLarge);
     }
 
-    /// The session has no watch. Other parts don't get it: without a tree, nobody knows which znodes hold the secrets of applications.
+    /// Measures a tree that was too large, and waits until it may fit into memory.
+    ///
+    /// This session sets no watch, and is not shared with the rest of the console: without a tree, the console cannot tell which znodes hold the secrets of applications.
     async fn wait_for_room(&mut self, reader: &Reader) {
         let Some(stopped) = &mut self.stopped else {
             return;
@@ -410,7 +415,9 @@ impl Follower {
         }
     }
 
-    /// Reads and publishes the whole tree.
+    /// Reads the whole tree and publishes it. Returns the places that the scan could not read.
+    ///
+    /// The new tree is first passed to the [`TreeCheck`], so that the tree of another ensemble is never published. Then the gap since the previous session is recorded in the journal, and only then does the new tree replace the old one.
     async fn scan(
         &mut self,
         active: &ActiveSession,
@@ -430,6 +437,7 @@ impl Follower {
         let before = writer.tree.clone();
         let mut reported_at = started;
         let failed_scans = self.failed_scans;
+        // Count the scan as failed until it completes, because it can be cancelled at any `await`.
         self.failed_scans += 1;
 
         let (tree, gaps) = scan(
@@ -460,6 +468,7 @@ impl Follower {
             .as_ref()
             .is_some_and(|check| !check.admits(&tree, lost_at))
         {
+            // This is another ensemble's tree. Wait here until the cluster is restarted with another recording.
             return std::future::pending().await;
         }
 
@@ -494,22 +503,24 @@ impl Follower {
         Ok(gaps)
     }
 
-    /// Records in the journal what an interruption has hidden, and whether the ensemble went back in the meantime.
+    /// Records in the journal how long the interruption lasted, how many znodes changed during it, and whether the ensemble went back to an earlier state.
     fn report_gap(&mut self, active: &ActiveSession, before: &Tree, after: &Tree, since: Instant) {
-        // A tree that was dropped differs in each znode, and their list would be large.
+        // Skip the comparison if the earlier tree was dropped. Every znode would differ, and the list of differences would be large.
         let differences = self.has_tree.then(|| diff(before, after));
-        let is_older = |differences: &Vec<_>| has_older_znode(before, after, differences);
 
-        // A read-only server may just be behind the quorum.
+        // An older state on a read-only server is not a rollback, because that server may just be behind the quorum.
         let has_quorum = active.reader.session.connection_state() == ConnectionState::Connected;
         let from = self.last_zxid;
         let to = active.first_zxid;
 
-        // After an election, only the leader reports the new epoch until its first transaction.
+        // A zxid whose counter is 0 is not a transaction. After an election, only the leader reports such a zxid, so it cannot be compared with that of another server.
         let is_transaction = from.0 as u32 != 0;
         let went_back = std::mem::take(&mut self.has_seen_rollback)
             || has_quorum
-                && ((is_transaction && to < from) || differences.as_ref().is_some_and(is_older));
+                && ((is_transaction && to < from)
+                    || differences
+                        .as_ref()
+                        .is_some_and(|differences| has_older_znode(before, after, differences)));
         if went_back {
             tracing::warn!(cluster = self.options.name, %from, %to, "ZooKeeper went back to an earlier state");
 
@@ -540,7 +551,7 @@ impl Follower {
         }
     }
 
-    /// `started` is when the failed attempt began, or when the session was lost.
+    /// Updates the session state and the cluster's status after an error. `started` is the time at which the failed attempt began, or at which the session was lost.
     fn report_error(&mut self, error: &Error, started: ClockReading) {
         let previous = self.writer.mirror.session_state();
         let since = match previous {
@@ -564,7 +575,7 @@ impl Follower {
         self.writer.set_status(status, Some(cause));
     }
 
-    /// The status after an error, and its cause.
+    /// Returns the cluster's status after an error, and the cause to show with it.
     fn describe_error(&self, error: &Error) -> (ClusterStatus, MirrorError) {
         let is_misconfigured = matches!(error, Error::NoNode | Error::NoAuth)
             || error.reaction() == Reaction::Reconfigure;
@@ -589,8 +600,7 @@ impl Follower {
     }
 }
 
-/// The pause after a lost session, if `earlier_losses` came shortly before it. It is at most about a millisecond for each znode, so a small
-/// tree is back at once.
+/// Returns the pause before the next scan after a lost session. `earlier_losses` is the number of sessions that were lost shortly before. The pause is at most about a millisecond for each znode, so a small tree is back at once.
 fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
     let longest = RESCAN_PAUSES.end.min(Duration::from_millis(znodes));
     match earlier_losses.checked_sub(1) {
@@ -599,7 +609,7 @@ fn rescan_pause(earlier_losses: u32, znodes: u64, now: Timestamp) -> Duration {
     }
 }
 
-/// Doubles with each attempt. The jitter keeps several consoles from connecting at the same moment.
+/// Returns the pause before the next connection attempt, which doubles with each attempt. Jitter keeps several consoles from connecting at the same moment.
 fn reconnect_pause(pauses: &Range<Duration>, attempt: u32, now: Timestamp) -> Duration {
     let doubled = pauses.start.saturating_mul(2_u32.saturating_pow(attempt));
     let jitter = 0.75 + (now.0 & 0xff) as f64 / 512.0;

@@ -1,4 +1,4 @@
-//! The newest events. A change of a znode is listed when the mirror has read it, because only then its meaning is known.
+//! Keeps the newest events. Readers get the event about a znode only after the mirror has read the change, because the meaning of the event is unknown until then.
 
 mod feed;
 #[cfg(test)]
@@ -18,12 +18,12 @@ use zooscope_protocol::{ClusterStatus, Event, EventKind, Timestamp, ZnodePath, Z
 
 pub use self::feed::EventFeed;
 
-/// One path may have 1 MiB, so the number of events does not limit their memory.
+/// The limit for the total length of the events' paths. Limiting the number of events is not enough, because a single path can be 1 MiB long.
 const MAX_PATH_BYTES: usize = 64 * 1024 * 1024;
-/// If the mirror takes longer to read a change, its event is listed without a meaning. A live mirror is faster.
+/// How long an event waits for the mirror to read its change. After that, readers get the event without a meaning. A live mirror never takes this long.
 const MAX_PENDING_MS: u64 = 2_500;
 
-/// Events are numbered without gaps, so a reader notices what it missed.
+/// The newest events of a cluster. Events have consecutive numbers, so a reader notices when it has missed some.
 #[derive(Debug)]
 pub struct Journal {
     capacity: usize,
@@ -40,7 +40,7 @@ struct Events {
     path_bytes: usize,
     /// The number of the last event.
     recorded: u64,
-    /// Readers get the events up to this number. The next one is pending, and holds back all later ones.
+    /// The number of the last event that readers may see. The event after it is still pending, and holds back all later ones.
     listed: u64,
 }
 
@@ -48,12 +48,12 @@ struct Events {
 struct Entry {
     event: Event,
     is_pending: bool,
-    /// For a late cause: the number of its deletion.
+    /// If this event reports the cause of an earlier deletion, the number of the deletion's event.
     completes: Option<u64>,
 }
 
 impl Journal {
-    /// Keeps the newest `capacity` events, at least one. It keeps fewer if their paths are very long.
+    /// Creates a journal that keeps the newest `capacity` events, and at least one. It keeps fewer if their paths are very long.
     pub(crate) fn new(capacity: usize, keeps_values: bool, clock: Clock) -> Self {
         Self {
             capacity: capacity.max(1),
@@ -65,7 +65,7 @@ impl Journal {
         }
     }
 
-    /// Records an event of the console.
+    /// Records an event that comes from the console itself, such as a change of the status.
     pub fn record(&self, path: Option<ZnodePath>, note: EventNote) {
         let event = Event::of_note(0, self.clock.now(), path, note);
         self.change(|events| events.push(event.into()));
@@ -91,7 +91,7 @@ impl Journal {
         self.change(|events| events.push(entry));
     }
 
-    /// Adds the meanings of the changes from one revision to the next. `end_of` knows why a znode was deleted, if anything does yet.
+    /// Compares two successive revisions, and gives each pending event whose change they show its meaning. Changes that have sent no event are added as new events. `end_of` returns why a znode was deleted, if that is already known.
     pub(crate) fn explain(
         &self,
         before: &Revision,
@@ -99,7 +99,7 @@ impl Journal {
         differences: &[Difference],
         end_of: impl Fn(&ZnodePath) -> Option<ContenderEnd>,
     ) {
-        // The first scan has no tree to compare with. Its events would wait, and then seem to be of znodes that it has not read.
+        // After the first scan there is no earlier tree to compare with, so release its events without meanings. Otherwise they would stay pending, and later seem to be about znodes that the mirror never read.
         if before.info.status == ClusterStatus::Scanning {
             return self.list_all();
         }
@@ -135,13 +135,13 @@ impl Journal {
         self.list_overdue();
     }
 
-    /// Stops waiting for the meanings that are late. Call it about once a second.
+    /// Releases to readers the pending events that have waited too long for their meaning. Call this about once a second.
     pub(crate) fn list_overdue(&self) {
         let now = self.clock.now();
         self.stop_waiting(|event| event.at.0.abs_diff(now.0) >= MAX_PENDING_MS);
     }
 
-    /// Stops waiting for meanings, because no revision will show the changes.
+    /// Releases all pending events to readers without a meaning. Call this when no revision will show their changes.
     pub(crate) fn list_all(&self) {
         self.stop_waiting(|_| true);
     }
@@ -156,8 +156,9 @@ impl Journal {
         });
     }
 
-    /// Adds causes to the deletions of znodes, which are given by path and czxid. Each also becomes an event, for readers that cannot
-    /// change a row. Linear in the number of events since the oldest of these deletions.
+    /// Adds causes to earlier deletion events. The keys of `causes` are the path and the czxid of the deleted znodes.
+    ///
+    /// Each cause is also recorded as a new event, for readers that cannot update an event that they have already shown. The time taken is linear in the number of events since the oldest of these deletions.
     pub(crate) fn record_causes(&self, mut causes: HashMap<(ZnodePath, Zxid), ContenderEnd>) {
         let now = self.clock.now();
 
@@ -188,26 +189,27 @@ impl Journal {
                 });
             }
 
+            // The search ran from the newest event to the oldest, so reverse the causes to keep the order of their deletions.
             for entry in late.into_iter().rev() {
                 events.push(entry);
             }
         });
     }
 
-    /// Removes the data of znodes from the events, because the console may no longer read it. `None` stands for all znodes.
+    /// Removes the data of these znodes from all events, because the console is no longer allowed to read it. `None` stands for all znodes.
     pub(super) fn forget_values(&self, paths: Option<&HashSet<&ZnodePath>>) {
         for Entry { event, .. } in &mut self.events.lock().queue {
-            let is_named = |path: &ZnodePath| paths.is_none_or(|paths| paths.contains(path));
             if let Some(meaning) = &mut event.meaning
                 && meaning.value.is_some()
-                && event.path.as_ref().is_some_and(is_named)
+                && let Some(path) = &event.path
+                && paths.is_none_or(|paths| paths.contains(path))
             {
                 Arc::make_mut(meaning).value = None;
             }
         }
     }
 
-    /// Drops the oldest events afterwards, and lists the new ones.
+    /// Applies a change to the events. Afterwards it drops the oldest events that exceed the limits, and releases to readers the events that no pending event holds back.
     fn change(&self, change: impl FnOnce(&mut Events)) {
         let mut events = self.events.lock();
         change(&mut events);
@@ -226,17 +228,17 @@ impl Journal {
         if let Some(newest) = ready.last().map(|entry| entry.event.seq) {
             events.listed = newest;
 
-            // Before the lock is released, so that the numbers are announced in order.
+            // Notify readers while the mutex is still held, so that the numbers are announced in order.
             self.newest.send_replace(newest);
         }
     }
 
-    /// The number of the newest event.
+    /// Subscribes to the number of the newest event that readers may see.
     pub(crate) fn newest(&self) -> watch::Receiver<u64> {
         self.newest.subscribe()
     }
 
-    /// Up to `limit` events at or below `path` after number `after`, the oldest first. They are visible to the reader, but not redacted.
+    /// Returns up to `limit` events at or below `path` whose number is higher than `after`, the oldest first. Events about hidden znodes are left out, but the caller must still redact the others.
     pub fn page(
         &self,
         after: u64,
@@ -269,7 +271,7 @@ impl Events {
         self.recorded - self.queue.len() as u64
     }
 
-    /// The index of the first entry with a higher number.
+    /// Returns the index of the first entry whose number is higher than `seq`.
     fn index_after(&self, seq: u64) -> usize {
         seq.min(self.recorded).saturating_sub(self.dropped()) as usize
     }
@@ -324,7 +326,7 @@ fn path_bytes(event: &Event) -> usize {
     event.path.as_ref().map_or(0, |path| path.as_str().len())
 }
 
-/// Events without a path, such as gaps, belong to each subtree. The console's own znodes belong only to their own.
+/// Returns whether a reader who looks at the subtree `top` gets an event. Events without a path, such as gaps, belong to every subtree. Events below `/zooscope` are included only if `top` is in `/zooscope` too.
 fn is_in_scope(event: &Event, top: Option<&ZnodePath>, reader: &dyn Reader) -> bool {
     let Some(path) = &event.path else {
         return true;

@@ -20,7 +20,7 @@ use super::session::{ChildWatch, Session};
 use super::throttle::{MAX_REQUESTS_IN_FLIGHT, ReadLimits, Throttle};
 use crate::zookeeper::{Error, Listing, Reaction, Read, ReadResult, SessionHandle};
 
-/// `None` if the directory is gone or not readable.
+/// The listing of a directory, with its child watch if one was set. It is `None` if the directory is gone or not readable.
 type ListResult = Option<(Listing, Option<ChildWatch>)>;
 
 /// Reads over the mirror's session, within its rate limits.
@@ -36,7 +36,7 @@ pub struct Reader {
     sizer: Mutex<BatchSizer>,
     /// Whether the server has throttled the last request.
     is_throttled: AtomicBool,
-    /// Whether the server has refused a stat, so that it is not asked for those of other private znodes.
+    /// Whether the server has refused to return the stat of a private znode. If so, the stats of other private znodes are not requested.
     withholds_stats: AtomicBool,
 }
 
@@ -64,10 +64,10 @@ impl Reader {
         }
     }
 
-    /// The whole data of a znode; `None` for `null`. After [`Error::NoAuth`], the mirror drops its copy too.
+    /// Reads the whole data of a znode, which is `None` for `null`. If the read fails with [`Error::NoAuth`], the mirror drops its copy of the data too.
     ///
     /// # Errors
-    /// Those of [`SessionHandle::data`]. A throttled request is retried.
+    /// Returns the same errors as [`SessionHandle::data`]. A throttled request is retried.
     pub async fn data(&self, path: &ZnodePath) -> Result<(Option<Vec<u8>>, Stat), Error> {
         let answer = self
             .send(
@@ -82,10 +82,10 @@ impl Reader {
         answer
     }
 
-    /// The ACL with the stat that has its version.
+    /// Reads the ACL of a znode, and the stat that has the ACL's version.
     ///
     /// # Errors
-    /// Those of [`SessionHandle::acl_and_stat`]. A throttled request is retried.
+    /// Returns the same errors as [`SessionHandle::acl_and_stat`]. A throttled request is retried.
     pub async fn acl(&self, path: &ZnodePath) -> Result<(Vec<AclEntry>, Stat), Error> {
         let session = self.handle()?;
         self.send(1, || session.acl_and_stat(path), |_| STAT_BYTES)
@@ -106,7 +106,7 @@ impl Reader {
         Ok(results)
     }
 
-    /// Unlike [`Self::read`], it does not affect the size of later batches.
+    /// Sends a batch of reads. Unlike [`Self::read`], this does not use the size of the reply to adjust the size of later batches.
     pub(super) async fn send_batch(&self, reads: &[Read]) -> Result<Vec<ReadResult>, Error> {
         self.send(
             self.count_requests(reads),
@@ -124,7 +124,9 @@ impl Reader {
         }
     }
 
-    /// Sends requests as soon as the limits allow it, and again while the server throttles them. `size` returns the size of the answer.
+    /// Sends a request within the rate limits, and retries it while the server throttles it.
+    ///
+    /// It first waits for a free slot and for the end of the throttle's pause, and measures the server's load if that is due. Afterwards it reports the latency and the size of the answer to the throttle, which derives the next pause from them. `requests` is the number of ZooKeeper requests that `request` sends, and `size` returns the size of the answer.
     async fn send<T, F: Future<Output = Result<T, Error>>>(
         &self,
         requests: usize,
@@ -153,14 +155,14 @@ impl Reader {
         }
 
         let sent = Instant::now();
-        let attempt = || {
+        let answer = retry_throttled(|| {
             request().inspect(|answer| {
                 self.is_throttled
                     .store(matches!(answer, Err(Error::Throttled)), Ordering::Relaxed);
             })
-        };
+        })
+        .await;
 
-        let answer = retry_throttled(attempt).await;
         let bytes = answer.as_ref().map_or(0, size);
         self.throttle
             .lock()
@@ -189,28 +191,31 @@ impl Reader {
         Ok(znodes)
     }
 
-    /// Lists directories with pipelined requests, and sets a child watch on those that come with `true`. The results are in the same order.
+    /// Lists directories with pipelined requests, and returns the results in the same order. Each directory whose flag is `true` also gets a child watch.
     pub(super) async fn list(
         &self,
         directories: &[(ZnodePath, bool)],
     ) -> Result<Vec<ListResult>, Error> {
-        let request = || {
-            let requests: Vec<_> = directories
-                .iter()
-                .map(|(path, with_watch)| self.list_one(path, *with_watch))
-                .collect();
-            join_all(requests).map(Result::from_iter)
-        };
-        let size = |results: &Vec<ListResult>| {
-            let listings = results.iter().flatten();
-            listings
-                .map(|(listing, _)| names_bytes(&listing.names) + STAT_BYTES)
-                .sum()
-        };
-        self.send(directories.len(), request, size).await
+        self.send(
+            directories.len(),
+            || {
+                let requests: Vec<_> = directories
+                    .iter()
+                    .map(|(path, with_watch)| self.list_one(path, *with_watch))
+                    .collect();
+                join_all(requests).map(Result::from_iter)
+            },
+            |results: &Vec<ListResult>| {
+                let listings = results.iter().flatten();
+                listings
+                    .map(|(listing, _)| names_bytes(&listing.names) + STAT_BYTES)
+                    .sum()
+            },
+        )
+        .await
     }
 
-    /// Each is retried alone. The client would remove a dropped watch later, perhaps after it was set again.
+    /// Lists one directory, and retries only this request if it is throttled. Retrying the whole batch would drop the watches that it has already set, and the client might remove them from the server after they were set again.
     async fn list_one(&self, path: &ZnodePath, with_watch: bool) -> Result<ListResult, Error> {
         match retry_throttled(|| self.session.list(path, with_watch)).await {
             Err(Error::NoNode | Error::NoAuth) => Ok(None),
@@ -223,7 +228,7 @@ impl Reader {
         self.sizer.lock().new_batch(target_bytes)
     }
 
-    /// Counts the requests of other clients from time to time. Scans are not throttled while the server is idle.
+    /// Counts the requests of other clients if a count is due. A scan is not throttled while the server has hardly any other requests.
     pub(super) async fn detect_other_clients(&self) {
         if self.throttle.lock().needs_count(Instant::now())
             && let Some(session) = self.session.handle()
@@ -237,7 +242,7 @@ impl Reader {
         self.throttle.lock().stop_counting();
     }
 
-    /// `None` if the znode is missing.
+    /// Converts the result of a read to a record for the tree. Returns `None` if the znode does not exist.
     pub(super) async fn to_record(
         &self,
         path: &ZnodePath,
@@ -266,7 +271,7 @@ impl Reader {
         }
     }
 
-    /// Servers before 3.8.4 and 3.9.2 return the stat of a znode without checking its ACL.
+    /// Returns the record of a znode that the console may not read. The record has the real stat if the server reveals it, as servers before 3.8.4 and 3.9.2 do without checking the ACL.
     async fn private_record(&self, path: &ZnodePath) -> Result<Record, Error> {
         if !self.withholds_stats.load(Ordering::Relaxed) {
             match self
@@ -275,7 +280,7 @@ impl Reader {
             {
                 Err(Error::NoAuth) => self.withholds_stats.store(true, Ordering::Relaxed),
                 Err(error) => return Err(error),
-                // Its siblings were read while it still existed. Without it, one of them could seem to hold a lock.
+                // The znode has been deleted in the meantime, but it is kept for now. Its siblings were read while it still existed, so without it one of them could seem to hold a lock.
                 Ok(None) => {}
                 Ok(Some(stat)) => {
                     return Ok(Record {

@@ -17,7 +17,7 @@ use crate::zookeeper::{Error, Read, ReadResult};
 
 #[derive(Debug)]
 pub(super) enum ScanError {
-    /// The first failed request.
+    /// A request has failed. The scan ends at the first failure.
     Failed(Error),
     NoRoom(NoRoom),
 }
@@ -28,8 +28,11 @@ impl From<Error> for ScanError {
     }
 }
 
-/// Reads the whole tree. Subtrees that have not changed are shared with the tree `before`. `progress`
-/// gets the number of znodes that were read and that are known.
+/// Reads the whole tree, and returns it with the places that could not be read.
+///
+/// The scan keeps several batches in flight. The stat of a znode shows whether it must be listed, and each listing adds its children to the pending reads, until nothing is left. Memory is checked before each round of requests, so that the scan stops before the tree outgrows the limit.
+///
+/// Unchanged subtrees are shared with the tree `before`. `progress` is called with the number of znodes read so far and the number known to exist.
 pub(super) async fn scan(
     reader: &Arc<Reader>,
     failed_scans: u32,
@@ -48,12 +51,12 @@ pub(super) async fn scan(
         memory.check_reading().await.map_err(ScanError::NoRoom)?;
         reader.detect_other_clients().await;
         while in_flight.len() < MAX_REQUESTS_IN_FLIGHT && !pending.is_empty() {
-            // The last scan may have failed because an answer was too long.
+            // Use smaller batches after failed scans, because those may have failed on a reply that was too long.
             let batch = reader.new_batch().halved(failed_scans.min(5));
             let (reads, purposes) = pending.fill(batch, &tree);
             let reader = reader.clone();
 
-            // Spawned, so that it continues while the previous answer is processed. It ends when the scan is dropped.
+            // The read runs in its own task, so that it continues while the previous reply is processed. Dropping the scan cancels the task.
             let (task, answer) = async move {
                 let results = reader.read(&reads).await;
                 (reads, purposes, results)
@@ -63,6 +66,7 @@ pub(super) async fn scan(
             in_flight.push_back(answer);
         }
 
+        // If no request is in flight at this point, no read is pending either, so the tree is complete.
         let Some((reads, purposes, results)) = in_flight.next().await else {
             reader.end_scan();
             memory.check_publishing().await.map_err(ScanError::NoRoom)?;
@@ -81,15 +85,19 @@ pub(super) async fn scan(
                     ReadPurpose::Children(open),
                     ReadResult::Failed(Error::NoNode | Error::NoAuth),
                 ) => {
+                    // The directory was deleted or made private after its stat was read. The tracker lists it again after the scan.
                     drop(tree.list(open, Vec::new()));
                     gaps.unlisted.push(path);
                 }
                 (ReadPurpose::Children(_), ReadResult::Failed(error)) => return Err(error.into()),
                 (ReadPurpose::Children(_), ReadResult::Data(..) | ReadResult::Stat(_)) => {}
                 (ReadPurpose::Data(slot), result) => {
-                    match reader.to_record(&path, result).await?.inspect(|record| {
+                    let record = reader.to_record(&path, result).await?;
+                    if let Some(record) = &record {
                         memory.add_znode(path.name(), record, tree.siblings(slot));
-                    }) {
+                    }
+
+                    match record {
                         Some(record) if !record.readable => {
                             gaps.private_parents.extend(path.parent());
                             let (record, names) = continue_private(&path, record, before);
@@ -121,7 +129,7 @@ pub(super) async fn scan(
     }
 }
 
-/// The record of a private znode, and the names of its children. It cannot be listed, but events may have shown readable children.
+/// Returns the record of a private znode, and the names of its children in the earlier tree. A private znode cannot be listed, but events may have revealed readable children.
 fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Record, Vec<String>) {
     let earlier = before.get(path);
     if !record.stat.is_known() {
@@ -132,18 +140,18 @@ fn continue_private(path: &ZnodePath, mut record: Record, before: &Tree) -> (Rec
     (record, children.map(|(name, _)| name.to_owned()).collect())
 }
 
-/// The place of a read's result in the tree.
+/// Says where the result of a read belongs in the tree that is being built.
 #[derive(Debug, Clone, Copy)]
 enum ReadPurpose {
     Data(TreeSlot),
     Children(OpenDirectory),
 }
 
-/// Known znodes come before further listings, so that only a few directories are open at once.
+/// The reads that a scan has yet to send. Znodes are read before further directories are listed, so that only a few directories are incomplete at once.
 #[derive(Debug, Default)]
 struct PendingReads {
     znodes: VecDeque<TreeSlot>,
-    /// Directories with their number of children.
+    /// The directories to list, each with its number of children.
     listings: VecDeque<(OpenDirectory, ZnodePath, usize)>,
 }
 

@@ -34,9 +34,9 @@ use crate::files::FilesReader;
 use crate::options::Options;
 use crate::zookeeper::{Error, SessionHandle};
 
-/// How long a stale mirror may still be expected to become live, as after a burst of writes, a slow answer or a new session.
+/// How long callers wait for a stale mirror to become live again, for example after a burst of writes, a slow answer or a new session.
 const MAX_LAPSE: Duration = Duration::from_secs(10);
-/// After a longer time without an answer, a change may be much older than its event.
+/// If ZooKeeper has not answered for longer than this, the time of a deletion counts as unknown, because the deletion may be much older than its event.
 const MAX_SILENCE_MS: u64 = 5_000;
 
 /// Reads the mirror of one cluster.
@@ -51,9 +51,9 @@ struct MirrorState {
     clock: Clock,
     revisions: watch::Sender<Arc<Revision>>,
     recorder: OnceLock<SyncSender<Arc<Revision>>>,
-    /// Held while the next revision is made from the newest one. Readers don't wait for it.
+    /// This mutex is held while the next revision is made from the newest one. Readers don't wait for it.
     publishing: Mutex<()>,
-    /// The last step of the mirror's task while it followed changes.
+    /// When the mirror's task last took a step while following changes.
     heartbeat: Mutex<Option<ClockReading>>,
     journal: Journal,
     values: EarlierValues,
@@ -61,7 +61,7 @@ struct MirrorState {
     removals: Removals,
     reader: Mutex<Option<Arc<Reader>>>,
     session_state: Mutex<SessionState>,
-    /// Replaces the reader if the cluster shows a data directory.
+    /// The source of reads if the cluster shows a data directory. It is used instead of `reader`.
     files: OnceLock<Arc<FilesReader>>,
     last_answer: Mutex<Option<Timestamp>>,
     confirmed_at: Mutex<Option<Instant>>,
@@ -78,14 +78,14 @@ pub(crate) enum SessionState {
     Opening,
     /// The last attempt has succeeded, even if the session may not read the chroot.
     Open,
-    /// The same, on a server without a quorum.
+    /// The last attempt has succeeded, but the server has no quorum and is read-only.
     ReadOnly,
     LoginRefused,
-    /// The session was lost, and each attempt since then has failed. `cause` is that of the last failure.
+    /// The session was lost, and every attempt since then has failed. `cause` is the reason for the last failure.
     Failing {
         since: ClockReading,
         cause: ConnectCause,
-        /// Whether ZooKeeper has answered an earlier attempt. That session may have been too short for anybody to see it.
+        /// Whether ZooKeeper has answered an earlier attempt. This is remembered because that session may have ended before any caller saw its state.
         has_answered: bool,
     },
 }
@@ -111,26 +111,26 @@ pub struct MirrorStats {
     pub is_too_large: bool,
     /// Whether the mirror follows every change.
     pub is_live: bool,
-    /// The mirror has all older changes that send an event or concern a known lock or queue. `None` before the first tree.
+    /// The age of the mirror in milliseconds. The mirror has all older changes that send an event or concern a known lock or queue. This is `None` before the first tree.
     pub stale_ms: Option<u64>,
     /// How long the last scan took, from its first request until the tree was published; `None` without a tree.
     pub scan_ms: Option<u64>,
 }
 
-/// Waits for changes without reading them.
+/// Notifies its owner of new revisions and events, without returning them.
 #[derive(Debug)]
 pub struct ChangeReceiver {
     mirror: Mirror,
     events: watch::Receiver<u64>,
 }
 
-/// Changes the tree. Changes become visible with [`Writer::publish`].
+/// The only handle that can change the mirrored tree. Changes become visible with [`Writer::publish`].
 #[derive(Debug)]
 pub(crate) struct Writer {
     pub(super) mirror: Mirror,
     pub(super) tree: Tree,
     pub(super) info: ClusterInfo,
-    /// The last answer of ZooKeeper while the mirror was live.
+    /// The time of ZooKeeper's last answer while the mirror was live.
     live_until: Timestamp,
     packing: PackingPolicy,
 }
@@ -195,7 +195,7 @@ pub(crate) fn create(options: &Options, clock: Clock) -> (Writer, Mirror) {
 }
 
 impl Mirror {
-    /// A mirror takes a step every second. After this long without one, the console was paused.
+    /// The time without a step of the mirror after which the console counts as having been paused. A running mirror takes a step every second.
     pub(crate) const MIN_PAUSE_MS: u64 = 5_000;
 
     /// The newest revision. Before the first scan has completed, its tree is empty.
@@ -217,7 +217,7 @@ impl Mirror {
         }
     }
 
-    /// The newest revision. If the mirror has been stale for less than ten seconds, waits for the rest of them or until that ends.
+    /// Returns the newest revision. If the mirror is stale, this first waits until it no longer is, but at most until it has been stale for ten seconds.
     pub async fn outwait_lapse(&self) -> Arc<Revision> {
         let is_stale = |revision: &Revision| revision.info.status == ClusterStatus::Stale;
         let revision = self.current();
@@ -240,14 +240,14 @@ impl Mirror {
         self.state.files.get()
     }
 
-    /// Where the applications kept keys or passwords that a data directory has lost before its present. Empty for a live cluster.
+    /// Returns the paths at which applications kept keys or passwords, for the applications that were deleted during the history of a data directory. The list is empty for a live cluster.
     pub fn past_secrets(&self) -> Vec<PathPattern> {
         self.files()
             .map(|files| files.past_secrets())
             .unwrap_or_default()
     }
 
-    /// Changes of znodes and of the status, since the start.
+    /// Returns the journal, which has the newest changes of znodes and of the cluster's status.
     pub fn journal(&self) -> &Journal {
         &self.state.journal
     }
@@ -257,7 +257,7 @@ impl Mirror {
         &self.state.values
     }
 
-    /// The last deletion at a path. `None` if the znode may exist again.
+    /// Returns the last deletion at a path, or `None` if the znode may exist again.
     pub fn tombstone(&self, path: &ZnodePath) -> Option<Tombstone> {
         self.state.tombstones.get(path, &self.current().tree)
     }
@@ -271,10 +271,10 @@ impl Mirror {
         *self.state.session_state.lock()
     }
 
-    /// Reads from ZooKeeper no faster than the cluster's limits allow.
+    /// Returns a reader that reads from ZooKeeper no faster than the cluster's limits allow.
     ///
     /// # Errors
-    /// [`Error::NotConnected`] while there is no session, and [`Error::NotMirrored`] while the tree is too large.
+    /// Returns [`Error::NotConnected`] while there is no session, and [`Error::NotMirrored`] while the tree is too large.
     pub fn reader(&self) -> Result<Arc<Reader>, Error> {
         let reader = self.state.reader.lock().clone();
         reader.ok_or_else(|| match self.current().info.status {
@@ -283,14 +283,14 @@ impl Mirror {
         })
     }
 
-    /// `None` unless the status is [`ClusterStatus::TooLarge`]. Each change comes with a new revision.
+    /// Returns the measurements of a tree that does not fit into memory, or `None` unless the status is [`ClusterStatus::TooLarge`]. A new revision is published whenever they change.
     pub fn oversize(&self) -> Option<Oversize> {
         let is_too_large = self.current().info.status == ClusterStatus::TooLarge;
         let oversize = self.state.oversize.lock().clone();
         oversize.filter(|_| is_too_large)
     }
 
-    /// Takes constant time.
+    /// Returns the mirror's statistics, in constant time.
     pub fn stats(&self) -> MirrorStats {
         let revision = self.current();
         MirrorStats {
@@ -312,7 +312,7 @@ impl Mirror {
         }
     }
 
-    /// The receiver also reports changes from before this call once.
+    /// Subscribes to new revisions and events. The receiver may fire once for changes from before this call.
     pub fn changes(&self) -> ChangeReceiver {
         ChangeReceiver {
             mirror: self.clone(),
@@ -320,7 +320,7 @@ impl Mirror {
         }
     }
 
-    /// Until when the revisions have followed ZooKeeper's answers. Unlike [`MirrorStats::stale_ms`], this needs no proof.
+    /// Returns the time up to which the revisions reflect ZooKeeper's answers. Unlike [`MirrorStats::stale_ms`], it moves with each answer, without proof that the mirror has all earlier changes.
     pub(crate) fn last_answer(&self) -> Option<Timestamp> {
         *self.state.last_answer.lock()
     }
@@ -333,7 +333,7 @@ impl Mirror {
         *self.state.last_answer.lock() = Some(self.clock().ago(lag));
     }
 
-    /// Grows while a scan makes progress.
+    /// Returns a counter that grows while a scan makes progress.
     pub(crate) fn scanned_batches(&self) -> u64 {
         *self.state.scanned_batches.lock()
     }
@@ -346,11 +346,12 @@ impl Mirror {
         *self.state.scan_duration.lock() = Some(duration);
     }
 
-    /// Reads a znode from ZooKeeper, without its recipe. Without read permission it has no data, and perhaps no ACL and no stat.
-    /// If the mirror differs, it reads the znode again.
+    /// Reads a znode directly from ZooKeeper. The result has no recipe. If the console may not read the znode, the result has no data, and perhaps no ACL and no stat.
+    ///
+    /// If the mirror's copy turns out to differ, the mirror is told to read the znode again.
     ///
     /// # Errors
-    /// Those of [`Self::reader`], [`Error::NoNode`], or the error of a request.
+    /// Returns the errors of [`Self::reader`], [`Error::NoNode`], or the error of a failed request.
     pub async fn read_node(&self, path: &ZnodePath) -> Result<Node, Error> {
         if let Some(files) = self.files().cloned() {
             let path = path.clone();
@@ -366,7 +367,7 @@ impl Mirror {
         let acl = session.acl(path).await.ok();
         let answer = session.data(path).await;
 
-        // The search for hidden changes may take an hour to get here.
+        // If the mirror's copy differs, have it read again now. The background search for changes without an event may take an hour to reach this znode.
         let mirrored = self
             .current()
             .tree
@@ -407,7 +408,7 @@ impl Mirror {
         })
     }
 
-    /// The stat of a znode that the console may not read. Returns only when the mirror has dropped its data, or after a second.
+    /// Returns the stat of a znode that the console may not read. It first waits up to a second for the mirror to drop its copy of the znode's data.
     async fn private_stat(&self, reader: &Reader, path: &ZnodePath) -> Result<Stat, Error> {
         let has_data = |revision: &Revision| revision.tree.get(path).is_some_and(Znode::readable);
         let revision = self
@@ -431,7 +432,7 @@ impl Mirror {
 
     /// Rereads znodes after an ACL change, which fires no watch.
     pub async fn read_again(&self, paths: Vec<ZnodePath>) {
-        // The next session scans the whole tree anyway.
+        // Without a session there is nothing to do, because the next session scans the whole tree.
         let Ok(reader) = self.reader() else { return };
         reader.session.sync().await.ok();
         reader.callers.suspect(paths);
@@ -457,7 +458,7 @@ impl Mirror {
         });
     }
 
-    /// Continues with the holds that an earlier run has learned.
+    /// Restores the lessons about usual durations that an earlier run of the console has learned.
     pub(crate) fn restore_lessons(&self, holds: Lessons) {
         self.publish(|newest| {
             (*newest.lessons() != holds)
@@ -465,7 +466,7 @@ impl Mirror {
         });
     }
 
-    /// Reports these holders until their sessions end.
+    /// Adds holders whose locks were released by an action. They are reported until their sessions end.
     pub fn add_released_holders(&self, holders: &[ReleasedHolder]) {
         self.publish(|newest| {
             let all = [newest.released_holders.as_slice(), holders].concat();
@@ -489,7 +490,7 @@ impl Mirror {
         self.publish(|newest| Some(newest.apply(expiry, self.clock().now())));
     }
 
-    /// Notes that the znodes with these czxids did not end by themselves, so that their durations do not become ordinary.
+    /// Notes that the znodes with these czxids were removed by force, so that the model does not learn their durations as normal.
     pub fn record_forced_ends(&self, czxids: impl IntoIterator<Item = Zxid>) {
         self.publish(|newest| {
             Some(newest.apply(
@@ -499,7 +500,7 @@ impl Mirror {
         });
     }
 
-    /// See [`Input::Fault`].
+    /// Makes the model forget the durations of an incident that was a real fault. See [`Input::Fault`].
     pub(crate) fn forget_examples(&self, stalls: &StallPeriod<'_>, lesson: Option<Lesson>) {
         self.publish(|newest| Some(newest.apply(Input::Fault(stalls, lesson), self.clock().now())));
     }
@@ -512,7 +513,7 @@ impl Mirror {
         });
     }
 
-    /// See [`Input::WaitCauses`].
+    /// Replaces the main causes of waiting at the overloaded locks. See [`Input::WaitCauses`].
     pub(crate) fn set_wait_causes(&self, causes: BTreeMap<ZnodePath, WaitCause>) {
         self.publish(|newest| {
             (*newest.wait_causes() != causes)
@@ -520,7 +521,7 @@ impl Mirror {
         });
     }
 
-    /// Shows how far the next stage of a data directory is.
+    /// Publishes the progress of the next stage of opening a data directory.
     pub fn report_opening(&self, opening: Opening) {
         self.publish(|newest| {
             let info = ClusterInfo {
@@ -536,7 +537,7 @@ impl Mirror {
         self.state.recorder.set(recorder).ok();
     }
 
-    /// Sends the znodes that the actions of any console delete. A slow receiver misses some.
+    /// Reports to `sender` each znode that an action of any console deletes. A slow receiver misses some.
     pub(crate) fn send_removals_to(&self, sender: RemovalSender) {
         self.state.removals.send_to(sender);
     }
@@ -561,7 +562,7 @@ impl Mirror {
         *self.state.heartbeat.lock() = Some(self.clock().read());
     }
 
-    /// Makes a live mirror stale if its task has hung. That task makes it live again when it has caught up.
+    /// Marks a live mirror as stale if its task has stopped taking steps. The task makes the mirror live again once it has caught up.
     pub(crate) fn check_heartbeat(&self) {
         let newest = self.current();
         let heartbeat = *self.state.heartbeat.lock();
@@ -574,23 +575,23 @@ impl Mirror {
         }
     }
 
-    /// Publishes the last revision, which is not live.
+    /// Stops the mirror for good after a task of the cluster has failed, by publishing a final revision that is not live.
     pub(crate) fn halt(&self, failed_task: &str) {
         let task = Verbatim::new(failed_task);
         let error = MirrorError::TaskFailed { task };
         while !self.interrupt(&self.current(), error.clone()) {}
 
-        // The last state would otherwise begin or end an outage.
+        // Reset the session state. It is no longer updated, so its last value could wrongly begin or end an outage.
         *self.state.session_state.lock() = SessionState::Opening;
         *self.state.reader.lock() = None;
     }
 
-    /// Whether a task of the cluster had failed.
+    /// Returns whether this is the final revision after a task of the cluster has failed.
     pub(crate) fn is_halted(revision: &Revision) -> bool {
         revision.info.error.as_ref().map(Statement::code) == Some(MirrorErrorCode::TaskFailed)
     }
 
-    /// Does not wait for `publishing`, which a hung task may hold. Returns `false` if `newest` has been replaced.
+    /// Publishes a revision that is not live and has this error. Returns `false` if `newest` is no longer the newest revision. This does not lock `publishing`, because a hung task may hold that mutex.
     fn interrupt(&self, newest: &Arc<Revision>, error: MirrorError) -> bool {
         let now = self.clock().now();
         let status = match newest.info.status.is_without_tree() {
@@ -610,7 +611,9 @@ impl Mirror {
         )
     }
 
-    /// Makes the next revision from the newest one, unless `next` returns `None`. Returns the newest revision.
+    /// Calls `next` with the newest revision and publishes the result, unless that is `None`. Returns the revision that is the newest afterwards.
+    ///
+    /// The mutex `publishing` keeps other publishers out, except for [`Self::interrupt`]. If an interruption gets in first, the new revision is rebuilt on top of it. Nothing is published after a halt.
     fn publish(&self, next: impl FnOnce(&Revision) -> Option<Revision>) -> Arc<Revision> {
         let _publishing = self.state.publishing.lock();
         let mut newest = self.current();
@@ -619,14 +622,14 @@ impl Mirror {
         };
 
         while !Self::is_halted(&newest) && !self.replace(&newest, &next) {
-            // An interruption has taken this revision's number, and its status stays.
+            // An interruption was published in the meantime, with the number that `next` has. Give `next` the following number, and keep the status of the interruption.
             newest = self.current();
             next = Arc::new(next.next(next.tree.clone(), newest.info.clone(), newest.at));
         }
         self.current()
     }
 
-    /// Returns `false` if `newest` has already been replaced.
+    /// Makes `next` the newest revision and sends it to the recorder. Does nothing and returns `false` if `newest` has already been replaced.
     fn replace(&self, newest: &Arc<Revision>, next: &Arc<Revision>) -> bool {
         self.state.revisions.send_if_modified(|current| {
             if !Arc::ptr_eq(current, newest) {
@@ -643,9 +646,9 @@ impl Mirror {
 }
 
 impl ChangeReceiver {
-    /// Waits for a new revision, or also for an event of the journal.
+    /// Waits for a new revision. With `includes_events`, a new event in the journal also ends the wait.
     pub async fn changed(&mut self, includes_events: bool) {
-        // Neither can fail, because the mirror keeps the senders.
+        // Neither receiver can fail, because the mirror keeps both senders alive.
         tokio::select! {
             _ = self.mirror.revisions.changed() => {}
             _ = self.events.changed(), if includes_events => {}
@@ -654,7 +657,7 @@ impl ChangeReceiver {
 }
 
 impl Writer {
-    /// Makes this the mirror of a data directory, without a tree so far.
+    /// Publishes that this cluster shows a data directory whose tree has not been read yet.
     pub(crate) fn expect_files(&mut self, stage: Option<OpeningStage>) {
         self.info.status = ClusterStatus::Scanning;
         self.info.capabilities = Capabilities::DATA_DIRECTORY;
@@ -662,7 +665,7 @@ impl Writer {
         self.publish();
     }
 
-    /// Publishes the last revision of a data directory. No tree follows it.
+    /// Publishes the final revision of a data directory. The tree never changes afterwards.
     pub(crate) fn finish(self, files: Arc<FilesReader>, revision: Revision) {
         self.mirror.state.files.set(files).ok();
         self.mirror.record_answer(Duration::ZERO);
@@ -677,7 +680,7 @@ impl Writer {
         }
     }
 
-    /// Publishes an empty mirror with this status. The memory is free when the readers of earlier revisions have followed.
+    /// Publishes an empty tree with this status. The old tree's memory is freed only when all readers have dropped their earlier revisions.
     pub(super) fn drop_tree(&mut self, status: ClusterStatus, error: Option<MirrorError>) {
         self.change_status(status, error);
         self.info.znodes = 0;
@@ -702,7 +705,7 @@ impl Writer {
         self.publish();
     }
 
-    /// Returns whether it has changed.
+    /// Sets the status and the error without publishing them. Returns whether either has changed.
     fn change_status(&mut self, status: ClusterStatus, error: Option<MirrorError>) -> bool {
         let statement = error.clone().map(Statement::from);
         if self.info.status == status && self.info.error == statement {
@@ -725,7 +728,7 @@ impl Writer {
         self.info.session = reader.as_ref().map(|reader| reader.session.id());
         *self.mirror.state.reader.lock() = reader;
 
-        // The events of the last session would otherwise wait for the next one.
+        // Release the pending events of the previous session now. Otherwise they would wait until the next session publishes a revision.
         self.mirror.journal().list_all();
         self.mirror.removals().interrupt();
     }
@@ -735,6 +738,8 @@ impl Writer {
     }
 
     /// Publishes the tree and the status as the next revision.
+    ///
+    /// The tree is first compared with the previous revision. Deleted znodes and replaced values are recorded before publishing, so that a reader of the new revision finds them. The journal is updated afterwards, because the meaning of an event depends on both revisions.
     pub(super) fn publish(&mut self) {
         if self.packing.is_due(self.tree.len()) {
             self.tree = self.tree.repacked();
@@ -747,7 +752,7 @@ impl Writer {
             self.live_until = self.mirror.last_answer().unwrap_or(self.live_until);
         }
 
-        // The first scan replaces no values, and its difference would list every znode.
+        // Skip the comparison after the first scan. That scan replaces no values, and the differences would list every znode.
         let differences = match before.info.status {
             ClusterStatus::Scanning => Vec::new(),
             _ => diff(&before.tree, &tree),
@@ -773,7 +778,7 @@ impl Writer {
             .note_changes(trees, &differences, has_events);
     }
 
-    /// The writer's status, with the part that others set.
+    /// Returns the `ClusterInfo` for the next revision. It is the writer's own, except for `alert_sender`, which is set through the [`Mirror`].
     fn info_after(&self, newest: &Revision) -> ClusterInfo {
         ClusterInfo {
             alert_sender: newest.info.alert_sender.clone(),
@@ -781,10 +786,13 @@ impl Writer {
         }
     }
 
+    /// Adds a tombstone for each deleted znode among the differences.
     fn record_deletions(&self, before: &Revision, differences: &[Difference]) {
         let at = self.mirror.clock().now();
         let was_following = before.info.status == ClusterStatus::Live
             && self.live_until.millis_until(at) <= MAX_SILENCE_MS;
+
+        // If the mirror was not following every change, the deletions may be older than they seem. `after` is then their earliest possible time.
         let after = match before.info.fallback {
             Some(fallback) => Some(fallback.scanned_at.min(self.live_until)),
             None => (!was_following).then_some(self.live_until),
@@ -809,7 +817,7 @@ impl Writer {
         }
     }
 
-    /// Publishes a tree that no server has sent. `None` begins a gap.
+    /// Publishes a simulated tree as live. `None` keeps the tree and makes the mirror stale.
     pub(crate) fn simulate(&mut self, tree: Option<Tree>) {
         let status = tree
             .as_ref()
@@ -833,7 +841,7 @@ impl Writer {
     pub(crate) fn tick(&mut self) {
         self.mirror.journal().list_overdue();
 
-        // The heartbeat may have been late by too little for this task to notice a pause itself.
+        // The heartbeat check may have marked the mirror as stale after a delay that was too short for this task to notice. Publish the writer's own status again.
         if self.mirror.current().info.status != self.info.status {
             return self.publish();
         }

@@ -1,7 +1,6 @@
-//! All decisions of the mirror during one session: what to read, what to publish, and whether that is live. It is a state machine
-//! without I/O, clock or mutex. The README has its rules.
+//! Makes all decisions of the mirror during one session: what to read, what to publish, and whether the mirror is live. The tracker is a state machine without I/O, clock or mutex. The mirror's README explains its rules.
 //!
-//! Each input is one [`Step`], which gives all parts the time and the tree, and collects their outputs.
+//! Each input is handled in one [`Step`], which gives all parts of the tracker the time and the tree, and collects their outputs.
 
 mod age;
 mod apply;
@@ -52,11 +51,11 @@ pub(super) struct Tracker {
 
 #[derive(Debug)]
 struct Parts {
-    /// The dirty znodes and the directories to list. Events and checks only add to it.
+    /// The dirty znodes and the directories to list. Events and checks don't change the tree themselves; they only add work here.
     backlog: Backlog,
-    /// Works off the backlog. Only its replies change the tree.
+    /// Reads the znodes in the backlog, and applies the replies to the tree.
     updates: Updates,
-    /// These three compare znodes with the tree, to find the changes that have sent no event.
+    /// `lock_polls`, `search` and `refreshes` compare znodes with the tree, to find the changes that have sent no event.
     lock_polls: LockPolls,
     search: Search,
     refreshes: BTreeMap<RefreshId, Refresh>,
@@ -65,7 +64,7 @@ struct Parts {
 }
 
 impl Tracker {
-    /// The server has all transactions that were confirmed before `synced_at`.
+    /// Creates the tracker of a session. The server must have all transactions that were confirmed before `synced_at`.
     pub(super) fn new(setup: Setup, synced_at: Instant) -> Self {
         let parts = Parts {
             backlog: Backlog::default(),
@@ -85,7 +84,7 @@ impl Tracker {
         }
     }
 
-    /// For the events during the scan. Later ones are an [`Input`].
+    /// Adds events that arrive during the scan to the backlog. After the scan, pass events as [`Input::Events`] instead.
     pub(super) fn note_events(
         &mut self,
         events: Vec<ZnodeEvent>,
@@ -95,7 +94,11 @@ impl Tracker {
         self.parts.backlog.dirty.check_size()
     }
 
-    /// The first input must be [`Input::Scanned`]. The outputs must be carried out in their order, before the next input.
+    /// Handles one input, and returns what the driver must do next.
+    ///
+    /// The input is applied first, which may add work to the backlog or change the tree. Then a changed tree is published, and finally each part may send its next request. The requests come last, so that they take the new work and the new tree into account.
+    ///
+    /// The first input must be [`Input::Scanned`]. The caller must carry out the outputs in order, before it passes the next input.
     pub(super) fn handle(
         &mut self,
         input: Input,
@@ -119,12 +122,12 @@ impl Tracker {
         Ok(step.outputs)
     }
 
-    /// Call it after a pause of the console. The mirror is live again only when it has caught up.
+    /// Notes that the console was paused. The mirror becomes live again only when it has caught up.
     pub(super) fn resume(&mut self, now: Instant) {
         self.parts.age.resume(now);
     }
 
-    /// When it needs [`Input::Tick`], unless another input comes first.
+    /// Returns the time at which the tracker needs an [`Input::Tick`], unless another input comes first.
     pub(super) fn next_deadline(&self) -> Instant {
         self.deadline
     }
@@ -139,7 +142,7 @@ impl Parts {
                 self.next_upkeep = step.now;
             }
             Input::Events(events) => {
-                // The next short hold must not be lost to a delay, too.
+                // A znode that was deleted before the mirror read it may have been a short hold of a lock. Stop delaying events, so that the next short hold is not missed too.
                 if events
                     .iter()
                     .any(|event| is_missed(event, step.setup, &step.tree))
@@ -223,7 +226,7 @@ impl Parts {
         Ok(())
     }
 
-    /// Renews child watches, and lets the model update its rates.
+    /// Once a second, renews the child watches and lets the model update its rates.
     fn keep_up(&mut self, step: &mut Step<'_>) {
         if step.repeats(&mut self.next_upkeep, UPKEEP_INTERVAL) {
             self.backlog
@@ -232,7 +235,7 @@ impl Parts {
         }
     }
 
-    /// Lets each part send its next request, or finish.
+    /// Lets each part of the tracker send its next request or finish its work. The age is updated last, because it depends on the backlog that the other parts leave.
     fn advance(&mut self, step: &mut Step<'_>) {
         let backlog = &mut self.backlog;
         self.refreshes
@@ -249,7 +252,7 @@ impl Parts {
     }
 }
 
-/// Whether a znode was gone before it could be read.
+/// Returns whether an event reports the deletion of a znode that the mirror never got to read.
 fn is_missed(event: &ZnodeEvent, setup: &Setup, tree: &Tree) -> bool {
     event.kind == EventKind::Deleted
         && setup.mirrors(&event.path)

@@ -1,4 +1,4 @@
-//! The newest events that one reader wants to see. Each update examines only the events since the last one.
+//! Follows the journal for one reader, and keeps the newest events that match a filter. Each update examines only the events since the previous update.
 
 use std::collections::VecDeque;
 
@@ -9,19 +9,19 @@ use zooscope_protocol::{Event, EventKind};
 
 use super::{Journal, is_in_scope};
 
-/// Belongs to one filter and one reader.
+/// The newest events that match a filter. A feed must always be updated with the same filter and the same reader.
 #[derive(Debug, Default)]
 pub struct EventFeed {
     /// The number of the last event that was examined. `None` before the first update.
     cursor: Option<u64>,
-    /// Redacted, the oldest first.
+    /// The matching events, redacted, the oldest first.
     rows: VecDeque<Event>,
     total: u64,
     has_dropped: bool,
 }
 
 impl EventFeed {
-    /// Returns the new content, unless it is the same as at the last call. The first call searches all events of the journal.
+    /// Returns the feed's content, or `None` if it has not changed since the last call. The first call searches all events of the journal.
     pub fn update(
         &mut self,
         journal: &Journal,
@@ -35,7 +35,7 @@ impl EventFeed {
         let query = filter.query.to_lowercase();
         let words: Vec<&str> = query.split_whitespace().collect();
         for mut event in news {
-            // A word must not find what the reader may not see.
+            // Redact before searching, so that a search cannot reveal data that the reader may not see.
             event.redact(reader);
             if has_words(&event, &words) {
                 has_changed |= self.add(event, filter.limit as usize);
@@ -50,13 +50,12 @@ impl EventFeed {
         })
     }
 
-    /// Changes with each event of the journal.
+    /// Returns a number that changes whenever the feed has examined new events of the journal.
     pub fn version(&self) -> u64 {
         self.cursor.unwrap_or_default()
     }
 
-    /// The events after the cursor, and whether the journal has dropped any so far. A late cause stands for the deletion that it
-    /// completes.
+    /// Returns the events after the cursor, and whether the journal has ever dropped events. An event that reports the cause of an earlier deletion is replaced by that deletion, which now includes the cause.
     fn take_news(
         &mut self,
         journal: &Journal,
@@ -105,7 +104,7 @@ impl EventFeed {
     }
 }
 
-/// A gap has all words, because its events are unknown. `words` are in lower case.
+/// Returns whether an event's text contains all `words`, which must be in lower case. A gap always matches, because the events in it are unknown.
 fn has_words(event: &Event, words: &[&str]) -> bool {
     if words.is_empty() || event.kind == EventKind::Gap {
         return true;

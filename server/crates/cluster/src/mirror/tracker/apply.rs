@@ -1,7 +1,6 @@
 //! Applies the reply of an update to the tree.
 //!
-//! Most znodes are simply stored as they were read. Members decide who holds a lock, so they come and go only together with a stat of
-//! their directory whose children are known exactly. Whatever does not fit waits for a listing.
+//! Most znodes are simply stored as they were read. *Members*, the children with a sequence number, need more care, because a waiter looks like the holder as soon as a member ahead of it is missing. So members are added and removed only together with a stat of their directory for which the exact set of children is known. Any other change of a member is postponed until the directory has been listed.
 
 use std::collections::{BTreeMap, HashMap, HashSet};
 
@@ -16,24 +15,24 @@ use super::step::Step;
 use crate::mirror::rollback::went_back;
 use crate::zookeeper::{Error, Listing};
 
-/// A larger directory is too expensive to list on suspicion, so its members are stored like other znodes.
+/// The most children that a directory can have and still count as small. Listing a larger directory whenever its children are in doubt is too expensive, so its members are stored like other znodes.
 pub(super) const MAX_SMALL_DIRECTORY: usize = 1_000;
 
 #[derive(Debug)]
 pub(super) struct Update {
-    /// These three are from before its first request.
+    /// When the update began. `synced_at` and `known_zxid` are the connection's values at that time, before the first request.
     pub(super) started: Instant,
     pub(super) synced_at: Instant,
     pub(super) known_zxid: Zxid,
     pub(super) reads: Reads,
-    /// They are older than the reads. `None` if the listing was refused.
+    /// The listings that the update fetched before its reads. A listing is `None` if the directory was missing or private.
     pub(super) listings: BTreeMap<ZnodePath, Option<Listing>>,
 }
 
-/// How the children that belong to a directory's stat are known.
+/// Says whether the exact children for a directory's stat are known, and from which source.
 enum Children<'a> {
     Listed(&'a [String]),
-    /// Events account for each change since the stat in the tree.
+    /// An event has arrived for every change of children between the stat in the tree and the new stat.
     Explained {
         deleted_members: Vec<ZnodePath>,
     },
@@ -44,7 +43,7 @@ enum Children<'a> {
 #[derive(Clone, Copy)]
 enum Admission {
     Listed,
-    /// The readable ones ahead of the first that is still unread.
+    /// The directory may gain the readable members whose number is lower than that of the first member that is still unread.
     Explained {
         first_unread: Option<i32>,
     },
@@ -58,7 +57,9 @@ struct Applier<'a, 'b> {
     needs_owners: bool,
 }
 
-/// `znodes` are in the order of the update's reads.
+/// Applies the znodes that an update has read to the step's tree.
+///
+/// `znodes` must be in the order of the update's reads: parents before children, and members by their sequence number. This order matters, because applying a directory decides which of its members may be added afterwards.
 pub(super) fn apply(
     update: &Update,
     znodes: Vec<(ZnodePath, Option<Record>)>,
@@ -83,6 +84,9 @@ pub(super) fn apply(
 }
 
 impl<'a> Applier<'a, '_> {
+    /// Applies one znode that was read. `record` is `None` if the znode does not exist, and `since` is when its change was noticed.
+    ///
+    /// The checks come before any change of the tree: a state that is older than the tree's ends the session, and a member that does not agree with its directory is postponed.
     fn apply_znode(
         &mut self,
         key: &Key,
@@ -102,6 +106,8 @@ impl<'a> Applier<'a, '_> {
             .as_ref()
             .filter(|record| record.readable)
             .map(|record| &record.stat);
+
+        // Stop relying on the znode's child watch and child events if it may have been missing or private.
         self.backlog.watches.compare(path, stat);
         if stat.is_none() {
             self.backlog.child_events.forget(path);
@@ -110,7 +116,7 @@ impl<'a> Applier<'a, '_> {
         if let Some(directory) = &key.parent
             && !self.fits_directory(key, directory, record.as_ref())
         {
-            // The members behind it wait too, or one of them could seem to hold the lock.
+            // Postpone this member until the directory is listed. The new members behind it must wait too, or one of them could seem to hold the lock.
             self.admissions.remove(directory);
             self.backlog
                 .listings
@@ -130,7 +136,7 @@ impl<'a> Applier<'a, '_> {
         Ok(())
     }
 
-    /// Whether a znode may be stored as it was read. Only a member of a small, readable directory can fail this.
+    /// Returns whether a znode may be stored as it was read. This can be false only for a member of a small, readable directory, if storing it would not agree with the directory's stat in the tree.
     fn fits_directory(&self, key: &Key, directory: &ZnodePath, record: Option<&Record>) -> bool {
         let Some(number) = key.number else {
             return true;
@@ -144,23 +150,25 @@ impl<'a> Applier<'a, '_> {
             return true;
         };
 
-        // A member leaves with the directory's stat, so that all who have left by then leave at once.
+        // A deleted member is removed only when its directory is applied, so that all members that were deleted by then disappear in the same revision.
         let known = parent.child(key.path.name());
         let Some(Record { stat, .. }) = record else {
             return known.is_none();
         };
+
+        // A member that is already in the tree can always be updated.
         if stat.is_known() && known.is_some_and(|known| known.stat().czxid == stat.czxid) {
             return true;
         }
 
-        // It may belong to a new directory of the same name. A `pzxid` can be wrong for good (ZOOKEEPER-3125), so only a recent
-        // znode is suspected.
+        // A member that is newer than its directory's `pzxid` may belong to a new directory of the same name. Only recently created members are suspected, because a `pzxid` can be wrong permanently (ZOOKEEPER-3125).
         let is_recent =
             stat.czxid > self.update.known_zxid && stat.czxid <= self.step.connection.progress.zxid;
         if is_recent && stat.czxid > parent.stat().pzxid {
             return false;
         }
 
+        // The member is new, so its directory must have admitted it earlier in this update.
         match self.admissions.get(directory) {
             Some(Admission::Listed) => true,
             Some(Admission::Explained { first_unread }) => {
@@ -170,7 +178,11 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
+    /// Stores a readable znode, and updates the set of its children.
+    ///
+    /// The children are determined first, because a small directory whose children are unknown must keep its old state until it is listed.
     fn put_readable(&mut self, path: &ZnodePath, mut record: Record, since: Instant) {
+        // The root of a left-out subtree has no children in the tree.
         if self.step.setup.leave_out.place(path) == Place::Top {
             return self.put(path, record, since);
         }
@@ -181,7 +193,7 @@ impl<'a> Applier<'a, '_> {
         if let Children::Unknown = children {
             self.backlog.listings.request(path, since);
 
-            // Until the listing, the tree keeps a state that the server has had. But a new member must come with its own parent.
+            // A small directory is not stored until it is listed, so that the tree keeps a state that the server really had. The exception is a new directory that is itself a member, which must appear together with its parent's stat.
             let may_wait = known.is_none_or(is_small) && has_few_children(&record.stat);
             if may_wait && !(is_new && has_unique_name(path)) {
                 return;
@@ -196,7 +208,9 @@ impl<'a> Applier<'a, '_> {
         self.set_children(path, children);
     }
 
-    /// With a listing, the stat gets the counts of that listing's moment.
+    /// Determines the children that belong to a directory's new stat, from this update's listing or from the events.
+    ///
+    /// If the children have changed between the listing and the read, `stat` is rewritten to agree with the listing, and the directory is marked as dirty again.
     fn find_children(&mut self, path: &ZnodePath, stat: &mut Stat) -> Children<'a> {
         let attempt = self.update.listings.get(path);
         let listing = attempt
@@ -214,10 +228,11 @@ impl<'a> Applier<'a, '_> {
             };
         }
 
+        // Find the earlier stat from which the child events can be counted. Without one, only a listing can show the children.
         let before = match self.step.tree.get(path) {
             Some(znode) if is_same_directory(znode, stat) => Some(znode.stat()),
             Some(znode) if !(znode.readable() && is_small(znode)) => None,
-            // It has always been readable, so its creation has sent an event, from which the count starts.
+            // The directory is new to the tree. If its ACL has never changed, it has been readable since its creation, so its child events can be counted from zero.
             _ => (stat.aversion == 0 && stat.cversion != 0).then(Stat::default),
         };
         let explained = self
@@ -237,7 +252,7 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
-    /// Removes the children that are gone, and admits the new members.
+    /// Removes the children that are gone, and records which new members the directory may gain in this update.
     fn set_children(&mut self, path: &ZnodePath, children: Children<'_>) {
         let (gone, admission) = match children {
             Children::Listed(names) => {
@@ -246,15 +261,16 @@ impl<'a> Applier<'a, '_> {
                 (gone, (!names.is_empty()).then_some(Admission::Listed))
             }
             Children::Explained { deleted_members } => {
-                let is_unread = |key: &&Key| {
-                    self.step.tree.get(&key.path).is_none() && !self.update.reads.contains_key(key)
-                };
+                // Members behind a dirty one that has not been read yet must wait for it, or one of them could seem to hold the lock.
                 let first_unread = self
                     .backlog
                     .dirty
                     .members_of(path)
                     .take(2 * MAX_SMALL_DIRECTORY)
-                    .find(is_unread)
+                    .find(|key| {
+                        self.step.tree.get(&key.path).is_none()
+                            && !self.update.reads.contains_key(key)
+                    })
                     .and_then(|key| key.number);
                 (deleted_members, Some(Admission::Explained { first_unread }))
             }
@@ -268,7 +284,7 @@ impl<'a> Applier<'a, '_> {
             .extend(admission.map(|admission| (path.clone(), admission)));
     }
 
-    /// For a directory that was recreated, or may have been while it was private. Its numbers start again, so no member stays.
+    /// Discards the old children of a directory that was recreated, or may have been recreated while it was private. Members are removed, because sequence numbers start again in a new directory. Most other children are only marked as dirty.
     fn replace_children(&mut self, path: &ZnodePath, stat: &Stat, since: Instant) {
         let is_recreated = self.step.tree.get(path).is_some_and(Znode::readable);
 
@@ -288,7 +304,7 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
-    /// A new sibling of a lock may become one, and without a recursive watch nothing else would tell.
+    /// Requests a child watch for a new directory whose parent has one. The new directory may become a lock, and without a recursive watch no event would report its members.
     fn watch_new_directory(&mut self, path: &ZnodePath, stat: &Stat) {
         if self.step.setup.has_recursive_watch || stat.owner().is_some() || has_unique_name(path) {
             return;
@@ -301,6 +317,7 @@ impl<'a> Applier<'a, '_> {
         }
     }
 
+    /// Stores a znode that the console may not read. If the server has withheld its stat, the znode's owner is requested separately.
     fn put_private(&mut self, path: &ZnodePath, mut record: Record, since: Instant) {
         let known = self.step.tree.get(path);
         if !record.stat.is_known() {
@@ -311,7 +328,7 @@ impl<'a> Applier<'a, '_> {
             self.needs_owners = true;
         }
 
-        // Its children have ACLs of their own, which are often changed at the same time.
+        // The znode has just become private. Read its children again, because their ACLs are often changed at the same time.
         if known.is_some_and(Znode::readable) {
             for child in self.children_where(path, |_| true) {
                 self.backlog.dirty.mark(child, since);
@@ -322,13 +339,14 @@ impl<'a> Applier<'a, '_> {
         self.put(path, record, since);
     }
 
+    /// Stores a record in the tree, or schedules another read if the znode's parent is not in the tree yet.
     fn put(&mut self, path: &ZnodePath, record: Record, since: Instant) {
         let record = self.step.setup.leave_out.apply(path, record);
         if self.step.tree.put(path, record) != PutResult::Orphan {
             return;
         }
 
-        // The parent waits for a listing, or has just been created or deleted.
+        // The znode's parent is not in the tree: it waits for a listing, or has just been created or deleted. Read the znode again after that listing, or else together with its parent.
         let mut ancestors = self.step.tree.missing_ancestors(path);
         let postponed = ancestors.first().filter(|top| has_unique_name(top));
         ancestors.extend(postponed.and_then(ZnodePath::parent));
@@ -340,17 +358,16 @@ impl<'a> Applier<'a, '_> {
             .iter()
             .find(|ancestor| listings.contains(ancestor))
         {
-            Some(ancestor) => drop(
-                listings
-                    .request(ancestor, since)
-                    .orphans
-                    .insert(path.clone()),
-            ),
-            None => path
-                .parent()
-                .into_iter()
-                .chain([path.clone()])
-                .for_each(|path| dirty.mark(path, since)),
+            Some(ancestor) => {
+                let pending = listings.request(ancestor, since);
+                pending.orphans.insert(path.clone());
+            }
+            None => {
+                if let Some(parent) = path.parent() {
+                    dirty.mark(parent, since);
+                }
+                dirty.mark(path.clone(), since);
+            }
         }
     }
 
@@ -380,17 +397,19 @@ fn has_few_children(stat: &Stat) -> bool {
     stat.num_children.unsigned_abs() as usize <= MAX_SMALL_DIRECTORY
 }
 
-/// Adds the owners that the servers have reported to the znodes without a stat.
+/// Sets the owners of private znodes that have no stat, from the servers' session report.
 pub(super) fn add_owners(report: &SessionReport, step: &mut Step<'_>) {
     for (path, owner) in &report.owners {
         let known = step.tree.get(path).filter(|znode| !znode.stat().is_known());
-        // An older report may be about an earlier znode with this name.
-        let is_current =
-            |record: &Record| has_unique_name(path) || report.owners_at >= record.stat.ctime;
-        let Some(known) = known.map(Znode::record).filter(is_current) else {
+        // Ignore a report that is older than the znode, unless the name is unique. It may be about an earlier znode with the same name.
+        let Some(known) = known
+            .map(Znode::record)
+            .filter(|record| has_unique_name(path) || report.owners_at >= record.stat.ctime)
+        else {
             continue;
         };
 
+        // Another owner means that the znode was deleted and created again.
         let is_replaced = known.stat.owner().is_some_and(|known| known != *owner);
         let mut record = if is_replaced {
             Record::private(path, None, report.owners_at)

@@ -1,7 +1,6 @@
-//! The changes that were noticed, but are not in the tree yet.
+//! Tracks the changes that the mirror has noticed, but not yet applied to the tree.
 //!
-//! Each piece of work has the time at which its change was noticed, and passes it on to the work that follows from it. So one comparison
-//! tells whether everything up to some time is done, however many requests that took.
+//! Each piece of work carries the time at which its change was noticed, and follow-up work inherits that time. So a single comparison shows whether all changes up to some time have been applied, however many requests that took.
 
 use std::collections::BTreeSet;
 
@@ -21,13 +20,13 @@ use crate::zookeeper::ZnodeEvent;
 pub(super) struct Backlog {
     pub(super) dirty: DirtyPaths,
     pub(super) listings: Listings,
-    /// The time of the oldest work in the current update.
+    /// When the oldest change that the running update handles was noticed.
     pub(super) updating_since: Option<Instant>,
     pub(super) child_events: ChildEvents,
     pub(super) watches: ChildWatches,
     /// The directories with children that the console may not read.
     pub(super) private_parents: BTreeSet<ZnodePath>,
-    /// The tops of left-out subtrees whose children have changed. They are read once a second, however busy they are.
+    /// The roots of left-out subtrees whose children have changed. These roots are read only once a second, however busy they are.
     changed_tops: BTreeSet<ZnodePath>,
 }
 
@@ -44,7 +43,7 @@ impl Backlog {
     }
 
     pub(super) fn note_event(&mut self, event: ZnodeEvent, setup: &Setup, now: Instant) {
-        // The stat of a directory changes with its children.
+        // A creation or a deletion also changes the stat of the parent directory.
         let directory = (event.kind != EventKind::DataChanged)
             .then(|| event.path.parent())
             .flatten();
@@ -65,7 +64,7 @@ impl Backlog {
     pub(super) fn note_fired_watch(&mut self, directory: ZnodePath, step: &Step<'_>) {
         self.watches.end(&directory);
 
-        // Without a recursive watch, no event can explain the change.
+        // With a recursive watch, events may account for the change, so reading the stat comes first. Without one, only a listing can show what has changed.
         if step.setup.has_recursive_watch {
             self.dirty.mark(directory, step.now);
         } else {
@@ -79,7 +78,7 @@ impl Backlog {
         }
     }
 
-    /// The time of the oldest work. A paused listing counts from the end of its pause.
+    /// Returns when the oldest unfinished change was noticed. For a paused listing, the end of its pause counts instead.
     pub(super) fn oldest(&self) -> Option<Instant> {
         let times = [
             self.updating_since,
@@ -94,7 +93,7 @@ impl Backlog {
         self.oldest().is_none_or(|oldest| oldest > time)
     }
 
-    /// Like [`Self::is_worked_off`], without that exception.
+    /// Returns whether all work up to this time is done, including paused listings.
     pub(super) fn is_in_tree(&self, time: Instant) -> bool {
         let delayed = self
             .oldest()
@@ -106,7 +105,7 @@ impl Backlog {
         !self.private_parents.is_empty()
     }
 
-    /// Runs once a second. `is_followed` says whether a known lock or queue depends on a path.
+    /// Does the upkeep that is due once a second: marks the changed roots of left-out subtrees as dirty, forgets outdated state, and requests listings to set missing child watches. `is_followed` returns whether a known lock or queue depends on a path.
     pub(super) fn keep_up(&mut self, step: &Step<'_>, is_followed: impl Fn(&ZnodePath) -> bool) {
         let tops = std::mem::take(&mut self.changed_tops);
         self.mark_all(tops, step);
@@ -116,10 +115,11 @@ impl Backlog {
             .map_or(step.now, |oldest| oldest.min(step.now));
         self.listings.forget_pauses_before(oldest);
 
-        let has_private_child =
-            |directory: &Znode| directory.children().any(|(_, child)| !child.readable());
-        self.private_parents
-            .retain(|path| step.tree.get(path).is_some_and(has_private_child));
+        self.private_parents.retain(|path| {
+            let directory = step.tree.get(path);
+            directory
+                .is_some_and(|directory| directory.children().any(|(_, child)| !child.readable()))
+        });
 
         self.watches.wanted = self.directories_to_watch(step, is_followed);
         for directory in &self.watches.wanted {
@@ -129,7 +129,7 @@ impl Backlog {
         }
     }
 
-    /// The directories of locks and queues whose members no recursive watch reports.
+    /// Returns the directories of locks and queues that need a child watch, because no recursive watch reports their members.
     fn directories_to_watch(
         &self,
         step: &Step<'_>,
@@ -140,7 +140,7 @@ impl Backlog {
             let parents = self.private_parents.iter().filter(|path| !path.is_root());
             parents.filter(|path| is_followed(path)).cloned().collect()
         } else {
-            // Curator's lock directories are deleted while nobody holds the lock.
+            // Watch the parents too, because Curator's lock directories are deleted while nobody holds the lock.
             let paths = step.moment.revision.coordination_paths();
             let parents: Vec<ZnodePath> = paths.iter().filter_map(ZnodePath::parent).collect();
             paths.into_iter().chain(parents).collect()

@@ -1,7 +1,6 @@
-//! Tells whether events account for all changes of children that a directory's stat has counted.
+//! Checks whether an event has arrived for every change of children that a directory's stat counts.
 //!
-//! The server sends an event before any reply that reflects the change. So a stat includes exactly the events that arrived while the
-//! last known zxid was below its `pzxid`.
+//! The server sends an event before any reply that reflects the change. So a stat includes exactly those events that arrived while the last known zxid was still below the stat's `pzxid`.
 
 use std::collections::{BTreeMap, HashMap};
 
@@ -14,7 +13,7 @@ use crate::zookeeper::ZnodeEvent;
 #[derive(Debug, Default)]
 pub(super) struct ChildEvents(HashMap<ZnodePath, DirectoryEvents>);
 
-/// The zxids are the last known ones before the events.
+/// The child events of one directory. Each event is identified by the last zxid that was known before it arrived.
 #[derive(Debug, Default)]
 struct DirectoryEvents {
     counts: BTreeMap<Zxid, i32>,
@@ -29,7 +28,7 @@ impl ChildEvents {
 
         if event.kind == EventKind::Created {
             events.deleted_members.remove(&event.path);
-            // A new directory counts from zero. Events of an earlier one would make up for changes that have sent none.
+            // The created znode may replace a directory of the same name. Forget the events of that directory, or they would be counted in place of changes that have sent no event.
             self.forget(&event.path);
         } else if has_unique_name(&event.path) {
             events
@@ -38,7 +37,7 @@ impl ChildEvents {
         }
     }
 
-    /// Uses up the events until `after`. Returns the members that were deleted since `before`, or `None` if an event is missing.
+    /// Checks that an event has arrived for each change of children between the stats `before` and `after`. Returns the members that were deleted in between, or `None` if an event is missing. In both cases, the events up to `after` are consumed.
     pub(super) fn explain(
         &mut self,
         directory: &ZnodePath,
@@ -63,6 +62,8 @@ impl ChildEvents {
         if !events.counts.is_empty() {
             self.0.insert(directory.clone(), events);
         }
+
+        // `cversion` counts every creation and deletion of a child.
         (reported == after.cversion.wrapping_sub(before.cversion)).then_some(deleted)
     }
 
@@ -75,7 +76,7 @@ impl ChildEvents {
 mod tests {
     use super::*;
 
-    /// The stat has counted two more changes, from zxid 10 to 20.
+    /// Returns whether events with these previous zxids account for two changes of children between the zxids 10 and 20.
     fn is_explained(previous_zxids: &[i64]) -> bool {
         let directory = ZnodePath::root();
         let mut events = ChildEvents::default();

@@ -8,16 +8,16 @@ use zooscope_protocol::ZnodePath;
 
 use crate::zookeeper::Error;
 
-/// With more paths than this, a scan is faster.
+/// If more znodes than this are dirty, scanning the whole tree is faster than reading them.
 const MAX_PATHS: usize = 500_000;
-/// One path may have 1 MiB.
+/// The limit for the total length of the dirty paths. A single path can be 1 MiB long.
 const MAX_BYTES: usize = 128 * 1024 * 1024;
 
 /// A path that sorts after its parent. The members of a directory sort by their sequence numbers.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) struct Key {
     pub(super) parent: Option<ZnodePath>,
-    /// `None` unless it is a member.
+    /// The znode's sequence number, or `None` if it is not a member of a lock or queue.
     pub(super) number: Option<i32>,
     pub(super) path: ZnodePath,
 }
@@ -50,7 +50,7 @@ impl Key {
 }
 
 impl DirtyPaths {
-    /// The earliest time of a path counts.
+    /// Marks a znode as dirty. If it is dirty already, the earlier of the two times is kept.
     pub(super) fn mark(&mut self, path: ZnodePath, since: Instant) {
         let key = Key::of(path);
         match self.by_key.get(&key) {
@@ -71,14 +71,14 @@ impl DirtyPaths {
         Some(since)
     }
 
-    /// Adds a znode to an update that is about to be sent, so that it is no longer dirty.
+    /// Adds a znode to the reads of an update that is about to be sent, and removes it from the dirty paths.
     pub(super) fn move_to(&mut self, reads: &mut Reads, key: Key, since: Instant) {
         let since = self.remove(&key).map_or(since, |marked| marked.min(since));
         let planned = reads.entry(key).or_insert(since);
         *planned = since.min(*planned);
     }
 
-    /// Removes about `limit` paths, the oldest first. Each member comes with its directory.
+    /// Removes and returns about `limit` dirty paths, the oldest first. The directory of each member is included, even if it is not dirty.
     pub(super) fn take(&mut self, limit: usize) -> Reads {
         let mut reads = Reads::new();
         while reads.len() < limit
@@ -96,7 +96,7 @@ impl DirtyPaths {
         self.by_time.first().map(|(since, _)| *since)
     }
 
-    /// In the order of their numbers.
+    /// Returns the dirty members of a directory, ordered by their sequence numbers.
     pub(super) fn members_of(&self, directory: &ZnodePath) -> impl Iterator<Item = &Key> {
         let first = Key {
             parent: Some(directory.clone()),
@@ -107,7 +107,7 @@ impl DirtyPaths {
         keys.take_while(|key| key.parent.as_ref() == Some(directory))
     }
 
-    /// Fails if the tree should rather be scanned again.
+    /// Fails if so many znodes are dirty that the tree should be scanned again instead.
     pub(super) fn check_size(&self) -> Result<(), Error> {
         if self.by_key.len() <= MAX_PATHS && self.bytes <= MAX_BYTES {
             return Ok(());

@@ -15,30 +15,30 @@ use crate::zookeeper::{Error, Listing, Progress, Read, ReadResult, ZnodeEvent};
 
 pub(in crate::mirror) type RefreshId = u64;
 
-/// The facts that last for a whole session.
+/// The settings and server capabilities that stay the same for a whole session.
 #[derive(Debug)]
 pub(in crate::mirror) struct Setup {
     pub(in crate::mirror) has_recursive_watch: bool,
     pub(in crate::mirror) has_multi_read: bool,
     pub(in crate::mirror) limits: ReadLimits,
     pub(in crate::mirror) leave_out: LeaveOut,
-    /// The scan sees all transactions up to here.
+    /// The server's progress before the scan began. The scan sees all transactions up to this point.
     pub(in crate::mirror) scan_start: Progress,
 }
 
-/// The circumstances of an input.
+/// The time and the state of the mirror when an input is handled.
 #[derive(Debug)]
 pub(in crate::mirror) struct Moment {
     pub(in crate::mirror) now: Instant,
-    /// The newest one. It has the tracker's last tree, and the locks and queues in it.
+    /// The newest revision. It has the tree that the tracker last published, and the locks and queues in that tree.
     pub(in crate::mirror) revision: Arc<Revision>,
-    /// On a busy ensemble, when the relay will have delivered the current bunch of events.
+    /// When the relay will have delivered the current bunch of events. The relay delivers events in bunches only on a busy ensemble.
     pub(in crate::mirror) bunch_end: Option<Instant>,
     pub(in crate::mirror) is_throttled: bool,
     pub(in crate::mirror) is_read_only: bool,
 }
 
-/// An input with a [`Progress`] comes after the events of all transactions up to there, unless it is a failed probe.
+/// An input for the tracker. If an input has a [`Progress`], the tracker has already received the events of all transactions up to that point. A failed health probe is the exception.
 #[derive(Debug)]
 pub(in crate::mirror) enum Input {
     Scanned(ScanGaps),
@@ -75,11 +75,11 @@ pub(in crate::mirror) enum Health {
 /// The part of the tree that a refresh brings up to date.
 #[derive(Debug)]
 pub(in crate::mirror) enum Goal {
-    /// All confirmed writes that send an event. The other goals must follow this one.
+    /// All confirmed writes that send an event. A caller must reach this goal before it asks for any other.
     Events,
-    /// With the names of their children.
+    /// These znodes and the names of their children.
     Znodes(Vec<ZnodePath>),
-    /// Large ones without their leaves.
+    /// These subtrees. The leaves of a large subtree are skipped.
     Subtrees(Vec<ZnodePath>),
     WholeSubtrees(Vec<ZnodePath>),
 }
@@ -88,7 +88,7 @@ pub(in crate::mirror) enum Goal {
 pub(in crate::mirror) enum Output {
     Send(Lane, Request),
     Unwatch(ZnodePath),
-    /// Suspends the relay's bunches.
+    /// Makes the relay forward each event at once for a while, instead of in bunches.
     HurryEvents,
     Publish(News),
     Refreshed(RefreshId),
@@ -105,17 +105,17 @@ pub(in crate::mirror) enum News {
     Answered {
         lag: Duration,
     },
-    /// The tree has all earlier changes that send an event or concern a known lock or queue. The age of an answer counts from here.
+    /// The tree has all changes before this time that send an event or concern a known lock or queue. The mirror's age is measured from this time.
     Confirmed(Instant),
-    /// The search has found all earlier changes.
+    /// The background search has found all changes from before this time.
     Searched(Instant),
-    /// The tree has private znodes whose sessions only the servers can name.
+    /// The tree has private znodes whose owners are unknown, and must be requested from the servers.
     OwnersUnknown,
     Report(Arc<SessionReport>),
     SecondPassed,
 }
 
-/// The sender of a request. Each has at most one on its way.
+/// The part of the tracker that sends a request. Each lane has at most one request in flight.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(in crate::mirror) enum Lane {
     Updates,
@@ -130,9 +130,9 @@ pub(in crate::mirror) enum Lane {
 
 #[derive(Debug)]
 pub(in crate::mirror) enum Request {
-    /// They are read in this order, but not at one moment.
+    /// Reads these znodes in this order. The reads are not atomic.
     Znodes(Vec<ZnodePath>),
-    /// The directories that come with `true` get a child watch.
+    /// Lists these directories, and sets a child watch on each one whose flag is `true`.
     List(Vec<(ZnodePath, bool)>),
     Check(Vec<Read>),
     /// Asks only for the server's progress.
@@ -141,24 +141,24 @@ pub(in crate::mirror) enum Request {
     Count,
 }
 
-/// A failed request has no reply: it ends the session.
+/// The reply to a [`Request`]. There is no variant for errors, because a failed request ends the session.
 #[derive(Debug)]
 pub(in crate::mirror) enum Reply {
-    /// `None` for a missing znode.
+    /// The znodes that were read. The record is `None` if the znode does not exist.
     Znodes(Vec<(ZnodePath, Option<Record>)>),
-    /// `None` for a missing or private directory.
+    /// The directories that were listed. The listing is `None` if the directory is missing or private.
     Listings(Vec<(ZnodePath, Option<Listing>)>),
     Checked(Vec<Read>, Vec<ReadResult>),
     Pong,
     Synced,
-    /// The server's number of znodes after a transaction, if it has told that.
+    /// The server's last transaction and its number of znodes at that point, or `None` if there is no reliable count.
     Count(Option<(Zxid, i64)>),
 }
 
 /// Why the mirror needs a new session and a new scan.
 #[derive(Debug)]
 pub(in crate::mirror) enum Interruption {
-    /// [`Error::NoNode`] and [`Error::NoAuth`] are about the root.
+    /// The session or a request has failed. [`Error::NoNode`] and [`Error::NoAuth`] refer to the root.
     Failed(Error),
     /// The server has returned an earlier state of a znode. The AdminServer's `restore` replaces the tree and drops all watches, but
     /// keeps the connections (observed with 3.9.6).
@@ -167,7 +167,7 @@ pub(in crate::mirror) enum Interruption {
 }
 
 impl Setup {
-    /// `false` below the top of a left-out subtree.
+    /// Returns whether the mirror keeps this path. That is false only below the root of a left-out subtree.
     pub(in crate::mirror) fn mirrors(&self, path: &ZnodePath) -> bool {
         matches!(self.leave_out.place(path), Place::Mirrored | Place::Top)
     }

@@ -1,4 +1,4 @@
-//! One turn of the tracker: the time and the tree that all its parts see, and the outputs and the deadline that they produce.
+//! Holds the state of one step of the tracker: the time and the tree that all its parts see, and the outputs and the next deadline that they produce.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -17,7 +17,7 @@ pub(super) struct Step<'a> {
     pub(super) moment: Moment,
     pub(super) setup: &'a Setup,
     pub(super) connection: &'a mut Connection,
-    /// That of the newest revision, with the changes of this step.
+    /// The tree of the newest revision, plus the changes made in this step.
     pub(super) tree: Tree,
     pub(super) outputs: Vec<Output>,
     pub(super) deadline: Instant,
@@ -25,9 +25,9 @@ pub(super) struct Step<'a> {
 
 #[derive(Debug)]
 pub(super) struct Connection {
-    /// By the last reply.
+    /// The server's progress according to its last reply.
     pub(super) progress: Progress,
-    /// The server has all transactions that were confirmed before this time.
+    /// The time of the last successful `sync`. The server has all transactions that were confirmed before it.
     pub(super) synced_at: Instant,
     lanes: BTreeMap<Lane, LastRequest>,
 }
@@ -65,7 +65,7 @@ impl Connection {
         self.lanes.get(&lane).is_some_and(|last| !last.is_answered)
     }
 
-    /// Keeps the lane's next request at least this far from its last one.
+    /// Delays the lane's next request until at least `spacing` after its last request was sent.
     pub(super) fn space(&mut self, lane: Lane, spacing: Duration) {
         self.lanes
             .entry(lane)
@@ -90,7 +90,7 @@ impl<'a> Step<'a> {
         }
     }
 
-    /// If the time has not come, there will be a step when it has.
+    /// Returns whether the time `at` has come. If not, it also schedules a step for that time.
     pub(super) fn is_due(&mut self, at: Instant) -> bool {
         if at > self.now {
             self.deadline = self.deadline.min(at);
@@ -98,7 +98,7 @@ impl<'a> Step<'a> {
         at <= self.now
     }
 
-    /// Like [`Self::is_due`], for a time that then moves on by `interval`.
+    /// Like [`Self::is_due`], but for a recurring timer: when `next` is due, it is moved forward by `interval`.
     pub(super) fn repeats(&mut self, next: &mut Instant, interval: Duration) -> bool {
         let is_due = self.is_due(*next);
         if is_due {
@@ -132,7 +132,7 @@ impl<'a> Step<'a> {
         self.outputs.push(Output::Publish(news));
     }
 
-    /// A changed tree comes before all other outputs, because they may refer to it.
+    /// Publishes the tree if it has changed. The tree goes to the front of the outputs, because the other outputs may refer to it.
     pub(super) fn publish_tree(&mut self, has_private_znodes: bool) {
         let newest = &self.moment.revision;
         if !self.tree.is_same(&newest.tree) || has_private_znodes != newest.info.has_private_znodes

@@ -1,6 +1,6 @@
-//! Works off the backlog, the oldest first. There is one update at a time, so that replies are applied in the server's order.
+//! Works through the backlog, the oldest change first. Only one update runs at a time, so that replies are applied in the server's order.
 //!
-//! An update reads dirty znodes. Or it lists directories, and then reads them with their new children.
+//! An update either reads dirty znodes, or lists directories and then reads them together with their new children.
 
 use std::collections::{BTreeMap, HashSet};
 
@@ -22,18 +22,18 @@ const MAX_PATHS_AT_ONCE: usize = 2_000;
 #[derive(Debug, Default)]
 pub(super) struct Updates {
     current: Option<Update>,
-    /// The directories that it is listing, each with whether it gets a child watch.
+    /// The listings that the current update has requested, each with a flag that says whether it sets a child watch.
     listing: Vec<(PendingListing, bool)>,
-    /// Reading before the end of a bunch of events would cost a request and a revision more.
+    /// When the relay will have delivered the current bunch of events. Reads wait until then, because reading earlier would cost an extra request and an extra revision.
     bunch_end: Option<Instant>,
-    /// Listings and dirty znodes take turns, so that work that is retried cannot block the other kind.
+    /// Whether the last update began with listings. Listings and reads of dirty znodes take turns, so that retries of one kind cannot block the other.
     has_just_listed: bool,
-    /// Keeps the listings of small directories within their share of the read budget. Large ones pause by themselves.
+    /// The earliest time for the next listings, which keeps small directories within their share of the read budget. Each large directory has its own pause instead.
     next_listing: Option<Instant>,
 }
 
 impl Updates {
-    /// Remembers the bunch of the oldest dirty znode.
+    /// Updates `bunch_end`. While znodes are dirty, it stays at the end of the bunch in which the oldest of them arrived, so that later bunches don't keep postponing the read.
     pub(super) fn follow_bunches(&mut self, backlog: &Backlog, step: &Step<'_>) {
         if backlog.dirty.oldest().is_none() || step.moment.bunch_end.is_none() {
             self.bunch_end = step.moment.bunch_end;
@@ -45,13 +45,16 @@ impl Updates {
         step.outputs.push(Output::HurryEvents);
     }
 
-    /// No update will bring an older state than that of this time.
+    /// Returns a time such that all future replies to updates include every transaction that was confirmed before it.
     pub(super) fn synced_at(&self, step: &Step<'_>) -> Instant {
         self.current
             .as_ref()
             .map_or(step.connection.synced_at, |update| update.synced_at)
     }
 
+    /// Starts the next update, unless one is running.
+    ///
+    /// Listings go first, but alternate with reads of dirty znodes while both are due. Work that is not due yet schedules a later step through [`Step::is_due`].
     pub(super) fn advance(&mut self, backlog: &mut Backlog, step: &mut Step<'_>) {
         if self.current.is_some() {
             return;
@@ -82,6 +85,7 @@ impl Updates {
         }
     }
 
+    /// Requests a batch of the listings that are due.
     fn list(&mut self, backlog: &mut Backlog, step: &mut Step<'_>) {
         let due = std::iter::from_fn(|| backlog.listings.take_due(step.now));
 
@@ -95,7 +99,7 @@ impl Updates {
             self.listing.push((pending, with_watch));
             directories.push((directory, with_watch));
 
-            // Other clients would wait behind several large replies.
+            // List at most one large directory at once, because other clients would have to wait behind several large replies.
             if is_large {
                 break;
             }
@@ -103,6 +107,7 @@ impl Updates {
         step.send(Lane::Updates, Request::List(directories));
     }
 
+    /// Requests the znodes of an update. An update without any reads ends here.
     fn read(&mut self, update: Update, backlog: &mut Backlog, step: &mut Step<'_>) {
         backlog.updating_since = update.reads.values().min().copied();
         if update.reads.is_empty() {
@@ -114,7 +119,9 @@ impl Updates {
         self.current = Some(update);
     }
 
-    /// Continues an update whose listings have arrived.
+    /// Continues the current update after its listings have arrived, by reading the listed directories and their new children.
+    ///
+    /// A directory is read together with its children, so that they appear in the same revision. A directory whose listing agrees with the tree is not read at all.
     pub(super) fn read_listed(
         &mut self,
         listings: Vec<(ZnodePath, Option<Listing>)>,
@@ -134,6 +141,7 @@ impl Updates {
             }
 
             if let Some(listing) = &listing {
+                // Charge the listing to the read budget. Small directories delay all further listings, while a large one delays only its own.
                 let cost = step
                     .setup
                     .limits
@@ -168,7 +176,7 @@ impl Updates {
         self.read(update, backlog, step);
     }
 
-    /// Ends the current update.
+    /// Applies the znodes that the current update has read, which ends the update.
     pub(super) fn apply(
         &mut self,
         znodes: Vec<(ZnodePath, Option<Record>)>,
@@ -183,7 +191,9 @@ impl Updates {
     }
 }
 
-/// Has the children of a listed directory read that the tree lacks or may have wrong. Returns whether anything may differ.
+/// Schedules reads for the children of a listed directory that are missing from the tree or may be outdated. Returns whether the directory may differ from the tree.
+///
+/// The children of a small directory are added to `reads`, the current update. Those of a large directory are only marked as dirty.
 fn plan_children(
     directory: &ZnodePath,
     listing: &Listing,
@@ -199,17 +209,14 @@ fn plan_children(
     let is_new = |name: &str| known.is_none_or(|znode| znode.child(name).is_none());
     let is_small = listing.names.len() <= MAX_SMALL_DIRECTORY;
 
-    // A listing does not show that a child was deleted and created again, but the stat counts it. In a large directory, that is left
-    // to the search.
-    let created = |znode: &Znode| {
-        listing
-            .stat
-            .children_created()
-            .wrapping_sub(znode.stat().children_created())
-    };
+    // A listing does not show that a child was deleted and created again, but the stat counts that creation. So if there were more creations than new names, the known children are read again. In a large directory, this is left to the background search.
     let new_count = listing.names.iter().filter(|name| is_new(name)).count();
-    let may_be_replaced =
-        is_small && known.is_some_and(|znode| created(znode) as usize > new_count);
+    let may_be_replaced = is_small
+        && known.is_some_and(|znode| {
+            let created_before = znode.stat().children_created();
+            let created = listing.stat.children_created().wrapping_sub(created_before);
+            created as usize > new_count
+        });
 
     let postponed: HashSet<&str> = pending.postponed.iter().map(ZnodePath::name).collect();
     let mut differs = known.is_none_or(|znode| {
@@ -217,12 +224,17 @@ fn plan_children(
     });
     for name in &listing.names {
         let is_needed = is_new(name) || postponed.contains(name.as_str());
-        let child = (is_needed || may_be_replaced)
-            .then(|| directory.child(name).ok())
-            .flatten();
-        let Some(child) = child.filter(|child| is_needed || !has_unique_name(child)) else {
+        if !is_needed && !may_be_replaced {
+            continue;
+        }
+        let Ok(child) = directory.child(name) else {
             continue;
         };
+
+        // A known child with a unique name cannot have been created again.
+        if !is_needed && has_unique_name(&child) {
+            continue;
+        }
 
         differs = true;
         if is_small {
