@@ -1,4 +1,4 @@
-//! The queue from the users of a mirror to the driver of its session.
+//! Carries requests from the callers of a mirror to the driver of its session.
 
 use tokio::sync::{mpsc, oneshot};
 use zooscope_protocol::ZnodePath;
@@ -23,12 +23,12 @@ impl Callers {
         (Self(sender), receiver)
     }
 
-    /// Has znodes read again. If the queue is full, the search for hidden changes finds them later.
+    /// Asks the mirror to read these znodes again. If the queue is full, the request is dropped, and the background search finds the changes later.
     pub(super) fn suspect(&self, paths: Vec<ZnodePath>) {
         self.0.try_send(Call::Suspect(paths)).ok();
     }
 
-    /// Fails when the session is no longer followed.
+    /// Waits until the mirror has brought a part of the tree up to date. Fails if the mirror's session ends first.
     pub(super) async fn refresh(&self, goal: Goal) -> Result<(), Error> {
         let (sender, reached) = oneshot::channel();
         self.0.send(Call::Refresh(goal, sender)).await.ok();

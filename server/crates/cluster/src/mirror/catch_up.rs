@@ -9,18 +9,18 @@ use super::Mirror;
 use super::tracker::Goal;
 use crate::zookeeper::Error;
 
-/// How long [`Mirror::refresh`] waits for changes to be applied. By then the mirror no longer counts as live.
+/// How long [`Mirror::refresh`] waits for changes to be applied. A mirror that takes this long is no longer live anyway.
 const APPLY_TIMEOUT: Duration = Duration::from_secs(10);
 
-/// The znodes that [`Mirror::refresh`] reads again, because no watch reports ACLs, private znodes, or anything on a server before 3.6.
+/// Selects the znodes that [`Mirror::refresh`] reads again. Waiting for events is not always enough, because no watch reports changes of ACLs or of private znodes, and servers before 3.6 have no recursive watch.
 #[derive(Debug, Clone, Copy)]
 pub enum Reread<'a> {
     Nothing,
-    /// A znode and its parent, if the server has no recursive watch.
+    /// Rereads a znode and its parent, but only if the server has no recursive watch.
     Znode(&'a ZnodePath),
-    /// From 10,000 znodes on, a subtree's leaves are left to the recursive watch.
+    /// Rereads these subtrees. In a subtree with 10,000 znodes or more, the leaves are skipped and left to the recursive watch.
     Subtrees(&'a [ZnodePath]),
-    /// With all their leaves.
+    /// Rereads these subtrees including all their leaves, however large they are.
     WholeSubtrees(&'a [ZnodePath]),
 }
 
@@ -31,14 +31,15 @@ impl<'a> Reread<'a> {
 }
 
 impl Mirror {
-    /// Returns whether the mirror now shows all writes that were confirmed before this call. Outwaits a short lapse.
-    /// It reads within the rate limits, so a large subtree takes its time.
+    /// Brings the mirror up to date, and returns whether it now shows all writes that were confirmed before this call.
+    ///
+    /// If the mirror is briefly stale, this waits for it to recover. Reads stay within the rate limits, so a large subtree can take a while.
     pub async fn refresh(&self, reread: Reread<'_>) -> bool {
         if self.files().is_some() {
             return true;
         }
 
-        // The first attempt may be the one that notices a lost connection.
+        // Try twice, because the first attempt may be the one that discovers a lost connection.
         for _ in 0..2 {
             let status = self.outwait_lapse().await.info.status;
             if !matches!(status, ClusterStatus::Live | ClusterStatus::ReadOnly) {

@@ -15,32 +15,31 @@ use crate::zookeeper::{ConnectOptions, Error, SessionHandle};
 const MAX_OLD_LANDMARKS: usize = 4;
 const MAX_EARLIER_LANDMARKS: usize = 64;
 const MAX_CANDIDATES: usize = 1_000;
-/// A leader can apply a transaction a moment later than its followers.
+/// How often the zxids of two sessions are compared. One attempt is not enough, because a leader can apply a transaction a moment later than its followers.
 const ZXID_ATTEMPTS: usize = 3;
-/// An idle copy of an ensemble can have the right zxid once, but each new session moves it on.
+/// The number of probe sessions that must confirm an ensemble. An idle copy of the ensemble can have a matching zxid once, but each new session advances its zxid.
 const PROBE_ROUNDS: usize = 2;
-/// For each step of a probe.
+/// The time limit for each step of a probe.
 const PROBE_TIMEOUT: Duration = Duration::from_secs(3);
 
-/// A znode that is unlikely to be deleted. Only its own ensemble has a znode with the same path, czxid and ctime, and so does one
-/// that was started from a copy of its files.
+/// A znode that is unlikely to be deleted, and so identifies its ensemble. Another ensemble has a znode with the same path, czxid and ctime only if it was started from a copy of this ensemble's files.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Landmark {
-    /// Relative to the chroot.
+    /// The znode's path, relative to the chroot.
     pub path: ZnodePath,
     pub stat: Stat,
 }
 
-/// Recognises a tree later, also after a restore from a backup.
+/// The landmarks by which a tree can be recognised later, even after a restore from a backup.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub(crate) struct TreeIdentity {
     root: Stat,
     landmarks: Vec<Landmark>,
-    /// Deleted landmarks, the newest last. A backup may still have them.
+    /// The landmarks that have been deleted, the newest last. They are kept because a restored backup may still have them.
     earlier: Vec<Landmark>,
 }
 
-/// What a tree shows about a [`TreeIdentity`].
+/// The result of comparing a tree with a [`TreeIdentity`].
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(crate) enum Likeness {
     Same,
@@ -57,7 +56,7 @@ impl TreeIdentity {
         }
     }
 
-    /// Follows a later state of the tree. Returns whether the landmarks have changed.
+    /// Updates the landmarks from a later state of the same tree. Returns whether they have changed.
     pub(crate) fn update(&mut self, tree: &Tree) -> bool {
         let mut new = Self::of(tree);
         let is_kept = |old: &Landmark| new.landmarks.iter().any(|kept| kept.is_same(old));
@@ -92,14 +91,14 @@ impl TreeIdentity {
         }
     }
 
-    /// Whether clients could have deleted all landmarks, as when a container goes with its last lock.
+    /// Returns whether `tree` could be the same tree after all its landmarks were deleted. This happens, for example, when a container znode is deleted with its last lock.
     fn may_have_become(&self, tree: &Tree) -> bool {
         let is_newer = |new: &Landmark| {
             let mut old = self.landmarks.iter();
             old.all(|old| new.stat.czxid > old.stat.czxid && new.stat.ctime >= old.stat.ctime)
         };
 
-        // The counter has 31 bits, and starts at -1 for `/`. A chroot that was created again has a new one.
+        // Check that the root has counted enough deleted children. The counter has 31 bits, and starts at -1 for `/`. It proves nothing for a chroot, which gets a new counter if it is created again.
         let root = tree.root().stat();
         let deletions = (root
             .children_deleted()
@@ -112,7 +111,7 @@ impl TreeIdentity {
     }
 }
 
-/// Whether a tree has a landmark that is older than a time. A ZooKeeper that has lost its data since then has none.
+/// Returns whether a tree has a landmark that was created before `time`. This is false if ZooKeeper has lost all its data since then.
 pub(crate) fn existed_before(tree: &Tree, time: Timestamp) -> bool {
     landmarks(tree)
         .iter()
@@ -133,7 +132,7 @@ impl Landmark {
         (self.stat.czxid, self.stat.ctime) == (stat.czxid, stat.ctime)
     }
 
-    /// `None` if `session` may not read it. `chroot` is that of the landmark's own cluster.
+    /// Returns whether `session` finds this landmark, or `None` if it may not read the znode. `chroot` is the chroot of the cluster that the landmark comes from.
     async fn is_seen_by(
         &self,
         session: &SessionHandle,
@@ -152,12 +151,12 @@ impl Landmark {
 }
 
 impl Mirror {
-    /// The chroot, its oldest children, and `/zooscope`. Empty for a new ensemble, because ZooKeeper's own znodes have no czxid.
+    /// Returns the landmarks of the current tree: the chroot, its oldest children, and `/zooscope`. A new ensemble has none, because ZooKeeper's own znodes have no czxid.
     pub fn landmarks(&self) -> Vec<Landmark> {
         landmarks(&self.current().tree)
     }
 
-    /// `false` only with evidence that the other mirror follows another ensemble. Takes a few requests to each.
+    /// Returns whether both mirrors may follow the same ensemble. The result is `false` only if there is evidence that they don't. This sends a few requests on each mirror's session.
     pub async fn may_share_ensemble(&self, other: &Self) -> bool {
         let Some((own, others)) = self.session().zip(other.session()) else {
             return true;
@@ -173,7 +172,7 @@ impl Mirror {
         is_different.await != Ok(true)
     }
 
-    /// Whether a session that was opened after this ensemble had reached `before` belongs to it.
+    /// Returns whether the session `probe` belongs to this mirror's ensemble. `before` is this ensemble's zxid from before the probe was opened.
     async fn has_new_session(&self, before: Zxid, probe: &SessionHandle) -> Result<bool, Error> {
         let own = self.session().ok_or(Error::NotConnected)?;
         if has_other_transactions(&own, probe).await? || self.has_own_landmark(&own, probe).await? {
@@ -195,7 +194,7 @@ impl Mirror {
         Some(session.last_zxid())
     }
 
-    /// Whether a landmark still exists that the other session does not find.
+    /// Returns whether one of this mirror's landmarks still exists for the session `own`, but not for the session `others`.
     async fn has_own_landmark(
         &self,
         own: &SessionHandle,
@@ -221,11 +220,10 @@ impl Mirror {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct NoAnswer;
 
-/// The index of the first mirror whose ensemble `access` is shown to reach. A copy of an ensemble is another one. Opens up to two
-/// sessions, and takes seconds if a side does not answer.
+/// Finds out which mirror follows the ensemble that `access` connects to, and returns the index of the first such mirror. A copy of an ensemble counts as a different ensemble. This opens up to two sessions, and takes seconds if an ensemble does not answer.
 ///
 /// # Errors
-/// If none is found, but one cannot be ruled out.
+/// Fails if no mirror matches, but a missing answer leaves at least one of them undecided.
 pub async fn find_ensemble(
     access: &ConnectOptions,
     mirrors: &[Mirror],
@@ -285,8 +283,9 @@ fn landmarks(tree: &Tree) -> Vec<Landmark> {
     landmarks
 }
 
-/// In one ensemble, a zxid lies between one that was read before it and one that was read after it. This also tells apart two
-/// ensembles that were started from the same files.
+/// Returns whether the zxids show that two sessions belong to different ensembles.
+///
+/// It reads the zxid from `own`, from `others`, and from `own` again. Within one ensemble, these three are in order. This test also tells apart two ensembles that were started from the same files.
 async fn has_other_transactions(
     own: &SessionHandle,
     others: &SessionHandle,
@@ -299,7 +298,7 @@ async fn has_other_transactions(
             zxids.push(session.last_zxid());
         }
 
-        // After an election, only the leader reports the new epoch until its first transaction.
+        // A zxid whose counter is 0 cannot be compared. After an election, only the leader reports such a zxid, until the first transaction of the new epoch.
         let has_new_epoch = zxids.iter().any(|zxid| zxid.0 as u32 == 0);
         if has_new_epoch || zxids.is_sorted() {
             return Ok(false);

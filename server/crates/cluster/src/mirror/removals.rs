@@ -1,9 +1,6 @@
-//! Finds the znodes that an action has deleted, also that of another console, by the removal markers of its transaction.
+//! Finds the znodes that an action of this or any other console has deleted, from the removal markers that the action's transaction creates.
 //!
-//! Any client can write a marker, so one counts only with proof that the deleting transaction has created it. Events have no zxid
-//! before ZooKeeper 3.9, but they keep their order. A transaction therefore creates its removal markers first and its commit marker
-//! last: a deletion between the events of two markers with the same czxid belongs to it. Without events, the directory gives the
-//! proof, if its children have changed only once.
+//! Any client can write a marker, so a marker counts only with proof that the deleting transaction created it. Before ZooKeeper 3.9, events have no zxid, but they do keep their order. So a transaction creates its removal markers first and its commit marker last, and a deletion between the events of two markers with the same czxid belongs to that transaction. If there are no events, the proof is the `pzxid` of the znode's directory, provided that its children have changed only once.
 
 use std::collections::VecDeque;
 
@@ -15,7 +12,7 @@ use zooscope_protocol::{EventKind, ZnodePath, Zxid};
 
 use crate::zookeeper::ZnodeEvent;
 
-/// The limit for each list. A transaction of the console deletes fewer znodes.
+/// The maximum length of each list of deletions. A single transaction of the console deletes fewer znodes than this.
 const MAX_DELETIONS: usize = 1_024;
 const MAX_MARKERS: usize = 64;
 
@@ -36,10 +33,10 @@ pub(super) struct Removals(Mutex<State>);
 #[derive(Debug, Default)]
 struct State {
     sender: Option<RemovalSender>,
-    /// The marker of the last event about one, and the deletions since, each with the czxid of its znode.
+    /// The path of the marker that was created last, and the deletion events since then, each with the czxid of the deleted znode.
     last_marker: Option<(ZnodePath, Vec<(ZnodeEvent, Zxid)>)>,
     deletions: VecDeque<Deletion>,
-    /// The markers that are not proved yet, each with the transaction that created it.
+    /// The removal markers that have not been matched with a deletion yet, each with the zxid that created it.
     markers: VecDeque<(Removal, Zxid)>,
 }
 
@@ -53,7 +50,7 @@ struct Deletion {
 #[derive(Debug)]
 enum Transaction {
     Known(Zxid),
-    /// It lies between the creations of these markers.
+    /// The zxid is unknown, but the deletion happened between the creations of these two markers.
     Between(ZnodePath, ZnodePath),
 }
 
@@ -62,12 +59,12 @@ impl Removals {
         self.0.lock().sender = Some(sender);
     }
 
-    /// Call it when events may have been lost.
+    /// Discards the evidence that depends on the order of events. Call this when events may have been lost.
     pub(super) fn interrupt(&self) {
         self.0.lock().forget_markers(|_| true);
     }
 
-    /// `tree` does not show the events yet.
+    /// Notes the created markers and the deletions among these events. `tree` must be the tree from before the events.
     pub(super) fn note_events(&self, events: &[ZnodeEvent], tree: &Tree) {
         let state = &mut *self.0.lock();
 
@@ -78,7 +75,7 @@ impl Removals {
             }
 
             if is_marker(path) {
-                // The tree will have the czxid of a newer znode at this path.
+                // Forget any earlier marker at this path, because the tree will no longer have its czxid.
                 state.forget_markers(|marker| marker == path);
                 if *kind == EventKind::Created {
                     state.note_marker(path);
@@ -93,7 +90,7 @@ impl Removals {
         }
     }
 
-    /// Takes the step from one published tree to the next.
+    /// Finds the new markers between two published trees, and reports the removals that they prove.
     pub(super) fn note_changes(
         &self,
         (before, after): (&Tree, &Tree),
@@ -141,7 +138,7 @@ impl State {
         }
     }
 
-    /// Drops the proofs that rest on these markers.
+    /// Forgets the deletions whose proof depends on a marker for which `is_gone` returns true.
     fn forget_markers(&mut self, is_gone: impl Fn(&ZnodePath) -> bool) {
         self.last_marker.take_if(|(marker, _)| is_gone(marker));
         self.deletions
@@ -191,7 +188,7 @@ fn is_marker(path: &ZnodePath) -> bool {
     name.is_some_and(|name| !name.contains('/'))
 }
 
-/// The transaction that changed the children of a znode's directory, if there was exactly one change.
+/// Returns the zxid that changed the children of a znode's parent, if they changed exactly once between the two trees.
 fn only_change_beside(path: &ZnodePath, before: &Tree, after: &Tree) -> Option<Zxid> {
     let directory = path.parent()?;
     let (earlier, later) = (

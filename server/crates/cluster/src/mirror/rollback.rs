@@ -12,7 +12,7 @@ pub(super) fn has_older_znode(before: &Tree, after: &Tree, differences: &[Differ
     })
 }
 
-/// Whether the tree has a newer state of a znode than the one that was read since.
+/// Returns whether a stat that was just read is older than the znode's stat in the tree.
 pub(super) fn went_back(tree: &Tree, path: &ZnodePath, new: &Stat) -> bool {
     let old = tree.get(path).map(Znode::stat);
     old.is_some_and(|old| old.is_known() && new.is_known() && is_older(new, &old))
@@ -26,12 +26,11 @@ fn is_older(new: &Stat, old: &Stat) -> bool {
     // The counters wrap around.
     let has_fewer = |new: i32, old: i32| new.wrapping_sub(old) < 0;
 
-    // A member of an ensemble sets the version of `/zookeeper/config` to -1, without a transaction (seen in 3.9.6).
+    // Compare versions only if the znode was ever written. A server in an ensemble sets the version of `/zookeeper/config` to -1 without a transaction (seen in 3.9.6).
     let was_written = old.mzxid != Zxid(0);
-    // At the end of the sequence numbers, creations are no longer counted, and each one lowers `cversion`.
+    // Once a directory has used up its sequence numbers, creations are no longer counted, and each one lowers `cversion`.
     let counts_children = new.children_created() != i32::MAX.cast_unsigned();
-    // A server derives `cversion` from the children that it lists, so one that it lacks counts as deleted (seen in 3.9.6).
-    // A real deletion also moves `pzxid`.
+    // A lower `cversion` alone is not a rollback. A server derives `cversion` from the children that it lists, so a child that it lacks counts as deleted (seen in 3.9.6). A real deletion also changes `pzxid`.
     let has_same_history =
         new.pzxid == old.pzxid && new.children_created() == old.children_created();
 

@@ -24,9 +24,9 @@ pub(super) trait Connector: Debug + Send + Sync {
     fn open(&self) -> Answer<'_, Arc<dyn Session>>;
 }
 
-/// The methods are documented at [`SessionHandle`].
+/// The operations of a session that the mirror uses. They are documented at [`SessionHandle`].
 pub(super) trait Session: Debug + Send + Sync {
-    /// For the requests that don't decide what the mirror shows. A simulated session has none.
+    /// Returns the real session, for requests that don't affect the mirrored tree. A simulated session returns `None`.
     fn handle(&self) -> Option<&SessionHandle>;
 
     fn id(&self) -> SessionId;
@@ -61,7 +61,7 @@ impl dyn Session + '_ {
         self.software().kind == ServerKind::Current
     }
 
-    /// The smallest request whose reply names the server's last transaction.
+    /// Sends the smallest request whose reply carries the server's last zxid.
     pub(super) async fn ping(&self) -> Result<(), Error> {
         match self.stat(&ZnodePath::root()).await {
             Ok(_) | Err(Error::NoAuth) => Ok(()),

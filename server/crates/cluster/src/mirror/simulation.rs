@@ -1,10 +1,10 @@
 //! Runs the whole mirror against a simulated ZooKeeper, on a paused clock, and checks three properties:
 //!
 //! 1. After the writes end, the mirror equals the server.
-//! 2. A live revision shows no holder that the server did not have within its stated age, and lacks no member that is older.
-//! 3. After a refresh, the subtree has every write that was confirmed before.
+//! 2. A live revision shows only holders that the server had within the mirror's stated age, and has every member that is older than that age.
+//! 3. After a refresh, the subtree has every write that was confirmed before the refresh.
 //!
-//! `ZOOSCOPE_SEED` repeats one seed, and prints its requests. `ZOOSCOPE_SIMULATION_SECONDS` tries new seeds for so long.
+//! Set `ZOOSCOPE_SEED` to repeat one seed and print its requests. Set `ZOOSCOPE_SIMULATION_SECONDS` to try new seeds for that many seconds.
 
 mod conformance;
 mod network;
@@ -37,7 +37,7 @@ use crate::options::{Options, ReadRate};
 const FIXED_SEEDS: u64 = 60;
 const STEPS: usize = 60;
 const SETTLE_TIMEOUT: Duration = Duration::from_secs(120);
-/// The stated age also changes between revisions.
+/// How often the properties are checked. Checking each revision is not enough, because the mirror's stated age also changes between revisions.
 const CHECK_INTERVAL: Duration = Duration::from_millis(50);
 
 struct Simulation {
@@ -47,12 +47,12 @@ struct Simulation {
 }
 
 impl Simulation {
-    /// Needs a paused clock.
+    /// Starts the simulated server and the mirror. Tokio's clock must be paused.
     fn start(setting: Setting, random: Rng) -> Self {
         let network = Network::new(setting, random);
         network.commit(setting.first_tree());
 
-        // The defaults of the configuration.
+        // These rates are the defaults of the configuration.
         let read_rate = ReadRate {
             requests_per_second: NonZeroU32::new(500).unwrap(),
             kib_per_second: NonZeroU32::new(16_384).unwrap(),
@@ -104,7 +104,7 @@ impl Simulation {
     }
 
     async fn write(&self, mut schedule: Schedule) -> Result<(), Violation> {
-        // Otherwise the writes race with the first scan.
+        // In three of four runs, wait before writing. In the others, the writes race with the first scan.
         if schedule.random.u8(..4) > 0 {
             sleep(Duration::from_secs(3)).await;
         }
@@ -194,7 +194,7 @@ impl Simulation {
             return Ok(());
         };
 
-        // A documented blind spot: a directory that is private for a moment can lose its child watch, and finding that takes time.
+        // This is a documented blind spot: a directory that is private for a moment can lose its child watch, and the mirror needs time to notice that.
         let history = &self.network.0.lock().history;
         let search_time = Duration::from_millis(500 + self.setting.delay_ms.1 * 20);
         if self.setting.idle_locks > 0 && history.was_private(lock, age + search_time) {
@@ -205,7 +205,7 @@ impl Simulation {
     }
 }
 
-/// Polls them in a fixed order, because Tokio's `watch` wakes its receivers in a random one.
+/// Waits for all refreshes. They are polled in a fixed order to keep the simulation repeatable, because Tokio's `watch` wakes its receivers in random order.
 async fn finish(
     refreshes: &mut Vec<LocalBoxFuture<'_, Result<(), Violation>>>,
 ) -> Result<(), Violation> {

@@ -9,12 +9,9 @@ use crate::options::ReadRate;
 /// How many requests may be in flight at once if the rate is not limited.
 pub(super) const MAX_REQUESTS_IN_FLIGHT: usize = 4;
 
-/// Paces the requests of one session: a short pause after each answer while ZooKeeper is idle, the configured rates while it is busy,
-/// and no limits during a scan without other clients.
+/// Paces the requests of one session. While ZooKeeper is idle, there is only a short pause after each answer. While it is busy, the configured rates apply. During a scan without other clients, there is no limit.
 ///
-/// It measures two latencies. A *probe* is a tiny request that is sent while no other is on its way, so it waits only for the work of
-/// other clients; it is slow if it takes much longer than the fastest one of the session. The latency of a *read* tells how long the
-/// server worked for us, and so how long the request of another client may have waited.
+/// The throttle measures two latencies. A *probe* is a tiny request that is sent while no other request is in flight, so it waits only for the work of other clients. A probe is slow if it takes much longer than the session's fastest probe. The latency of a *read* shows how long the server worked for the console, and so how long another client's request may have had to wait.
 #[derive(Debug)]
 pub(super) struct Throttle {
     limits: ReadLimits,
@@ -24,7 +21,7 @@ pub(super) struct Throttle {
     load: f64,
     /// When the next request may be sent; `None` before the first answer.
     due: Option<Instant>,
-    /// Of the last read.
+    /// The latency of the last read.
     latency: Duration,
     bytes_since_probe: usize,
     /// When to count the requests of other clients next.
@@ -39,16 +36,16 @@ pub(super) struct Throttle {
 pub(super) struct ReadLimits {
     requests_per_second: f64,
     bytes_per_second: f64,
-    /// Whether an idle server may be read faster than that.
+    /// Whether an idle server may be read faster than the configured rates.
     adaptive: bool,
 }
 
 impl ReadLimits {
-    /// The smallest and the largest size of a batch's answer. Smaller ones cost more round trips, larger ones delay each other.
+    /// The smallest and the largest target size for the reply to a batch. Smaller batches cost more round trips, and larger batches delay each other.
     const BATCH_BYTES: (usize, usize) = (16 * 1024, 512 * 1024);
-    /// The smallest size if the rates adapt. A server needs about a quarter of a millisecond for it, so other clients wait no longer.
+    /// The smallest reply size for a batch if the rates are adaptive. A server needs about a quarter of a millisecond for such a reply, so other clients wait no longer than that.
     const MIN_ADAPTIVE_BATCH_BYTES: usize = 32 * 1024;
-    /// From this rate on there is no limit.
+    /// A configured rate of this many requests per second, or more, counts as unlimited.
     const UNLIMITED: f64 = 10_000.0;
     const NONE: Self = Self {
         requests_per_second: f64::INFINITY,
@@ -80,21 +77,21 @@ impl ReadLimits {
         ((self.bytes_per_second / self.requests_per_second) as usize).clamp(min, max)
     }
 
-    /// The size of a batch in which each read is a request of its own. It delays the next batch by a tenth of a second at most.
+    /// Returns how many reads a batch may have if each read is a separate request. Such a batch delays the next one by a tenth of a second at most.
     pub(super) fn max_single_reads(&self) -> usize {
         ((self.requests_per_second / 10.0) as usize).clamp(1, 50)
     }
 
-    /// How long background work must take for these reads to stay within its share of the configured rates.
+    /// Returns the time over which these reads must be spread, so that background work stays within its share of the configured rates.
     pub(super) fn background_time(&self, requests: usize, bytes: usize) -> Duration {
-        /// Each lane of checks and each large directory gets this much. Changes have the rest.
+        /// The share of the configured rates that each lane of checks and each large directory may use. The rest is left for reading changed znodes.
         const SHARE: f64 = 0.25;
         let seconds =
             (requests as f64 / self.requests_per_second).max(bytes as f64 / self.bytes_per_second);
         Duration::from_secs_f64(seconds / SHARE)
     }
 
-    /// How many child watches may be set in this time, at least one. Each is a request of its own, and saves many later reads.
+    /// Returns how many child watches may be set within `time`, which is at least one. Each watch costs a separate request, but saves many later reads.
     pub(super) fn max_new_watches(&self, time: Duration) -> usize {
         const SHARE: f64 = 0.5;
         const MAX_PER_SECOND: f64 = 1_000.0;
@@ -103,7 +100,7 @@ impl ReadLimits {
         (rate * time.as_secs_f64()).ceil() as usize
     }
 
-    /// The size of a batch of listings. It delays the read of a change by 20 ms at most, so that short holds are still seen.
+    /// Returns how many listings may be sent together. Such a batch delays the read of a change by 20 ms at most, so that short holds are still seen.
     pub(super) fn max_listings_at_once(&self) -> usize {
         self.max_single_reads().div_ceil(5)
     }
@@ -131,10 +128,10 @@ impl Throttle {
     const BYTES_BETWEEN_PROBES: usize = 1024 * 1024;
     /// How many requests may be sent without pauses after an idle time.
     const BURST_REQUESTS: f64 = 4.0;
-    /// The time between two counts starts at the first value and doubles up to the second.
+    /// The shortest and the longest time between two counts of other clients' requests. The interval doubles after each count.
     const COUNT_INTERVALS: (Duration, Duration) =
         (Duration::from_millis(40), Duration::from_millis(250));
-    /// With fewer requests of other clients per second, the limits don't apply. A thousand idle sessions send as many heartbeats.
+    /// If other clients send fewer requests per second than this, a scan ignores the rate limits. The heartbeats of a thousand idle sessions reach this rate.
     const MAX_OTHER_REQUESTS: f64 = 100.0;
 
     pub(super) fn new(limits: ReadLimits) -> Self {
@@ -163,9 +160,9 @@ impl Throttle {
     /// The target size of a reply with changed znodes. Only one request is sent per round trip, so a distant or overloaded server
     /// gets larger batches. Otherwise the mirror would fall behind with nearly all of its budget unused.
     pub(super) fn update_batch_bytes(&self) -> usize {
-        /// Of the bytes that the budget allows during one round trip.
+        /// The share of one round trip's byte budget that a batch may use.
         const SHARE: f64 = 0.25;
-        /// A narrow link also makes answers slow, and the health probe waits behind them.
+        /// The largest size to which a batch grows. Answers are also slow on a link with little bandwidth, and there the health probe would have to wait behind large ones.
         const MAX_BYTES: usize = 128 * 1024;
 
         let limits = self.limits();
@@ -203,7 +200,7 @@ impl Throttle {
         self.count_due.is_some_and(|due| due <= now)
     }
 
-    /// `count` is `None` if the server did not report it.
+    /// Records the server's count of other clients' requests, which is `None` if the server did not report it.
     pub(super) fn record_count(&mut self, now: Instant, count: Option<i64>) {
         let Some(count) = count else {
             return self.stop_counting();
@@ -230,7 +227,7 @@ impl Throttle {
         self.is_only_client = false;
     }
 
-    /// `requests` is more than 1 if a batch was sent as single reads.
+    /// Records an answer, and computes when the next request may be sent. `requests` is more than 1 if the batch was sent as separate reads.
     pub(super) fn record_answer(
         &mut self,
         sent: Instant,
@@ -288,8 +285,7 @@ mod tests {
             }
         }
 
-        /// Reads for this long, and returns the rate as a multiple of the configured one. `queue` is how long a request waits for
-        /// those of other clients, by its number.
+        /// Reads for the given time, and returns the achieved rate as a multiple of the configured rate. `queue` returns how long the n-th request waits behind other clients.
         fn read(
             &mut self,
             throttle: &mut Throttle,
@@ -327,7 +323,7 @@ mod tests {
         Duration::ZERO
     }
 
-    /// One in four requests doesn't have to wait.
+    /// Returns how long a request waits on a busy server. One in four requests doesn't have to wait.
     fn busy(request: u32) -> Duration {
         Duration::from_micros(700) * (hash(request) % 4)
     }
@@ -349,7 +345,7 @@ mod tests {
     #[test]
     fn idle_server_is_read_faster_than_configured() {
         let rate = SimulatedServer::new().read(&mut Throttle::new(LIMITS), SECOND, idle);
-        // Without pauses it would be 6.7.
+        // Without any pauses, the rate would be 6.7.
         assert!(rate > 2.5, "{rate}");
     }
 

@@ -1,4 +1,4 @@
-//! The time and the owner of the newest deleted znodes, from the differences between revisions.
+//! Remembers the most recently deleted znodes with their owners and times of deletion. The deletions come from the differences between revisions.
 
 use std::collections::VecDeque;
 use std::iter::successors;
@@ -7,7 +7,7 @@ use parking_lot::Mutex;
 use zooscope_model::{Tree, Znode};
 use zooscope_protocol::{Stat, Timestamp, ZnodePath};
 
-/// For each of the two lists: about 8,000 znodes.
+/// The memory limit for each of the two lists, which is enough for about 8,000 znodes.
 const MAX_BYTES: usize = 2 * 1024 * 1024;
 const SEQUENCE_DIGITS: usize = 10;
 
@@ -15,19 +15,19 @@ const SEQUENCE_DIGITS: usize = 10;
 #[derive(Debug, Clone)]
 pub struct Tombstone {
     pub path: ZnodePath,
-    /// The last one that the mirror has read.
+    /// The last stat that the mirror read before the deletion.
     pub stat: Stat,
-    /// The address of its owner, if a server reported it.
+    /// The client address of the znode's owner, if a server reported it.
     pub address: Option<String>,
     /// The time of the last revision that has the znode.
     pub last_revision_at: Timestamp,
     /// When the mirror noticed the deletion.
     pub at: Timestamp,
-    /// The earliest possible time, if the mirror was not following each change.
+    /// The earliest possible time of the deletion. It is set only if the mirror was not following every change.
     pub after: Option<Timestamp>,
 }
 
-/// Sequential znodes have their own list, so that busy locks and queues don't displace the others.
+/// The most recently deleted znodes. Sequential znodes have their own list, so that busy locks and queues don't displace the others.
 #[derive(Debug, Default)]
 pub(super) struct Tombstones {
     sequential: Mutex<List>,
@@ -41,7 +41,7 @@ struct List {
 }
 
 impl Tombstones {
-    /// `tree` is the first one without the znode.
+    /// Remembers a deletion. `tree` is the first tree that no longer has the znode.
     pub(super) fn add(&self, tombstone: Tombstone, tree: &Tree) {
         if !is_absent(tree, &tombstone.path) {
             return;
@@ -90,7 +90,7 @@ fn memory_bytes(tombstone: &Tombstone) -> usize {
     OVERHEAD_BYTES + tombstone.path.as_str().len()
 }
 
-/// A znode also leaves the mirror when an ancestor becomes private or is left out.
+/// Returns whether a znode really does not exist. Being missing from the tree is not enough, because a znode also disappears from it when an ancestor becomes private or is left out.
 fn is_absent(tree: &Tree, path: &ZnodePath) -> bool {
     let mut ancestors = successors(path.parent(), ZnodePath::parent);
     let nearest = ancestors.find_map(|ancestor| tree.get(&ancestor).map(Znode::readable));

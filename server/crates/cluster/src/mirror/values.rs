@@ -1,4 +1,4 @@
-//! The earlier values of changed znodes, the newest ones within a memory limit.
+//! Keeps the earlier values of changed znodes. The oldest values are dropped to stay within a memory limit.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
@@ -66,7 +66,7 @@ impl EarlierValues {
             };
 
             let is_needed = match after.get(path) {
-                // Another znode may have been created at the same path.
+                // Compare the czxids too, because another znode may have been created at the same path.
                 Some(new) => {
                     let (old, new) = (old.stat(), new.stat());
                     old.czxid == new.czxid && old.version != new.version
@@ -87,7 +87,7 @@ impl EarlierValues {
         private
     }
 
-    /// Without a tree, the console would not notice that it may no longer read a znode.
+    /// Drops all values. This is needed when the tree is dropped, because the console would then not notice that it has lost permission to read a znode.
     pub(super) fn clear(&self) {
         *self.values.lock() = Values::default();
     }
@@ -104,7 +104,7 @@ impl EarlierValues {
 }
 
 impl Values {
-    /// Returns whether the znode had values. Its path stays in `oldest`.
+    /// Drops the values of a znode, and returns whether it had any. The znode's path stays in `oldest`.
     fn forget(&mut self, path: &ZnodePath) -> bool {
         let Some(values) = self.by_path.remove(path) else {
             return false;

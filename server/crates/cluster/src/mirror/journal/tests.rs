@@ -21,7 +21,7 @@ fn list_creation(journal: &Journal, znode: &str) {
     journal.list_all();
 }
 
-/// The only znode has `czxid` 1, and the data.
+/// Returns a revision with at most one znode, given as its path and data. The znode has `czxid` 1.
 fn revision(znode: Option<(&str, &str)>) -> Revision {
     let mut tree = Tree::default();
     tree.put(&ZnodePath::root(), readable(""));

@@ -45,7 +45,7 @@ async fn simulated_server_answers_like_a_real_one() {
     comparison.commit(&schedule.setting.first_tree()).await;
     for _ in 0..STEPS {
         for transaction in schedule.next_transactions(&comparison.simulated) {
-            // Not each time, so that a watch that has ended silently stays away for a while.
+            // Set a watch only now and then, so that a watch that has ended silently stays missing for a while.
             if schedule.random.u8(..3) == 0 {
                 comparison.watch(lock(schedule.random.usize(..2))).await;
             }
@@ -121,7 +121,7 @@ impl Comparison {
             "{transaction:?}"
         );
 
-        // The events have arrived before the reply.
+        // All events have arrived by now, because the server sends them before the reply.
         let mut events = Vec::new();
         for _ in earlier_events..self.session.event_count() {
             match self.events.next().await {
@@ -175,7 +175,7 @@ impl Comparison {
     }
 }
 
-/// A private znode lacks only READ, so that the same session can write it.
+/// Returns the ACL for a znode. A private znode lacks only the READ permission, so that the same session can still write it.
 fn acl(is_private: bool) -> Vec<AclEntry> {
     vec![AclEntry {
         scheme: "world".to_owned(),
@@ -199,7 +199,7 @@ fn real_write(write: &Write) -> real::Write {
     }
 }
 
-/// The simulation has no times, and makes up its owners.
+/// Clears the fields of a stat that cannot be compared. The simulated server has no timestamps, and makes up the owners.
 fn comparable(stat: Stat) -> Stat {
     Stat {
         ctime: Timestamp(0),

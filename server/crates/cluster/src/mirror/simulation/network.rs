@@ -1,5 +1,4 @@
-//! The way from the mirror to the simulated server and back. Each direction keeps its order, as TCP does. Then the client library
-//! separates events from replies, so that a reply can overtake an event.
+//! Simulates the connection between the mirror and the server. Each direction keeps its order, as TCP does. Events and replies are then delivered separately, as the client library does, so a reply can overtake an event.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -312,7 +311,7 @@ impl Session for SimulatedSession {
         })
     }
 
-    /// The mirror splits large batches, so it must not rely on a multi-read being atomic. Here, some small ones are split too.
+    /// Executes a batch of reads, and sometimes splits it even if it is small. The mirror splits large batches itself, so it must not rely on a multi-read being atomic.
     fn read<'a>(&'a self, reads: &'a [Read]) -> Answer<'a, Vec<ReadResult>> {
         let is_split = self.software.kind == ServerKind::Old
             || reads.len() < 10 && self.state.lock().random.u8(..4) == 0;

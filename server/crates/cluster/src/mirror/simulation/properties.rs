@@ -1,4 +1,4 @@
-//! What the mirror promises, checked against all states that the server has had.
+//! Checks the mirror's guarantees against all states that the simulated server has had.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -37,7 +37,7 @@ impl History {
         self.0.push((Instant::now(), server.nodes.clone()));
     }
 
-    /// The number of the present state.
+    /// Returns the index of the server's current state.
     pub(super) fn newest(&self) -> usize {
         self.0.len() - 1
     }
@@ -56,8 +56,7 @@ impl History {
             .any(|nodes| nodes.get(path).is_some_and(|node| node.is_private))
     }
 
-    /// A znode at or below `top` that the tree shows in none of the server's states from `state` on. Children of a znode that was
-    /// private may be missing.
+    /// Finds a znode at or below `top` whose state in the tree matches none of the server's states from index `state` on. The children of a znode that was private are allowed to be missing.
     pub(super) fn find_outdated(
         &self,
         tree: &Tree,
@@ -72,7 +71,7 @@ impl History {
             _ => false,
         };
 
-        // A znode that was replaced in one multi was missing in between.
+        // A znode that one multi has deleted and created again was missing in between, so the tree may lack it.
         let first = self.0[state].1.get(top);
         let is_replaced = |node: Option<&Node>| {
             node.map(|node| node.stat.czxid) != first.map(|node| node.stat.czxid)
@@ -156,7 +155,7 @@ fn holder<'a>(nodes: &'a Nodes, lock: &ZnodePath) -> Option<&'a ZnodePath> {
     members.min_by_key(|member| member_number(member.name()))
 }
 
-/// While writes go on, the counts of children may be from another moment than the data.
+/// Returns whether a mirrored znode matches the server's. The whole stat is compared only if `is_at_rest`, because during writes the counts of children may be from another moment than the data.
 fn is_equal(znode: &Znode, node: &Node, is_at_rest: bool) -> bool {
     if node.is_private || !znode.readable() {
         return node.is_private != znode.readable();

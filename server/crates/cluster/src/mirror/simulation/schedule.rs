@@ -1,4 +1,4 @@
-//! All that a seed chooses: the kind of server, the network, and the writes of other clients.
+//! Generates everything that depends on the random seed: the kind of server, the network, and the writes of other clients.
 
 use std::time::Duration;
 
@@ -9,13 +9,13 @@ use super::server::{Server, Transaction, Write};
 
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Version {
-    /// 3.9 or newer.
+    /// ZooKeeper 3.9 or newer.
     Current,
-    /// 3.8, whose events have no zxid.
+    /// ZooKeeper 3.8, whose events have no zxid.
     Previous,
-    /// `WatchManagerOptimized`, which refuses a recursive watch.
+    /// A server with `WatchManagerOptimized`, which refuses a recursive watch.
     WithoutWatch,
-    /// 3.5, which has no multi-reads either.
+    /// ZooKeeper 3.5, which has neither recursive watches nor multi-reads.
     Old,
 }
 
@@ -29,7 +29,7 @@ pub(super) struct Setting {
     pub(super) max_pause_ms: u64,
     pub(super) private_percent: u8,
     pub(super) busy_locks: usize,
-    /// Enough of them make the mirror rely on child watches.
+    /// The number of additional locks without activity. With enough of them, the mirror uses child watches instead of polling.
     pub(super) idle_locks: usize,
 }
 
@@ -47,7 +47,7 @@ pub(super) fn lock(number: usize) -> ZnodePath {
     path(&format!("/app/lock-{number:03}"))
 }
 
-/// Named like kazoo's. The names don't sort like the numbers, and they return in a recreated directory.
+/// Returns the path of a lock's member, named as kazoo would. The names sort differently from the numbers, and the same names are used again in a recreated directory.
 pub(super) fn member(lock: &ZnodePath, number: u32) -> ZnodePath {
     lock.child(&format!(
         "{:032x}__lock__{number:010}",
@@ -56,7 +56,7 @@ pub(super) fn member(lock: &ZnodePath, number: u32) -> ZnodePath {
     .unwrap()
 }
 
-/// `None` for any other znode than a [`member`].
+/// Returns the sequence number in the name of a [`member`], or `None` for any other name.
 pub(super) fn member_number(name: &str) -> Option<u32> {
     name.get(40..)?.parse().ok()
 }
@@ -118,7 +118,7 @@ impl Schedule {
         Self { setting, random }
     }
 
-    /// Mostly about as long as a request, so that writes fall between the mirror's requests.
+    /// Returns the pause before the next write. It is usually about as long as a request, so that writes fall between the mirror's requests.
     pub(super) fn next_pause(&mut self) -> Duration {
         let max = match self.random.u8(..10) {
             0 => 1_000,
@@ -128,7 +128,7 @@ impl Schedule {
         Duration::from_millis(self.random.u64(..=max))
     }
 
-    /// Some of them fail, as those of real clients do.
+    /// Returns the next random transactions. Some of them will fail, as happens with real clients.
     pub(super) fn next_transactions(&mut self, server: &Server) -> Vec<Transaction> {
         let lock = lock(self.random.usize(..self.setting.busy_locks));
         let znode = self.any_znode();
@@ -212,7 +212,7 @@ impl Schedule {
             .collect()
     }
 
-    /// Waiters give up too, so not every member becomes the holder.
+    /// Removes a member from a lock. It may be a waiter that gives up, so not every member becomes the holder.
     fn leave(&mut self, server: &Server, lock: &ZnodePath) -> Vec<Write> {
         let mut members = server.subtree(lock);
         members.pop();

@@ -1,4 +1,4 @@
-//! ZooKeeper's tree, ACLs and watches, as one session sees them. `conformance.rs` compares it with a real server.
+//! Simulates ZooKeeper's tree, ACLs and watches for one session. `conformance.rs` compares this simulation with a real server.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -29,7 +29,7 @@ pub(super) enum Write {
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(super) enum Notification {
-    /// For a recursive watch.
+    /// An event of the recursive watch.
     Event(EventKind, ZnodePath),
     ChildWatchFired(ZnodePath),
 }
@@ -47,7 +47,7 @@ pub(super) struct Server {
     pub(super) nodes: BTreeMap<ZnodePath, Node>,
     pub(super) zxid: Zxid,
     pub(super) child_watches: BTreeSet<ZnodePath>,
-    /// Old servers send events and stats whatever the ACL says.
+    /// Whether the server withholds the events and stats of private znodes. Old servers send them regardless of the ACL.
     hides_private: bool,
     notifications: Vec<Notification>,
 }
@@ -163,7 +163,7 @@ impl Server {
         Some(())
     }
 
-    /// The watch is used up even if its event is withheld.
+    /// Fires the child watch of a directory. The watch is removed even if its event is withheld because the directory is private.
     fn fire_child_watch(&mut self, directory: &ZnodePath, is_private: bool) {
         if self.child_watches.remove(directory) {
             self.notify(is_private, Notification::ChildWatchFired(directory.clone()));
@@ -206,7 +206,7 @@ impl Server {
         result.unwrap_or_else(ReadResult::Failed)
     }
 
-    /// Children come before their parents.
+    /// Returns the paths of a subtree, with children before their parents.
     pub(super) fn subtree(&self, top: &ZnodePath) -> Vec<ZnodePath> {
         let paths = self.nodes.keys().rev();
         paths.filter(|path| path.is_within(top)).cloned().collect()

@@ -11,7 +11,7 @@ use super::backlog::Backlog;
 use super::messages::{Health, News};
 use super::step::Step;
 
-/// The mirror is stale while a change that it knows of has waited longer.
+/// The mirror counts as stale while a known change has waited longer than this to be applied.
 const MAX_LAG: Duration = Duration::from_millis(2_250);
 const MAX_CHECKPOINTS: usize = 256;
 
@@ -21,15 +21,15 @@ type Status = (ClusterStatus, Option<MirrorError>);
 pub(super) struct Age {
     pub(super) health: Health,
     checkpoints: VecDeque<Checkpoint>,
-    /// The end of the scan, until the first checkpoint is passed. A scan is no snapshot, so its locks may never have looked that way.
+    /// When the scan ended, or `None` once the first checkpoint has been passed. Until then the mirror is not live: a scan is not atomic, so it may show locks in a state that they never had.
     unconfirmed_since: Option<Instant>,
-    /// The end of a pause of the console, until the tree has all changes from before it.
+    /// When the console resumed after a pause, or `None` once the tree has all changes from before that time.
     resumed_at: Option<Instant>,
     has_new_answer: bool,
     published: Option<Status>,
 }
 
-/// All changes before `synced_at` were in the tree or in the backlog by `noticed_at`.
+/// Records that by `noticed_at`, all changes from before `synced_at` were either in the tree or in the backlog.
 #[derive(Debug)]
 struct Checkpoint {
     synced_at: Instant,
@@ -94,7 +94,7 @@ impl Age {
         }
     }
 
-    /// `None` while the status of the scan or of a pause stays.
+    /// Returns the status that the mirror should have now. Returns `None` to keep the current status while the mirror is still catching up after a scan or a pause.
     fn status(&self, oldest: Option<Instant>, step: &mut Step<'_>) -> Option<Status> {
         let waiting_since = self.unconfirmed_since.or(oldest);
         let is_behind = waiting_since.is_some_and(|since| step.is_due(since + MAX_LAG));

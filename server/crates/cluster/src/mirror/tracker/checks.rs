@@ -1,7 +1,6 @@
 //! Finds the changes that no watch reports, by comparing stats with the mirror.
 //!
-//! A recursive watch gets no event about a znode that the session may not read (since the fix of CVE-2024-23944), and no watch gets one
-//! about an ACL. Without a recursive watch, this is the only source of changes outside locks and queues.
+//! A recursive watch gets no event about a znode that the session may not read (since the fix of CVE-2024-23944), and no watch gets an event about an ACL. If the server has no recursive watch, these checks are the only way to find changes outside locks and queues.
 
 use std::collections::VecDeque;
 use std::time::Duration;
@@ -14,21 +13,21 @@ use super::step::Step;
 use crate::mirror::batch::{Batch, BatchSizer, answer_bytes};
 use crate::zookeeper::{Error, Read, ReadResult};
 
-/// A batch of reads has no operation that returns only the stat. For a znode with more data, the listing of its children is cheaper.
+/// The largest data of a leaf that is read just to get its stat. A multi-read cannot return a stat alone, so a leaf with more data is listed instead, which is cheaper.
 const MAX_DATA_BYTES: i32 = 256;
 
-/// What a check of a leaf must notice.
+/// The kinds of change that the check of a leaf must detect.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum Detail {
-    /// Its first child, and whether it may be read. The listing of a leaf has 13 bytes.
+    /// Detects that the leaf has gained a child or has become unreadable. This is cheap, because the listing of a leaf has only 13 bytes.
     Children,
-    /// Also a new version of its ACL, unless its data is large.
+    /// Detects a new ACL version too, unless the leaf's data is large.
     Stat,
-    /// Any change, unless its data is too large for the tree. An export reads such data itself.
+    /// Detects any change, unless the leaf's data is too large to be kept in the tree. An export reads such data itself.
     Data,
 }
 
-/// A request that is being filled.
+/// A batch of checks that is being filled, and will be sent as one request.
 #[derive(Debug)]
 pub(super) struct Checks {
     detail: Detail,
@@ -48,7 +47,7 @@ impl Checks {
         }
     }
 
-    /// Checks the stats of as many paths from the front of a queue as fit.
+    /// Creates a batch that checks stats, and fills it with as many paths from the front of the queue as fit.
     pub(super) fn take(paths: &mut VecDeque<ZnodePath>, step: &Step<'_>) -> Self {
         let mut checks = Self::new(Detail::Stat, step);
         while paths
@@ -58,7 +57,7 @@ impl Checks {
         checks
     }
 
-    /// Returns `false` if the request is full. A path that the tree lacks is skipped.
+    /// Adds the check of a znode, or returns `false` if the batch is full. A path that is not in the tree is skipped.
     pub(super) fn try_add(&mut self, path: &ZnodePath, step: &Step<'_>) -> bool {
         let Some(znode) = step.tree.get(path) else {
             return true;
@@ -100,7 +99,7 @@ impl Checks {
         }
     }
 
-    /// Returns the number of znodes. Without any, nothing is sent.
+    /// Sends the batch unless it is empty, and returns the number of its reads.
     pub(super) fn send(self, lane: Lane, step: &mut Step<'_>) -> usize {
         let count = self.reads.len();
         if count > 0 {
@@ -109,7 +108,7 @@ impl Checks {
         count
     }
 
-    /// Like [`Self::send`], and keeps the lane below a rate.
+    /// Like [`Self::send`], but also delays the lane's next request to stay below `znodes_per_second`.
     pub(super) fn send_paced(
         self,
         lane: Lane,

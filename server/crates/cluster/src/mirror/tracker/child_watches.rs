@@ -1,7 +1,6 @@
-//! The child watches of one session. They report the children that the console may not read, because the server checks only the ACL
-//! of the directory.
+//! Tracks the child watches of one session. A child watch also reports children that the console may not read, because the server checks only the directory's ACL.
 //!
-//! A watch ends without an event if a child changes while the directory itself is private (observed with 3.8.6 and 3.9.6).
+//! A child watch ends without an event if a child changes while the directory itself is private (observed with 3.8.6 and 3.9.6).
 
 use std::collections::{BTreeSet, HashMap};
 
@@ -25,7 +24,7 @@ impl ChildWatches {
         self.wanted.contains(directory) && !self.active.contains_key(directory)
     }
 
-    /// Stops trusting a watch if its directory may have been private for a moment. `stat` is `None` if it cannot be read.
+    /// Stops trusting a directory's watch if the directory may have been private for a moment. `stat` is the directory's new stat, or `None` if it cannot be read.
     pub(super) fn compare(&mut self, directory: &ZnodePath, stat: Option<&Stat>) {
         let present = stat.map(|stat| (stat.czxid, stat.aversion));
         if self

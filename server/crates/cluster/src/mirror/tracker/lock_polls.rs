@@ -1,8 +1,6 @@
-//! Finds the private members of known locks and queues within a second. It only marks znodes as dirty.
+//! Polls the directories of known locks and queues, so that their private members are found within a second. Changed directories are only marked as dirty here.
 //!
-//! Their directories are polled whenever the zxid has moved, because a transaction with an event may also have changed a private
-//! member. If there are many, the quiet ones get a child watch instead. Only a new ACL can silence such a watch, and that is a
-//! transaction without an event.
+//! The directories are polled whenever the zxid has moved, because even a transaction with an event may also have changed a private member. If there are many directories, the quiet ones get a child watch instead. Only a new ACL can silence such a watch, so watched directories are checked only after a transaction that sent no event.
 
 use std::collections::{BTreeMap, BTreeSet, HashMap, VecDeque};
 use std::sync::Arc;
@@ -18,28 +16,28 @@ use super::messages::{Lane, Output, Request};
 use super::step::Step;
 use crate::zookeeper::{Listing, Progress};
 
-/// How often directories are polled, unless the rate below takes longer.
+/// How often the directories are polled, unless a round takes longer because of [`MAX_RATE`].
 const ROUND_INTERVAL: Duration = Duration::from_millis(400);
-/// Without locks and queues, a round only ends a session whose server no longer answers.
+/// The interval between rounds if there are no locks or queues. Such a round only sends a ping, which ends the session if the server no longer answers.
 const EMPTY_ROUND_INTERVAL: Duration = Duration::from_secs(4);
-/// In znodes per second.
+/// The highest polling rate, in znodes per second.
 const MAX_RATE: f64 = 10_000.0;
-/// The average rate for watched directories. Before 3.9, or while sessions come and go, there is always a reason to check them.
+/// The highest average rate at which watched directories are checked, in znodes per second. They are checked constantly on servers before 3.9, and while sessions come and go.
 const MAX_WATCHED_RATE: f64 = 3_000.0;
 
-/// So many directories are cheap to poll, and need no watches on the server.
+/// Up to this many directories are always polled. That is cheap, and needs no watches on the server.
 const MAX_POLLED: usize = 100;
 const MAX_WATCHED: usize = 50_000;
-/// Setting a watch lists the directory, which must not cost much more than polling it.
+/// A directory with more children than this is polled instead of watched. Setting a watch lists the directory, which must not cost much more than a poll.
 const MAX_WATCHED_CHILDREN: usize = 32;
 
 #[derive(Debug)]
 pub(super) struct LockPolls {
     directories: Directories,
-    /// The one whose locks and queues `directories` has.
+    /// The revision from which `directories` was last updated.
     revision: Arc<Revision>,
     round: Option<Round>,
-    /// The mirror is not live before the end of the first round, so that one makes no pauses.
+    /// Whether the first round has yet to finish. It runs without pauses, because the mirror is not live until it ends.
     is_first_round: bool,
     next_round: Instant,
     next_empty_round: Instant,
@@ -49,7 +47,7 @@ pub(super) struct LockPolls {
 
 #[derive(Debug)]
 struct Round {
-    /// It finds the changes before this time.
+    /// The round finds all changes from before this time.
     synced_at: Instant,
     unchecked: VecDeque<ZnodePath>,
 }
@@ -57,16 +55,16 @@ struct Round {
 /// Looks for new ACLs of the watched directories, after each transaction that may have set one.
 #[derive(Debug)]
 struct AclCheck {
-    /// The number of transactions without an event when it last started.
+    /// The count of transactions without an event at the start of the last check.
     covered: u64,
     unchecked: VecDeque<ZnodePath>,
     not_before: Instant,
 }
 
-/// The [coordination paths](zooscope_model::ClusterState::coordination_paths). Each is either polled or watched.
+/// The directories that known locks and queues depend on, which are their [coordination paths](zooscope_model::ClusterState::coordination_paths). Each directory is either polled or watched.
 #[derive(Debug, Default)]
 struct Directories {
-    /// How many locks and queues depend on each.
+    /// How many locks and queues depend on each directory.
     uses: HashMap<ZnodePath, i32>,
     polled: BTreeMap<ZnodePath, PolledDirectory>,
     watched: BTreeSet<ZnodePath>,
@@ -74,9 +72,9 @@ struct Directories {
 
 #[derive(Debug, Default)]
 struct PolledDirectory {
-    /// The last poll has seen the transactions up to here.
+    /// The server's progress when the directory was last polled.
     checked: Option<Progress>,
-    /// In the mirror, at the previous round.
+    /// The directory's `pzxid` in the tree at the previous round.
     pzxid: Option<Zxid>,
 }
 
@@ -98,8 +96,9 @@ impl LockPolls {
         }
     }
 
-    /// `without_event` counts the transactions that have sent no event. At the end of a round, it returns the time before which all
-    /// changes of known locks and queues have been noticed.
+    /// Sends the polls and sets the watches that are due. `without_event` is the number of transactions so far that have sent no event.
+    ///
+    /// When a round ends, this returns the time before which all changes of known locks and queues have been noticed.
     pub(super) fn advance(
         &mut self,
         without_event: u64,
@@ -131,7 +130,7 @@ impl LockPolls {
         self.directories.uses.contains_key(path)
     }
 
-    /// The reply to a ping has told whether the zxid has moved.
+    /// Starts a round of polls after the reply to a ping. A directory is polled only if the zxid has moved since its last poll.
     pub(super) fn start_round(
         &mut self,
         synced_at: Instant,
@@ -151,7 +150,7 @@ impl LockPolls {
         });
     }
 
-    /// A sync is as good as a round if there is nothing to poll.
+    /// Counts a successful `sync` as a complete round if no directory needs polling.
     pub(super) fn skip_idle_round(
         &mut self,
         synced_at: Instant,
@@ -202,7 +201,7 @@ impl LockPolls {
             .directories
             .update(self.revision.coordination_changes(&earlier));
 
-        // Servers without a recursive watch may be unable to remove a watch.
+        // Remove the watches only if the server has a recursive watch. Other servers may be unable to remove a watch.
         for directory in removed
             .into_iter()
             .filter(|_| step.setup.has_recursive_watch)
@@ -219,7 +218,7 @@ impl LockPolls {
     fn choose_quiet(&mut self, step: &Step<'_>) {
         let is_idle = self.to_watch.is_empty() && !step.connection.is_waiting(Lane::NewWatches);
 
-        // Without a recursive watch, only polling reports the data of a lease or a semaphore.
+        // Without a recursive watch, keep polling everything, because a child watch does not report changes to the data of a lease or a semaphore.
         if is_idle && step.setup.has_recursive_watch {
             let limit = step.setup.limits.max_new_watches(ROUND_INTERVAL);
             self.to_watch = self.directories.find_quiet(&step.tree, limit).into();
@@ -237,7 +236,7 @@ impl LockPolls {
         }
     }
 
-    /// A watch replaces the polls only if it was set on the state that the tree has.
+    /// Records the child watches that these listings have set. Polling of a directory stops only if its watch was set on the same state that the tree has.
     pub(super) fn add_watches(
         &mut self,
         listings: Vec<(ZnodePath, Option<Listing>)>,
@@ -267,7 +266,7 @@ impl LockPolls {
 
 impl AclCheck {
     fn advance(&mut self, without_event: u64, directories: &Directories, step: &mut Step<'_>) {
-        // A watch that is on its way may be older than the transaction.
+        // A watch whose reply is still outstanding may have been set before the transaction, so the check must be repeated later.
         let is_complete = !step.connection.is_waiting(Lane::NewWatches);
         if self.unchecked.is_empty()
             && self.covered != without_event
@@ -288,7 +287,7 @@ impl AclCheck {
 }
 
 impl Directories {
-    /// Returns the paths on which nothing depends any more.
+    /// Applies changes to the number of locks and queues that use each path. Returns the paths that are no longer used.
     fn update(&mut self, changes: BTreeMap<ZnodePath, i32>) -> Vec<ZnodePath> {
         let mut removed = Vec::new();
         for (path, change) in changes {
@@ -319,7 +318,7 @@ impl Directories {
         }
     }
 
-    /// The paths that the caller must poll now.
+    /// Returns the directories that have not been polled at this progress, and marks them as polled.
     fn take_due(&mut self, progress: Progress) -> Vec<ZnodePath> {
         let mut due = Vec::new();
         for (path, directory) in &mut self.polled {
@@ -330,8 +329,7 @@ impl Directories {
         due
     }
 
-    /// Up to `limit` directories that need not be polled if they get a watch. Their children have not changed since the previous call.
-    /// Free locks come first, because polling notices a new ACL sooner.
+    /// Chooses up to `limit` polled directories that should get a watch instead, among those whose children have not changed since the previous call. Free locks are chosen first, so that held locks stay polled: polling notices a new ACL sooner.
     fn find_quiet(&mut self, tree: &Tree, limit: usize) -> Vec<ZnodePath> {
         let surplus = self.polled.len().saturating_sub(MAX_POLLED);
         let room = MAX_WATCHED.saturating_sub(self.watched.len());

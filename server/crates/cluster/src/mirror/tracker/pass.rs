@@ -1,29 +1,28 @@
-//! A cursor that circles through the tree for as long as a doubt needs it.
+//! A cursor that circles through the tree to search for changes without an event. It moves only while a [`Doubt`] is open.
 //!
-//! A doubt is cleared when the cursor has gone once around from the place where it was raised. So a new doubt never starts the pass
-//! again, and no znode waits for longer than one lap.
+//! A doubt is cleared when the cursor has made one full lap from where it was when the doubt was raised. So a new doubt never restarts the pass, and no znode waits longer than one lap.
 
 use std::collections::BTreeMap;
 
 use zooscope_model::Tree;
 use zooscope_protocol::ZnodePath;
 
-/// What may have changed without an event. Each includes the ones before it.
+/// The kind of change that may have happened without an event. Each variant includes the ones before it.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 pub(super) enum Doubt {
     /// Something was written, and nothing points to a hidden change.
     Written,
     /// Private znodes may have been created or deleted.
     Children,
-    /// A transaction is unexplained, so any stat may have changed.
+    /// No event or stat accounts for a transaction, so any stat may have changed.
     Stats,
 }
 
 #[derive(Debug)]
 pub(super) struct Pass {
-    /// The next znode to check. Unlike an iterator, it keeps no old tree in memory.
+    /// The next znode to check. It is stored as a path, because an iterator would keep an old tree in memory.
     cursor: Position,
-    /// Where each open doubt is cleared.
+    /// The position at which each open doubt will be cleared.
     ends: BTreeMap<Doubt, Position>,
 }
 
@@ -54,7 +53,7 @@ impl Pass {
         self.ends.insert(doubt, end);
     }
 
-    /// The strongest open doubt. Without one, nothing needs to be read.
+    /// Returns the strongest open doubt, or `None` if nothing needs to be read.
     pub(super) fn doubt(&self) -> Option<Doubt> {
         self.ends.keys().next_back().copied()
     }
@@ -64,7 +63,7 @@ impl Pass {
         &self.cursor.path
     }
 
-    /// Moves on in the order of [`Tree::walk`], and from the last znode to the root.
+    /// Moves the cursor to the next znode in the order of [`Tree::walk`]. After the last znode, it wraps around to the root.
     pub(super) fn advance(&mut self, tree: &Tree) {
         let root = ZnodePath::root();
         let next = tree.next_path(&root, &self.cursor.path);
@@ -82,7 +81,7 @@ impl Position {
     }
 }
 
-/// The next znode with mirrored or left-out children, in the order of [`Tree::walk`]. Skips a directory of leaves in constant time.
+/// Returns the next znode after `path` that has children, in the order of [`Tree::walk`]. Children that are left out count too. A directory that contains only leaves is skipped over in constant time.
 pub(super) fn next_directory(tree: &Tree, path: &ZnodePath) -> Option<ZnodePath> {
     // No name is empty, so this starts at the first child if `name` is empty.
     let first_after = |parent: &ZnodePath, name: &str| {

@@ -1,6 +1,6 @@
-//! Brings a part of the tree up to date for a caller who waits.
+//! Brings a part of the tree up to date for a waiting caller.
 //!
-//! It only marks the znodes that differ, and then waits for the backlog. That includes their listings and their new children.
+//! A refresh marks the znodes that differ as dirty, and then waits until the backlog has processed them, including any listings and new children that follow from them.
 
 use std::ops::ControlFlow;
 
@@ -13,7 +13,7 @@ use super::messages::{Goal, Lane, Output, RefreshId, Request};
 use super::pass::next_directory;
 use super::step::Step;
 
-/// In a larger subtree, the leaves are left to the recursive watch. It only misses their ACLs and their first private children.
+/// From this size on, a refresh skips the leaves of a subtree and relies on the recursive watch. That watch misses only a leaf's new ACL and its first private children.
 const MAX_VERIFIED_ZNODES: u64 = 10_000;
 
 #[derive(Debug)]
@@ -26,16 +26,16 @@ pub(super) struct Refresh {
 #[derive(Debug)]
 enum Stage {
     Checking(Option<Cursor>),
-    /// It waits for the work that was noticed by this time.
+    /// The refresh waits until the changes that were noticed by this time have been applied.
     Waiting(Instant),
-    /// The same, after it has ended the pauses of the large directories within its goal.
+    /// The refresh has ended the pauses of the large directories within its goal, and waits for their listings.
     WaitingForListings(Instant),
 }
 
 /// The next znode to check.
 #[derive(Debug)]
 struct Cursor {
-    /// The index of its subtree.
+    /// The index of the current subtree in the goal.
     subtree: usize,
     top: ZnodePath,
     path: ZnodePath,
@@ -50,7 +50,7 @@ impl Refresh {
         step: &mut Step<'_>,
     ) -> Self {
         match &goal {
-            // The server sends the events of earlier writes before this reply.
+            // The server sends the events of all earlier writes before it replies to this `sync`.
             Goal::Events => step.send(Lane::Refresh(id), Request::Sync),
             Goal::Znodes(paths) => backlog.mark_all(paths.iter().cloned(), step),
             Goal::Subtrees(tops) | Goal::WholeSubtrees(tops) => {

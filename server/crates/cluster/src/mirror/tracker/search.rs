@@ -1,7 +1,6 @@
-//! Decides when and how fast the tree is searched for changes without an event. While the zxid stands still, it is not read.
+//! Decides when and how fast the tree is searched for changes that have sent no event. Nothing is read while the zxid stays the same.
 //!
-//! The zxids and the server's count of znodes raise [doubts](Doubt). A quick sweep then checks the likeliest places, and a slow [`Pass`]
-//! the whole tree.
+//! New zxids and the server's count of znodes raise [doubts](Doubt). A quick *sweep* then checks the likeliest places, and a slow [`Pass`] checks the whole tree.
 
 use std::collections::{BTreeSet, VecDeque};
 use std::time::Duration;
@@ -18,14 +17,14 @@ use super::step::Step;
 use super::transactions::Transactions;
 use crate::zookeeper::{Progress, ZnodeEvent};
 
-/// In znodes per second: a million take 56 minutes. Each new session is an unexplained zxid, so on a real ensemble the pass never ends.
+/// The rate of the pass, in znodes per second, at which a million znodes take 56 minutes. It is low because the pass never ends on a real ensemble, where each new session causes an unexplained zxid.
 const LEAF_RATE: f64 = 300.0;
-/// For sweeps, and for the pass if there is no recursive watch.
+/// The rate of sweeps on a quiet ensemble, in znodes per second. The pass uses it too if there is no recursive watch.
 const FAST_RATE: f64 = 5_000.0;
 const SLOW_RATE: f64 = 1_250.0;
-/// With more transactions per second, the ensemble is busy. Some of them are then always unexplained, and the fast rate would never end.
+/// Above this many transactions per second, the ensemble counts as busy and is searched at the slow rate. Some transactions of a busy ensemble are always unexplained, so a fast search would never stop.
 const MAX_QUIET_RATE: f64 = 25.0;
-/// A doubt is raised up to this long after its transaction, so a pass may start with the reads of this time at once.
+/// A pass may start with a burst of this much time's worth of reads. That makes up for the delay between a transaction and the doubt that it raises.
 const HEAD_START: Duration = Duration::from_secs(3);
 
 const ZXID_INTERVAL: Duration = Duration::from_millis(250);
@@ -33,19 +32,19 @@ const COUNT_INTERVAL: Duration = Duration::from_secs(2);
 /// The shortest time between the starts of two laps, unless the second has a stronger doubt.
 const LAP_INTERVAL: Duration = Duration::from_secs(4);
 
-/// How many of the newest events, and of the changes that polling has found, count as likely places.
+/// How many paths each sweep checks first, from the newest events and again from the changes that the search has found.
 const MAX_RECENT_PATHS: usize = 200;
-/// The time from one sweep of the likely places to the next, as a multiple of the time that it takes.
+/// The time from the start of one sweep to the next, as a multiple of the sweep's duration.
 const SWEEP_INTERVAL_FACTOR: u32 = 10;
 
 #[derive(Debug)]
 pub(super) struct Search {
     transactions: Transactions,
-    /// The transactions up to here have raised their doubts.
+    /// The progress up to which transactions have been assessed, and have raised their doubts.
     assessed: Progress,
-    /// How many of them are unexplained.
+    /// How many of the assessed transactions no event or stat accounts for.
     unexplained: u64,
-    /// The transactions that are assessed next, and when they were noticed.
+    /// The progress that will be assessed next, and when it was first seen.
     unassessed: Option<(Progress, Instant)>,
     activity: Activity,
     count_check: CountCheck,
@@ -53,10 +52,10 @@ pub(super) struct Search {
     laps: Laps,
 }
 
-/// The ensemble during the last [`COUNT_INTERVAL`].
+/// How active the ensemble was during the last [`COUNT_INTERVAL`].
 #[derive(Debug)]
 struct Activity {
-    /// At its end.
+    /// When the interval ended.
     at: Instant,
     zxid: Zxid,
     has_private_znodes: bool,
@@ -67,10 +66,10 @@ struct Activity {
 /// After a doubt, a sweep checks the znodes that have changed lately, and then all directories.
 #[derive(Debug, Default)]
 struct Sweeps {
-    /// Clients often set the ACL of a znode that they have just created, and write again where they have written before.
+    /// The paths of the newest events. Clients often set the ACL of a znode that they have just created, and write again where they have written before.
     recent_events: VecDeque<ZnodePath>,
     recent_finds: VecDeque<ZnodePath>,
-    /// The strongest one since the start of the last sweep.
+    /// The strongest doubt that was raised since the last sweep began.
     doubt: Option<Doubt>,
     last: Option<Sweep>,
 }
@@ -78,28 +77,28 @@ struct Sweeps {
 #[derive(Debug)]
 struct Sweep {
     started: Instant,
-    /// So far, and at least as long as at the slow rate.
+    /// How long the sweep has taken so far, but at least the time that its reads would take at the slow rate.
     duration: Duration,
     recent: VecDeque<ZnodePath>,
-    /// `None` at its end.
+    /// The next directory to check, or `None` when the sweep has finished.
     directory: Option<ZnodePath>,
 }
 
-/// Moves the pass on while it has a doubt.
+/// Sends the checks of the [`Pass`] for as long as a doubt is open.
 #[derive(Debug, Default)]
 struct Laps {
     pass: Pass,
     last: Option<Lap>,
     pace: Pace,
-    /// The last published time before which all changes have been found.
+    /// The time last published as [`News::Searched`]. All changes before it have been found.
     searched: Option<Instant>,
 }
 
-/// The cursor's way from the root to the last znode.
+/// One trip of the pass through the tree, from the root to the last znode.
 #[derive(Debug, Clone, Copy)]
 struct Lap {
     started: Instant,
-    /// The weakest doubt with which a part of it was read.
+    /// The weakest doubt that was in effect during any part of the lap.
     doubt: Doubt,
 }
 
@@ -112,9 +111,9 @@ struct Pace {
 /// Compares the server's count of znodes with the events.
 #[derive(Debug, Default)]
 struct CountCheck {
-    /// The last count minus the growth that events have reported. Only a creation or deletion without an event changes it.
+    /// The server's last count of znodes, minus the growth that events have reported. This value changes only if a znode is created or deleted without an event.
     offset: Option<i64>,
-    /// Whether a transaction has followed that count, or the start of the scan, without raising a doubt.
+    /// Whether there have been transactions since the last count, or since the start of the scan, that may have changed private znodes and have not been checked yet.
     has_unchecked_writes: bool,
 }
 
@@ -156,7 +155,7 @@ impl Search {
         }
     }
 
-    /// Takes the znodes that a check has found changed.
+    /// Remembers the changed znodes that a sweep or the pass has found, so that the next sweeps check them first.
     pub(super) fn remember(&mut self, lane: Lane, changed: &[ZnodePath]) {
         if matches!(lane, Lane::Directories | Lane::Pass) {
             for path in changed {
@@ -165,7 +164,7 @@ impl Search {
         }
     }
 
-    /// Before 3.9 and without a recursive watch, this counts each transaction.
+    /// Returns the number of transactions that have sent no event with their zxid. That includes every transaction on servers before 3.9, and on servers without a recursive watch.
     pub(super) fn count_without_event(&mut self, step: &Step<'_>) -> u64 {
         self.transactions
             .count_without_event(step.connection.progress)
@@ -185,9 +184,9 @@ impl Search {
         self.sweeps.doubt = self.sweeps.doubt.max(Some(doubt));
     }
 
-    /// Raises a doubt whenever the zxid has moved. It sends no requests, because the health probe gets a reply each second.
+    /// Raises a doubt whenever the zxid has moved. This needs no requests of its own, because the health probe gets a reply with the zxid every second.
     fn assess_zxids(&mut self, backlog: &Backlog, step: &mut Step<'_>) {
-        // The updates explain zxids. They also add znodes to the tree, which the pass must not miss.
+        // Wait for the pending updates first. Their stats may account for the new zxids, and they add znodes to the tree that the pass must not miss.
         let is_ready = |(_, seen): &mut (Progress, Instant)| {
             step.is_due(*seen + ZXID_INTERVAL) && backlog.is_worked_off(*seen)
         };
@@ -195,7 +194,7 @@ impl Search {
             let count = self.transactions.count_unexplained(progress);
             let is_explained = std::mem::replace(&mut self.unexplained, count) == count;
 
-            // Without a recursive watch, the stat of one znode says nothing about the rest of a multi.
+            // Without a recursive watch, even an explained zxid leaves every stat in doubt, because one znode's stat says nothing about the rest of a multi.
             self.raise(if is_explained && step.setup.has_recursive_watch {
                 Doubt::Written
             } else {
@@ -238,7 +237,7 @@ impl Search {
             return;
         }
 
-        // One transaction may delete a private znode and create another, which leaves the count as it is.
+        // The count is useful only if there are no private znodes. Otherwise one transaction could delete a private znode and create another, and leave the count unchanged.
         if !has_private_znodes && !earlier.has_private_znodes {
             step.send(Lane::Count, Request::Count);
         } else if self.count_check.is_doubtful(None, false) {
@@ -268,7 +267,7 @@ fn full_rate(is_busy: bool) -> f64 {
     if is_busy { SLOW_RATE } else { FAST_RATE }
 }
 
-/// A private znode looks like a leaf, but may hide a whole application. Without a recursive watch, the pass is fast enough.
+/// Returns the private znodes that a sweep should treat as directories. A private znode looks like a leaf, but may hide a whole application. The list is empty without a recursive watch, because the pass is then fast enough.
 fn possible_directories(backlog: &Backlog, step: &Step<'_>) -> Vec<ZnodePath> {
     let mut paths = Vec::new();
     for parent in backlog
@@ -348,7 +347,7 @@ impl Sweeps {
 }
 
 impl Laps {
-    /// `is_assessed` says whether all known transactions have raised their doubts.
+    /// Sends the next batch of the pass if it is due. `is_assessed` says whether all known transactions have already raised their doubts.
     fn advance(&mut self, is_busy: bool, is_assessed: bool, step: &mut Step<'_>) {
         if step.connection.is_waiting(Lane::Pass) {
             return;
@@ -379,7 +378,7 @@ impl Laps {
         step.connection.space(Lane::Pass, due - step.now);
     }
 
-    /// Publishes the start of a finished lap. While nothing is written, the last lap is as good as a new one.
+    /// Publishes the time before which all changes have been found, which is the start of the last finished lap. While nothing is written, that time moves forward without a new lap.
     fn report(&mut self, is_assessed: bool, step: &mut Step<'_>) {
         let synced_at = step.connection.synced_at;
         let is_old = self
@@ -397,7 +396,7 @@ impl Laps {
         step.publish(News::Searched(searched));
     }
 
-    /// They end with the lap or with the doubt.
+    /// Fills the next batch of checks. The batch ends early when the lap ends or the doubt is cleared.
     fn next_checks(&mut self, doubt: Doubt, step: &Step<'_>) -> Checks {
         let detail = match doubt {
             Doubt::Written | Doubt::Children => Detail::Children,
@@ -427,7 +426,7 @@ impl Lap {
 }
 
 impl Pace {
-    /// Returns when the next batch may start.
+    /// Accounts for a batch of this many znodes, and returns when the next batch may start.
     fn add(&mut self, now: Instant, znodes: usize, znodes_per_second: f64) -> Instant {
         let earliest = now.checked_sub(HEAD_START).unwrap_or(now);
         let start = self.due.map_or(earliest, |due| due.max(earliest));
@@ -436,8 +435,7 @@ impl Pace {
 }
 
 impl CountCheck {
-    /// Whether private znodes may have been created or deleted since the last count. `offset` is `None` if there is no new count.
-    /// With `may_wait`, the next one decides then.
+    /// Returns whether private znodes may have been created or deleted since the last count. `offset` is `None` if there is no new count. In that case, `may_wait` leaves the decision to the next count.
     fn is_doubtful(&mut self, offset: Option<i64>, may_wait: bool) -> bool {
         if offset.is_none() && may_wait {
             return false;

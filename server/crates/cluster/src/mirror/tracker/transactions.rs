@@ -1,8 +1,8 @@
-//! Counts the transactions that the mirror cannot explain, from the zxids in replies, events and stats.
+//! Counts the transactions that the mirror cannot account for, from the zxids in replies, events and stats.
 //!
-//! Every change has a zxid, and every reply names the server's last one. A zxid that no event and no stat names may be a `setACL`
-//! or a write to a private znode. It may also be a new session, a closed one or a failed write: nothing tells these apart.
-//! A named zxid is no `setACL`, because a multi cannot contain one. But it may also have created or deleted private znodes.
+//! Every change has a zxid, and every reply carries the server's last zxid. A zxid that appears in no event and no stat may be a `setACL` or a write to a private znode. It may also be a new session, a closed session or a failed write, and the mirror cannot tell these apart.
+//!
+//! A zxid that does appear in an event or a stat is not a `setACL`, because a multi cannot contain one. But that transaction may still have created or deleted private znodes as well.
 
 use std::cmp::Ordering;
 use std::collections::BTreeSet;
@@ -11,7 +11,7 @@ use zooscope_protocol::{EventKind, Stat, Zxid};
 
 use crate::zookeeper::Progress;
 
-/// The evidence of one session.
+/// The zxids that events and stats have revealed during one session.
 #[derive(Debug)]
 pub(super) struct Transactions {
     events: Tally,
@@ -19,11 +19,11 @@ pub(super) struct Transactions {
     growth: Growth,
 }
 
-/// Counts the zxids that were never named.
+/// Counts the zxids that the server has used, but that were never passed to `name`.
 #[derive(Debug, Default)]
 struct Tally {
     settled: Progress,
-    /// Only those after `settled`.
+    /// The zxids after `settled` that have appeared in an event or a stat.
     named: BTreeSet<Zxid>,
     unnamed: u64,
 }
@@ -34,12 +34,12 @@ struct Growth {
     total: i64,
     /// The zxid of the last reply before the newest event.
     reply_zxid: Zxid,
-    /// The total when the first reply with that zxid arrived.
+    /// The value of `total` when the first reply with `reply_zxid` arrived.
     total_at_reply: i64,
 }
 
 impl Transactions {
-    /// The scan sees all transactions up to its start, so they need no explanation.
+    /// Starts counting at `scan_start`. Earlier transactions need no explanation, because the scan sees their results.
     pub(super) fn new(scan_start: Progress) -> Self {
         let tally = || Tally {
             settled: scan_start,
@@ -52,7 +52,7 @@ impl Transactions {
         }
     }
 
-    /// Takes each event of the recursive watch, in the server's order. Servers before 3.9 send no `zxid`.
+    /// Records an event of the recursive watch. Events must be recorded in the server's order. `zxid` is `None` on servers before 3.9.
     pub(super) fn record_event(
         &mut self,
         kind: EventKind,
@@ -75,21 +75,20 @@ impl Transactions {
         }
     }
 
-    /// How many transactions from the start of the scan up to `progress`, or up to a later event, had no event with their zxid.
+    /// Returns how many transactions since the start of the scan have sent no event with their zxid. The count runs up to `progress`, or up to the last event if that is later.
     pub(super) fn count_without_event(&mut self, progress: Progress) -> u64 {
         self.events.settle(progress);
         self.events.unnamed
     }
 
-    /// How many transactions from the start of the scan up to `progress` no event and no stat has named. Later evidence is too late.
+    /// Returns how many transactions between the start of the scan and `progress` have appeared in no event and no stat. Events and stats that arrive after this call no longer lower the count.
     pub(super) fn count_unexplained(&mut self, progress: Progress) -> u64 {
         let tally = &mut self.events_and_stats;
         tally.settle(progress);
         tally.unnamed
     }
 
-    /// By how many znodes the events up to the first reply with this zxid have grown the tree. They must all be recorded. `None` if an
-    /// event has followed a later reply.
+    /// Returns the net number of znodes that events had added when the first reply with this zxid arrived. All those events must have been recorded. Returns `None` if that is no longer known, because an event has arrived after a newer reply.
     pub(super) fn growth_at(&self, zxid: Zxid) -> Option<i64> {
         let growth = &self.growth;
         match growth.reply_zxid.cmp(&zxid) {
@@ -101,7 +100,7 @@ impl Transactions {
 }
 
 impl Tally {
-    /// Nothing is settled during a scan, which may take minutes.
+    /// The maximum number of remembered zxids. A limit is needed because nothing is settled during a scan, which may take minutes.
     const MAX_NAMED: usize = 50_000;
 
     fn name(&mut self, zxid: Zxid) {
@@ -116,7 +115,7 @@ impl Tally {
         }
     }
 
-    /// A step back counts like a transaction.
+    /// Finalizes the count up to `progress`. Each time that the server's zxid went backwards counts as one unexplained transaction.
     fn settle(&mut self, progress: Progress) {
         let setbacks = progress.setbacks.saturating_sub(self.settled.setbacks);
         self.settled.setbacks += setbacks;
