@@ -1,4 +1,4 @@
-//! Problems: the causes of a revision and of the ensemble, followed over time as incidents.
+//! Tracks the problems of a cluster over time. Causes from the revisions and from the ensemble's health become incidents and alerts.
 
 mod alerts;
 mod incident_record;

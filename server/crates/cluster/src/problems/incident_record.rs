@@ -1,4 +1,4 @@
-//! One occurrence of a problem, as it is saved.
+//! The saved record of an incident, which is one occurrence of a problem.
 
 use std::cmp::Reverse;
 
@@ -13,57 +13,57 @@ use zooscope_protocol::history::problem::{
 use zooscope_protocol::{Finding, FindingCode, SessionId, Severity, Timestamp, ZnodePath};
 
 const MAX_BLOCKERS: usize = 16;
-/// A problem that returns within this time flaps. Its alert ends only after it has been gone for as long.
+/// A problem that returns within this time counts as flapping. Its alert then ends only after the problem has been gone for this long.
 pub(super) const FLAP_WINDOW_MS: u64 = 10 * 60_000;
-/// What has changed after a longer time without a sample has no exact time.
+/// If two samples are further apart than this, the exact time of a change between them counts as unknown.
 pub(super) const MAX_SAMPLE_GAP_MS: u64 = 5_000;
 
-/// An incident as it is saved. Users see it only after redaction.
+/// The saved form of an incident. It must be redacted before users see it.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct IncidentRecord {
     pub id: u64,
-    /// The newest finding of its cause at its peak severity. After its end, the finding about its worst blocker.
+    /// The newest finding of the incident's cause at its peak severity. Once the incident has ended, this is the finding about its worst blocker.
     pub finding: Finding,
     pub since: Timestamp,
     pub until: Option<Timestamp>,
-    /// When the console last saw its cause. After a crash, it may be a minute too early.
+    /// When the console last saw the incident's cause. After a crash of the console, this may be up to a minute too early.
     pub seen_at: Option<Timestamp>,
-    /// When its last overdue hold, claim or pause ended, while it stays open in case another follows.
+    /// When the last overdue hold, claim or pause ended. This is set while the incident stays open in case another one follows.
     pub gone_at: Option<Timestamp>,
-    /// One of its overdue holds, claims or pauses has closely followed another. Its alert then ends like that of a problem that flaps.
+    /// Whether an overdue hold, claim or pause closely followed another one. If so, the alert ends as late as that of a flapping problem.
     #[serde(default)]
     pub has_recurred: bool,
-    /// It has ended only because the console can no longer see its fault.
+    /// Whether the incident ended only because the console can no longer see the fault.
     #[serde(default)]
     pub is_unwatched: bool,
-    /// It has ended only because `rules` have changed.
+    /// Whether the incident ended only because the settings in `rules` changed.
     #[serde(default)]
     pub is_ended_by_setting: bool,
-    /// What the settings said about each of its [subjects](Self::subjects) at the last sample. `None` before the first one.
+    /// The settings for each of the incident's [subjects](Self::subjects) at the last sample, or `None` before the first sample.
     pub rules: Option<Vec<PathRules>>,
     pub sessions: Vec<SessionId>,
     pub muted_until: Option<Timestamp>,
-    /// The worst finding of each other code and scope that has belonged to it.
+    /// The other findings that have belonged to the incident. Only the worst finding of each code and scope is kept.
     pub symptoms: Vec<Finding>,
     /// The symptom that explains the severity of `finding`.
     pub severity_reason: Option<Finding>,
-    /// In the order in which they appeared.
+    /// The clients involved, in the order in which they appeared.
     pub clients: Vec<ProblemClient>,
-    /// At its peak.
+    /// The greatest harm that the incident has caused.
     pub harm: Harm,
-    /// When a user last acted on its znodes.
+    /// When a user last acted on the incident's znodes.
     pub acted_at: Option<Timestamp>,
-    /// The longest hold first.
+    /// The holders that have blocked other clients, with the longest hold first.
     pub blockers: Vec<Blocker>,
-    /// While it is open, the finding from the time of its worst blocker.
+    /// The finding from the time of the worst blocker. It is kept while the incident is open, and replaces `finding` when it ends.
     pub worst_phase: Option<Finding>,
     pub item: Option<ProblemItem>,
-    /// The limit that it has raised. `None` while it is open.
+    /// The higher limit that the console has learned from this incident. It is `None` while the incident is open.
     pub lesson: Option<Lesson>,
 }
 
 impl IncidentRecord {
-    /// It is open, and has not been seen in a sample yet.
+    /// Creates an open incident for a cause. `seen_at` is not set yet.
     pub fn new(id: u64, cause: &Cause, since: Timestamp) -> Self {
         let mut record = Self {
             id,
@@ -97,7 +97,7 @@ impl IncidentRecord {
         ProblemKey::of(&self.finding)
     }
 
-    /// Its lock, queue or directory, or the locks of its deadlock.
+    /// Returns the paths that the incident is about: its lock, queue or directory, or all locks of a deadlock.
     pub fn subjects(&self) -> impl Iterator<Item = &ZnodePath> {
         self.finding
             .deadlocked_locks()
@@ -105,23 +105,23 @@ impl IncidentRecord {
             .chain(self.finding.about.path())
     }
 
-    /// Whether it has ended because its fault has.
+    /// Returns whether the incident ended because the fault really went away.
     pub fn is_resolved(&self) -> bool {
         self.until.is_some() && !self.is_unwatched && !self.is_ended_by_setting
     }
 
-    /// The finding, then its symptoms.
+    /// Returns the incident's main finding, followed by its symptoms.
     pub fn findings(&self) -> impl Iterator<Item = &Finding> {
         std::iter::once(&self.finding).chain(&self.symptoms)
     }
 
-    /// `None` unless its own lock or queue had holds, claims or pauses from which the console may learn.
+    /// Returns the overdue holds, claims or pauses of the incident's own lock or queue that the console may learn from, or `None` if there were none.
     pub fn stalls(&self) -> Option<StallPeriod<'_>> {
         let own = self.findings().filter(|it| it.about == self.finding.about);
         StallPeriod::new(own, self.since..=self.seen_at.unwrap_or(self.since))
     }
 
-    /// The name of the client, item or server that causes it. For a wait, that is its [holder](Self::holder).
+    /// Returns the name of the client, item or server that causes the incident. If clients wait for a lock, that is the [holder](Self::holder).
     pub fn blocker(&self) -> Option<String> {
         let named = self.finding.blocker();
         named.or_else(|| Some(self.holder()?.client.label()))
@@ -133,19 +133,19 @@ impl IncidentRecord {
         present.or(self.blockers.first())
     }
 
-    /// Set if it ended while the console had no live data: between this time and `until`.
+    /// If the incident ended while the console had no live data, returns the earliest possible time of its end. The real end lies between that time and `until`.
     pub fn ended_after(&self) -> Option<Timestamp> {
         let until = self.until.filter(|_| self.is_resolved())?;
         self.seen_at
             .filter(|seen| seen.millis_until(until) > MAX_SAMPLE_GAP_MS)
     }
 
-    /// The end of its mute, unless that has passed.
+    /// Returns when the incident's mute ends, or `None` if it is not muted at `now`.
     pub fn remaining_mute(&self, now: Timestamp) -> Option<Timestamp> {
         self.muted_until.filter(|until| *until > now)
     }
 
-    /// Replaces a hidden cause with its first visible symptom that is a warning or worse. Returns `None` without such a symptom.
+    /// Returns a copy that is redacted for a reader. If the cause is hidden, the first visible symptom that is at least a warning takes its place. Without such a symptom, the result is `None`.
     pub fn redacted(&self, reader: &dyn Reader) -> Option<Self> {
         let mut record = self.clone();
         record.symptoms.redact(reader);
@@ -190,7 +190,9 @@ impl IncidentRecord {
         Some(record)
     }
 
-    /// Severity, harm, symptoms and clients only grow. Returns whether one of them has; other changes are saved with the next of these.
+    /// Merges the cause from the current sample into the incident. Severity, harm, symptoms and clients only ever grow.
+    ///
+    /// Returns whether the incident has changed enough to be saved. Minor changes are saved along with the next such change.
     pub(super) fn observe(&mut self, cause: &Cause) -> bool {
         let is_worse = cause.finding.severity > self.finding.severity || cause.harm > self.harm;
         let symptom_count = self.symptoms.len();
@@ -209,7 +211,7 @@ impl IncidentRecord {
 
         let mut has_news = is_worse || was_gone || self.symptoms.len() != symptom_count;
         for client in &cause.clients {
-            // Those that get the lock after the fix are not to blame.
+            // Don't add clients that acquire the lock after the blocker is gone, because they are not to blame.
             let is_successor =
                 !client.is_waiter && cause.blockers.is_empty() && !self.blockers.is_empty();
             has_news |= !is_successor && self.add_client(client);
@@ -226,7 +228,7 @@ impl IncidentRecord {
         has_news
     }
 
-    /// Returns whether the hold is new or blocks more clients.
+    /// Adds a blocker or updates a known one. Returns whether the blocker is new, blocks more clients than before, or has a new name.
     fn add_blocker(&mut self, blocker: &Blocker) -> bool {
         let mut clients = self.clients.iter_mut();
         if let Some(client) = clients.find(|client| client.is_same(&blocker.client)) {
@@ -247,7 +249,7 @@ impl IncidentRecord {
                 known.client.address.clone_from(&blocker.client.address);
             }
         } else {
-            // A new hold is short, but may become the longest.
+            // Always make room for a new hold. It is still short, but may become the longest.
             self.blockers.truncate(MAX_BLOCKERS - 1);
             self.blockers.push(blocker.clone());
         }
@@ -258,7 +260,7 @@ impl IncidentRecord {
     }
 
     fn follow_worst_phase(&mut self, cause: &Cause) {
-        // A server lags while it recovers.
+        // Remember the loss of a server as the worst phase, because the server's lag during its recovery is only a consequence.
         if cause.finding.profile().role == FindingRole::LostServer {
             self.worst_phase = Some(cause.finding.clone());
         }
@@ -276,7 +278,7 @@ impl IncidentRecord {
         }
     }
 
-    /// Ends it. The waits after the fix are only consequences, so the finding of its worst phase returns.
+    /// Ends the incident, and restores the finding from its worst phase. Any waits that were seen after the fix are only consequences.
     pub(super) fn close(&mut self, until: Timestamp) {
         self.until = Some(until);
         self.gone_at = None;
@@ -293,7 +295,7 @@ impl IncidentRecord {
         }
     }
 
-    /// Keeps the peak severity. A finding of another kind becomes a symptom.
+    /// Replaces the main finding, but keeps the peak severity. If the old finding is of another kind, it becomes a symptom.
     pub(super) fn replace_finding(&mut self, finding: &Finding) {
         let new = Finding {
             severity: finding.severity.max(self.finding.severity),
@@ -320,7 +322,7 @@ impl IncidentRecord {
         }
     }
 
-    /// A client keeps its first role. Returns whether the client or its address is new.
+    /// Adds a client or updates a known one, which keeps its original role. Returns whether the client, its address or its name is new.
     fn add_client(&mut self, client: &ProblemClient) -> bool {
         if let Some(known) = self.clients.iter_mut().find(|known| known.is_same(client)) {
             let has_new_address = client.address.is_some() && client.address != known.address;
@@ -342,9 +344,9 @@ impl IncidentRecord {
     }
 }
 
-/// A client may register after it has queued, or be located, and then has a better name. Returns whether the name has changed.
+/// Updates a known client's name if a better one is available, and returns whether it has changed. A client gets a better name when it registers after joining the line, or when its pod or host is found.
 fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
-    // After a restart of the console, a pod that has ended cannot be found again. A wrong name is withdrawn by a location without one.
+    // Keep a known location if the new sample has none, because a pod that has ended cannot be found again after the console restarts. To withdraw a wrong name, the sample has a location without a name.
     let known_name = known.location.as_ref().and_then(|location| location.name());
     let has_lost_location = known_name.is_some() && now.location.is_none();
     let has_new_location = now.location.is_some() && now.location != known.location;
@@ -360,7 +362,7 @@ fn rename(known: &mut ProblemClient, now: &ProblemClient) -> bool {
     is_better
 }
 
-/// Whether a finding is about one overdue hold, claim or pause. Its end does not show that the next one will be in time.
+/// Returns whether a finding is about a *stall*: a single overdue hold, claim or pause. The end of a stall does not show that the problem is over, because the next one may be overdue too.
 pub(super) fn is_stall(finding: &Finding) -> bool {
     matches!(
         finding.code(),

@@ -1,4 +1,4 @@
-//! Reads the findings of three types that have become `held_long`, in saved incidents, alerts and notifications.
+//! Upgrades saved incidents, alerts and notifications that contain one of the three finding types that were merged into `held_long`.
 
 use serde_json::{Value, json};
 use zooscope_protocol::{FindingCode, Timestamp};
@@ -6,12 +6,12 @@ use zooscope_protocol::{FindingCode, Timestamp};
 /// The codes that now stand for [`FindingCode::HeldLong`].
 pub const MERGED_TYPES: [&str; 3] = ["contenders_give_up", "overdue_hold", "self_wait"];
 
-/// Converts the findings anywhere in saved JSON. They keep their facts, because masks apply to those.
+/// Converts the findings of the old types anywhere in saved JSON. Their facts are converted instead of dropped, because masks are applied to facts.
 pub fn upgrade_findings(json: &mut Value) {
     upgrade(json, &json!(Timestamp::default()));
 }
 
-/// `since` is the start of the nearest record around it.
+/// Converts a JSON value recursively. `since` is the start time of the nearest enclosing record.
 fn upgrade(json: &mut Value, since: &Value) {
     let since = json.get("since").unwrap_or(since).clone();
 

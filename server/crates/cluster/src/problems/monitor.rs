@@ -38,22 +38,21 @@ use crate::recorder::{Recorder, Summary};
 const EXPIRY_INTERVAL: Duration = Duration::from_secs(10);
 /// How often session details are requested while clients are blocked.
 const SESSION_INFO_INTERVAL: Duration = Duration::from_secs(60);
-/// How long after a release the sessions are requested all the time, so that the note ends soon after the old holder. Later the recorder's
-/// request each minute is enough.
+/// How long session details are requested continuously after a lock was released by an action, so that the warning about the old holder ends soon after its session does. After this time, the recorder's request once a minute is enough.
 const RELEASE_FOLLOW_UP_MS: u64 = 10 * 60 * 1_000;
-/// The maximum number of locks whose watches are requested, which can explain why an incident does not end.
+/// The maximum number of locks whose watches are requested. The watches can explain why an incident does not end.
 const MAX_WATCHED_LOCKS: usize = 16;
 
 /// Delivers alerts. It is called once a second from the thread that detects incidents, and must not block.
 pub trait AlertListener: Debug + Send + Sync {
-    /// Gets all open alerts of a cluster, and those that have ended in the last 15 minutes. The oldest is first.
+    /// Receives all open alerts of a cluster and those that ended in the last 15 minutes, the oldest first.
     fn update(&self, cluster: &str, alerts: Vec<Alert>, now: Timestamp);
 
-    /// Its own problems, which each cluster reports.
+    /// Returns the listener's own problems, which every cluster then reports.
     fn findings(&self, now: Timestamp) -> Vec<Finding>;
 }
 
-/// Detects the incidents of one cluster. They are kept for 14 days.
+/// Detects the incidents of one cluster, and keeps them for 14 days.
 #[derive(Debug)]
 pub struct Monitor {
     cluster: String,
@@ -66,15 +65,15 @@ pub struct Monitor {
     masks: Masks,
     summary: Arc<Summary>,
     incidents: Mutex<Incidents>,
-    /// Locked after `incidents`.
+    /// If both mutexes are needed, lock `incidents` before this one.
     alerts: Mutex<Alerts>,
-    /// Locked first. It keeps the calls of the listener in order.
+    /// Keeps the calls to the listener in order. Lock this mutex before `incidents` and `alerts`.
     notifying: Mutex<()>,
-    /// The same for the saves. Detection never takes it, because the disk may hang.
+    /// Keeps the saves in order. Lock this mutex before `incidents` and `alerts`. Detection never locks it, because a save may hang on the disk.
     saving: Mutex<()>,
     unsaved: Notify,
     storage: OnceLock<StorageCheck>,
-    /// When its task began, or last completed a sample.
+    /// When the monitor's task last completed a sample, or when it started if there has been none.
     sampled_at: Mutex<Option<Instant>>,
     sampling: Mutex<Sampling>,
     requested_addresses: Mutex<HashSet<SessionId>>,
@@ -82,13 +81,13 @@ pub struct Monitor {
 
 #[derive(Debug, Default)]
 struct Sampling {
-    /// Since when the mirror was live at the last sample. It changes with each outage, however short.
+    /// The time at which the mirror had become live, as of the last sample. A different value reveals an interruption, however short it was.
     live_since: Option<Timestamp>,
-    /// The mirror's session then. The reports of the servers end with it.
+    /// The mirror's session at the last live sample. A new session means that the servers' reports were lost.
     session: Option<SessionId>,
     expired_at: Option<Instant>,
     demanded_at: Option<Instant>,
-    /// The locks whose watches were requested then.
+    /// The locks whose watches were requested at `demanded_at`.
     demanded_locks: Vec<ZnodePath>,
     downgrades_demanded_at: Option<Instant>,
 }
@@ -137,7 +136,7 @@ impl Monitor {
                 }
 
                 let monitor = self.clone();
-                // The findings of a large cluster take a while.
+                // Use a blocking thread, because computing the findings of a large cluster takes a while.
                 run_blocking(move || monitor.observe()).await;
             }
         };
@@ -149,11 +148,11 @@ impl Monitor {
         };
         tokio::join!(detect, save);
 
-        // A user may have muted an incident since the last sample.
+        // Save once more, because a user may have muted an incident since the last sample.
         run_blocking(move || self.save()).await;
     }
 
-    /// Runs until it is dropped.
+    /// Checks the disk once a second, until this future is dropped.
     pub(crate) async fn check_storage(self: Arc<Self>, check: StorageCheck) {
         let mut ticks = clock::ticks(INTERVAL);
         self.storage.set(check).ok();
@@ -170,7 +169,7 @@ impl Monitor {
         }
     }
 
-    /// Opens the incident of a halted mirror at once, because this monitor's own task may be the one that has failed. Blocks.
+    /// Opens an incident for a halted mirror right away. This cannot wait for the next sample, because the task that failed may be the monitor's own. This call blocks.
     pub(crate) fn report_halt(&self) {
         let now = self.mirror.clock().read();
         let mut incidents = self.incidents.lock();
@@ -183,7 +182,7 @@ impl Monitor {
         self.save();
     }
 
-    /// After the restart, the ensemble's watcher continues it until the mirror is live.
+    /// Returns the finding about a halted mirror, or `None` if it has not halted. After the cluster restarts, the ensemble's watcher reports the same problem until the mirror is live.
     fn halt_finding(&self) -> Option<Finding> {
         let revision =
             Some(self.mirror.current()).filter(|revision| Mirror::is_halted(revision))?;
@@ -211,7 +210,7 @@ impl Monitor {
             self.stop_watching(|finding| !finding.is_about_ensemble());
         }
 
-        // Just after a suspend, the mirror still calls its old tree live.
+        // Right after the machine resumes from suspend, the mirror still reports its old tree as live, so check the age of its last answer too.
         if last_answer.is_some_and(|at| at.millis_until(now.time) > MAX_SAMPLE_GAP_MS) {
             self.sampling.lock().live_since = None;
             self.update_incidents(None, now);
@@ -220,7 +219,7 @@ impl Monitor {
         }
     }
 
-    /// Updates the incidents from the revision that is the newest at this time.
+    /// Updates the incidents from the newest revision, and requests the session details and watches that they need.
     pub(crate) fn sample(&self, revision: &Revision, now: ClockReading) {
         let mut sampling = self.sampling.lock();
         if revision.info.status != ClusterStatus::Live {
@@ -249,7 +248,7 @@ impl Monitor {
 
         self.update_incidents(Some(revision), now);
 
-        // If the watches decide the verdict of a lock, they come first, and wait neither for its incident nor for the next minute.
+        // Locks that cannot be judged without their watches come first. Their watches are requested at once, without waiting for an incident or for the next minute.
         let urgent = revision.locks_that_need_watches().take(MAX_WATCHED_LOCKS);
         let mut locks: Vec<ZnodePath> = urgent.cloned().collect();
         if !locks.iter().all(|it| sampling.demanded_locks.contains(it)) {
@@ -275,7 +274,7 @@ impl Monitor {
             sampling.demanded_locks = locks;
         }
 
-        // Two holders should not wait for an incident, or for the next request above.
+        // Locks that seem to have two holders get a separate request, so that they wait neither for an incident nor for the interval of the request above.
         let downgrades = revision.locks_with_possible_downgrade();
         let locks: Vec<&ZnodePath> = downgrades.take(MAX_WATCHED_LOCKS).collect();
         let demanded_at = &mut sampling.downgrades_demanded_at;
@@ -285,9 +284,9 @@ impl Monitor {
         }
     }
 
-    /// Without a live revision, only the incidents of the ensemble change.
+    /// Updates the incidents and alerts, and notifies the listener. `revision` is `None` while the mirror is not live, and then only the ensemble's incidents change.
     fn update_incidents(&self, revision: Option<&Revision>, now: ClockReading) {
-        // This takes a while in a large cluster, so do it before locking the incidents.
+        // Computing the causes takes a while in a large cluster, so do it before locking the incidents.
         let mut causes = self.ensemble_causes();
         causes.extend(revision.into_iter().flat_map(views::causes));
 
@@ -326,7 +325,7 @@ impl Monitor {
         self.notify(now.time);
     }
 
-    /// For a stopped cluster that does not start again. Receivers would keep its alerts open for ever. Blocks.
+    /// Closes all incidents of a stopped cluster that will not start again. Otherwise receivers would keep its alerts open for ever. This call blocks.
     pub fn close_incidents(&self) {
         self.stop_watching(|_| true);
         self.save();
@@ -355,7 +354,7 @@ impl Monitor {
         self.alerts.lock().remove_old(now);
     }
 
-    /// Blocks.
+    /// Writes the changed incidents and alerts to the database. This call blocks.
     pub(crate) fn save(&self) {
         let _saving = self.saving.lock();
         let database = &self.summary.database;
@@ -374,7 +373,7 @@ impl Monitor {
         }
     }
 
-    /// Requests the session details once for each new blocker, because its address is gone with its session.
+    /// Requests session details once for each new blocker, because the client's address can no longer be found after its session ends.
     fn request_addresses(&self, causes: &[Cause]) {
         let blockers = causes.iter().flat_map(|cause| &cause.blockers);
         let unknown = blockers.filter(|blocker| blocker.client.address.is_none());
@@ -389,7 +388,7 @@ impl Monitor {
         *requested = sessions;
     }
 
-    /// The current problems of the ensemble and of the console, the worst first. They are known also while the mirror is not live.
+    /// Returns the current problems of the ensemble and of the console itself, the worst first. These are available even while the mirror is not live.
     pub fn ensemble_causes(&self) -> Vec<Cause> {
         let mut findings = self.ensemble.findings();
         if let Some(halt) = self.halt_finding() {
@@ -421,7 +420,7 @@ impl Monitor {
         self.incidents.lock().mute(incident, until);
     }
 
-    /// Makes the model forget the durations of an incident that has ended, and saves that. Does nothing for other incidents. Blocks.
+    /// Makes the model forget the durations that it learned from an ended incident, and saves the result. Does nothing if the incident is still open or has no such durations. This call blocks.
     pub fn mark_as_fault(&self, incident: u64) {
         let record = self.incidents.lock().get(incident).cloned();
         let Some(record) = record.filter(|record| record.until.is_some()) else {
@@ -431,7 +430,7 @@ impl Monitor {
             return;
         };
 
-        // A second answer must not forget what has been learned since the first.
+        // If the incident is marked as a fault a second time, keep what the model has learned since the first time.
         let lesson = record
             .lesson
             .filter(|it| it.state != LessonState::Forgotten);
@@ -448,7 +447,7 @@ impl Monitor {
         self.incidents.lock().record_action(path, now);
     }
 
-    /// Notes that a user has deleted a znode, in case it is that of a blocker. `user` is `None` without authentication.
+    /// Notes that a user has deleted a znode, which may belong to the blocker of an incident. `user` is `None` if authentication is off.
     pub fn record_release(&self, znode: &ZnodePath, czxid: Zxid, user: Option<&str>) {
         let user = user.map(str::to_owned);
         self.record_end(znode, czxid, &HoldEnd::Released { user });
@@ -459,19 +458,19 @@ impl Monitor {
         self.incidents.lock().record_release(znode, czxid, end, now);
     }
 
-    /// For how long detection has made no progress. It goes on also without live data. Zero for a data directory.
+    /// Returns how long ago the monitor last completed a sample. Sampling continues even without live data. The result is zero for a data directory.
     pub fn stalled_for(&self) -> Duration {
         let sampled_at = *self.sampled_at.lock();
         sampled_at.map_or(Duration::ZERO, |at| at.elapsed())
     }
 
-    /// Grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.
+    /// Returns a counter that grows whenever [`Self::incidents`] or [`Self::ensemble_causes`] may have changed, and at least once a second.
     pub fn version(&self) -> u64 {
         let incidents = self.incidents.lock().version();
         incidents + self.ensemble.version()
     }
 
-    /// The fact of the open incident about an outage.
+    /// Returns the details of the ensemble's outage, if an incident about one is open.
     pub(crate) fn open_outage(&self) -> Option<EnsembleDown> {
         let records = self.incidents();
         let mut open = records.iter().filter(|record| record.until.is_none());
@@ -482,7 +481,7 @@ impl Monitor {
     }
 }
 
-/// Whether only a paused query could show the end of a finding.
+/// Returns whether the console cannot tell if a finding has ended, because the query that would show it is paused.
 fn is_paused(finding: &Finding, revision: &Revision) -> bool {
     let lacks_report = match finding.profile().evidence {
         Evidence::Sessions => revision.session_report.are_sessions_paused(),
@@ -492,9 +491,9 @@ fn is_paused(finding: &Finding, revision: &Revision) -> bool {
     lacks_report && needs_report(finding, revision)
 }
 
-/// False if the tree has ended a finding, or the servers that still answer have reported all its sessions.
+/// Returns whether a report from the servers is still needed to tell if a finding has ended. None is needed if one of the finding's znodes is gone, or if the servers that still answer have reported all its sessions.
 fn needs_report(finding: &Finding, revision: &Revision) -> bool {
-    // The znode that a herd watches changes with each holder.
+    // For a herd, check the lock itself, because the znode that the herd watches changes with each holder.
     let paths: Vec<_> = match finding.code() {
         FindingCode::Herd => finding.about.path().into_iter().collect(),
         _ => finding.members.iter().collect(),
@@ -519,8 +518,7 @@ fn needs_report(finding: &Finding, revision: &Revision) -> bool {
     owners.peek().is_none() || !owners.all(is_reported)
 }
 
-/// Whether an ACL or `leave_out` now hides the znodes of an incident, or they are still there but no longer recognised, as after a change of the recipes.
-/// A server may also have gained too many watches to list them.
+/// Returns whether the console can no longer see an incident's fault. There are three reasons: an ACL or `leave_out` now hides its znodes; the znodes are no longer recognised, for example after a change of the recipes; or a server now has too many watches to list them.
 fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
     let is_hidden = |path: ZnodePath| {
         let mut ancestors = std::iter::successors(Some(path), ZnodePath::parent);
@@ -528,7 +526,7 @@ fn is_out_of_sight(record: &IncidentRecord, revision: &Revision) -> bool {
         nearest.is_some_and(|znode| !znode.shows_children())
     };
 
-    // The contenders of a lock that is no longer recognised look like members.
+    // The contenders of a lock that is no longer recognised look like the members of a group.
     let is_group = |path: ZnodePath| {
         views::lock(revision, &path, 0).is_some_and(|lock| lock.kind == LockKind::Group)
     };

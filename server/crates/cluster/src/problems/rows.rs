@@ -1,4 +1,4 @@
-//! Joins the causes of one moment with their incidents, to one row for each problem.
+//! Joins the causes at one moment with their incidents, to produce one row for each problem.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, HashSet};
@@ -20,7 +20,7 @@ use super::incident_record::IncidentRecord;
 #[derive(Debug)]
 pub struct Problems {
     causes: Vec<Cause>,
-    /// Sorted from newest to oldest.
+    /// The incidents, from newest to oldest.
     records: Vec<Arc<IncidentRecord>>,
     is_complete: bool,
     caveats: Caveats,
@@ -31,7 +31,7 @@ pub struct Problems {
 #[derive(Debug)]
 pub struct ProblemHistory {
     pub row: ProblemRow,
-    /// The open one first, then by their end. At most 100.
+    /// Up to 100 incidents of the problem. The open one comes first, followed by the most recently ended ones.
     pub records: Vec<Arc<IncidentRecord>>,
 }
 
@@ -42,7 +42,7 @@ struct Moment {
 }
 
 impl Problems {
-    /// Unless the mirror `is_complete`, causes may be missing or outdated. `records` has the newest first.
+    /// Collects the current problems. If `is_complete` is false, the mirror's causes may be missing or outdated. `records` must have the newest incident first.
     pub fn present(
         causes: Vec<Cause>,
         is_complete: bool,
@@ -62,7 +62,7 @@ impl Problems {
         }
     }
 
-    /// Unless the moment `is_recorded`, the causes are the last known ones, if any. `records` are those of the present, the newest first.
+    /// Collects the problems at a past time. If `is_recorded` is false, that time was not recorded, and `causes` are the last known ones, if any. `records` are the incidents as they are now, the newest first.
     pub fn past(
         causes: Vec<Cause>,
         is_recorded: bool,
@@ -81,11 +81,11 @@ impl Problems {
         }
     }
 
-    /// Each row has at most 20 clients, and no item.
+    /// Returns the rows that match a filter. Each row has at most 20 clients, and omits the queue item.
     pub fn list(mut self, filter: &ProblemFilter) -> ProblemList {
         const MAX_CLIENTS: usize = 20;
 
-        // Every page follows the open problems, and most incidents belong to others.
+        // Drop the incidents of ended problems early. Every page subscribes to the open problems, and most incidents belong to problems that have ended.
         if filter.open == Some(true) {
             let unended = self.records.iter().filter(|record| record.until.is_none());
             let causes = self.causes.iter().map(Cause::key);
@@ -117,7 +117,7 @@ impl Problems {
         }
     }
 
-    /// The problem with this key, or the one of which it has become a symptom.
+    /// Returns the problem with this key. If that problem has become a symptom of another, the other problem is returned.
     pub fn find(mut self, key: &ProblemKey) -> Option<ProblemHistory> {
         if let Some(id) = key.incident() {
             return self.find_incident(id);
@@ -130,7 +130,7 @@ impl Problems {
         self.into_history()
     }
 
-    /// One incident with those before it. While it is a symptom of another problem, that one stands in.
+    /// Returns the history of a problem up to this incident. If the incident is open and has become a symptom of another problem, the other problem is returned.
     fn find_incident(mut self, id: u64) -> Option<ProblemHistory> {
         let record = self.records.iter().find(|record| record.id == id)?.clone();
         let key = record.key();
@@ -159,7 +159,7 @@ impl Problems {
         Some(history)
     }
 
-    /// One row for each incident, the newest first. An open one that has become a symptom is left out.
+    /// Returns one row for each incident, the newest first. An open incident that has become a symptom of another problem is left out.
     pub fn occurrences(self) -> Vec<ProblemRow> {
         let (open, ended): (Vec<_>, Vec<_>) = self
             .records
@@ -190,7 +190,7 @@ impl Problems {
     }
 }
 
-/// The problem of which a key has become a symptom, so that the link in its alert still works. `None` if it has a row of its own.
+/// Returns the key of the problem that has absorbed `key` as a symptom, so that the link in an earlier alert still works. Returns `None` if `key` has a row of its own.
 fn absorbing_key(
     key: &ProblemKey,
     causes: &[Cause],
@@ -207,7 +207,7 @@ fn absorbing_key(
     cause.map(Cause::key).or_else(|| Some(record?.key()))
 }
 
-/// Sorts open incidents first, then by their end. One that began as a wait may have a lower number than an earlier one.
+/// Returns a sort key that puts open incidents first, and then the most recently ended ones. The id cannot be used, because an incident that began as a wait may have a lower id than an earlier incident of the same problem.
 fn recency(record: &IncidentRecord) -> (bool, Reverse<Option<Timestamp>>) {
     (record.until.is_some(), Reverse(record.until))
 }
@@ -233,7 +233,7 @@ fn records_at(mut records: Vec<Arc<IncidentRecord>>, at: Timestamp) -> Vec<Arc<I
     records
 }
 
-/// One row for each key, in the order of the list. `records` has the newest first.
+/// Returns one row for each problem key, sorted as the list shows them. `records` must have the newest incident first.
 fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> Vec<ProblemRow> {
     let mut by_key: BTreeMap<ProblemKey, Vec<&IncidentRecord>> = BTreeMap::new();
     for record in records {
@@ -257,9 +257,9 @@ fn rows(causes: Vec<Cause>, records: &[Arc<IncidentRecord>], moment: Moment) -> 
             Some(_) if newest.is_unwatched => ProblemState::Unwatched,
             Some(_) if newest.is_ended_by_setting => ProblemState::EndedBySetting,
             Some(_) => ProblemState::Resolved,
-            // It is a symptom in another row.
+            // This incident is already shown as a symptom in another row.
             None if absorbed.contains(&key) => continue,
-            // The recording has neither the samples of the ensemble nor the servers' watches.
+            // In the past, trust the incident even without a cause, because the recording has neither the ensemble's samples nor the servers' watches.
             None if moment.is_past => ProblemState::Open,
             None => ProblemState::Unconfirmed,
         };
@@ -290,7 +290,7 @@ fn row(
 ) -> ProblemRow {
     let is_open = state == ProblemState::Open;
     let newest = records.first();
-    // An open problem is no incident in its first seconds, nor while it is only an info.
+    // An open problem has no incident during its first seconds, or while its severity is only info. Its newest incident is then an earlier, ended one.
     let current = newest.filter(|record| !is_open || record.until.is_none());
     let count = records.len() + usize::from(current.is_none());
 
@@ -353,14 +353,14 @@ fn row(
     }
 }
 
-/// The current facts, or what happened. `blockers` are those whose hold has ended, the worst first.
+/// Returns the sentence for a row: the current facts of an open problem, or else what happened. `blockers` are the blockers whose hold has ended, the worst first.
 fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> String {
     let role = finding.profile().role;
     let blocker = main_blocker(role, blockers).map(Blocker::sentence);
 
     match (state, blocker) {
         (ProblemState::Open, None) => finding.statement.to_string(),
-        // The waiters of a hold that has just ended are not to blame.
+        // Name the earlier blocker first, because the clients that still wait after its hold has ended are not to blame.
         (ProblemState::Open, Some(blocker)) if role == FindingRole::Wait => {
             format!("{blocker} Now: {}", finding.statement)
         }
@@ -373,7 +373,7 @@ fn sentence(finding: &Finding, state: ProblemState, blockers: &[Blocker]) -> Str
     }
 }
 
-/// The waits that go on after a hold are its aftermath, so they keep its blocker.
+/// Returns the short summary for a row. Waits that continue after a long hold are its aftermath, so their summary still names the blocker of that hold.
 fn summary(cause: &Cause, state: ProblemState, blockers: &[Blocker]) -> Summary {
     let finding = &cause.finding;
     let role = finding.profile().role;
@@ -421,7 +421,7 @@ fn is_aftermath(finding: &Finding, state: ProblemState) -> bool {
     state != ProblemState::Open || finding.blocker().is_none()
 }
 
-/// The name of the blocker, and the client if it is one. Clients may share a name, so the client is found by its znode.
+/// Returns the name of the blocker, and its client if the blocker is a client. The client is looked up by its znode, because several clients may share a name.
 fn blocker(
     cause: &Cause,
     state: ProblemState,
@@ -444,7 +444,7 @@ fn blocker(
     let name = finding.blocker();
     let is_contender = finding.has_holders() || finding.code() == FindingCode::ReleasedHolderAlive;
     let znode = match finding.code() {
-        // The claim follows its item.
+        // The finding's members are the item and then its claim, which belongs to the consumer.
         FindingCode::TakenLong | FindingCode::ConsumerDisconnected => finding.members.get(1),
         _ => finding
             .members
@@ -462,7 +462,7 @@ fn blocker(
     (name, client.cloned())
 }
 
-/// The released holder of a deadlock, or else the longest hold.
+/// Returns the blocker to name in a row: for a deadlock the holder that was released, and otherwise the one with the longest hold.
 fn main_blocker(role: FindingRole, blockers: &[Blocker]) -> Option<&Blocker> {
     let is_released = |blocker: &&Blocker| {
         matches!(

@@ -15,13 +15,13 @@ use zooscope_protocol::{Finding, FindingFact, FindingScope, Severity};
 use crate::options::Options;
 use crate::recorder::{Recorder, Summary};
 
-/// The recorder begins to delete old files at 576 MiB. The texts of [`LowDiskSpace`] name both limits.
+/// Below this much free space, the console warns. The recorder begins to delete old files at 576 MiB. The texts of [`LowDiskSpace`] mention both limits.
 const LOW_MIB: u64 = 768;
 const LOW_MIB_WITHOUT_RECORDING: u64 = 64;
 
-/// The program's audit log, without which no cluster allows actions.
+/// Reports the state of the program's audit log. No cluster allows actions while that log cannot be written.
 pub trait AuditStatus: Debug + Send + Sync {
-    /// `None` while it can be written. Called once a second, and must not block.
+    /// Returns why the audit log cannot be written, or `None` if it can. This is called once a second, and must not block.
     fn fault(&self) -> Option<AuditLogUnwritable>;
 }
 
@@ -30,7 +30,7 @@ pub(crate) struct StorageCheck {
     audit: Arc<dyn AuditStatus>,
     data_dir: PathBuf,
     has_recording: bool,
-    /// The check itself may hang with the disk.
+    /// Times the storage check itself, because it hangs too if the disk hangs.
     readings: WriteTimer,
     low_space: Mutex<Option<LowDiskSpace>>,
     recorder_error: Mutex<Option<Verbatim>>,
@@ -48,7 +48,7 @@ impl StorageCheck {
         }
     }
 
-    /// Renews what only the disk can tell. Blocks.
+    /// Reads the free disk space and the recorder's last error. This call blocks.
     pub(super) fn read(&self, recorder: &Recorder) {
         let _running = self.readings.start();
         self.observe_space(free_bytes(&self.data_dir) >> 20);
@@ -60,7 +60,7 @@ impl StorageCheck {
         *self.recorder_error.lock() = error;
     }
 
-    /// It never waits for the disk.
+    /// Returns the current storage problems, without ever waiting for the disk.
     pub(super) fn findings(&self, recorder: &Recorder, summary: &Summary) -> Vec<Finding> {
         let hang = recorder.writes.error().or(self.readings.error());
         let recording = (self.recorder_error.lock().clone())
@@ -91,7 +91,7 @@ impl StorageCheck {
         findings.collect()
     }
 
-    /// The warning ends a little above its limit, so that it does not come and go with each temporary file.
+    /// Starts or ends the warning about low disk space. The warning ends only a little above its limit, so that it does not come and go with each temporary file.
     fn observe_space(&self, free_mib: u64) {
         let mut low_space = self.low_space.lock();
         let has_recording = self.has_recording;

@@ -10,7 +10,7 @@ use super::incident_record::IncidentRecord;
 use super::incidents::Incidents;
 use super::merged_types::upgrade_findings;
 
-/// Records by their number. `None` stands for a removed one.
+/// The unsaved incidents and alerts, by id. `None` stands for a record that was removed.
 #[derive(Debug)]
 pub(super) struct Changes {
     incidents: Vec<(u64, Option<IncidentRecord>)>,
@@ -35,7 +35,7 @@ impl Changes {
         }
     }
 
-    /// After a failed write.
+    /// Marks these changes as unsaved again after a failed write.
     pub(super) fn put_back(self, incidents: &mut Incidents, alerts: &mut Alerts) {
         incidents
             .unsaved
