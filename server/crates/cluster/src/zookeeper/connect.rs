@@ -20,17 +20,17 @@ use super::{KerberosLogin, Server, TrafficCounter};
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct ConnectOptions {
     pub connect: ConnectString,
-    /// Required if the servers use TLS.
+    /// The certificates for TLS, which are required if the servers use TLS.
     pub tls: Option<TlsOptions>,
     pub credentials: Option<Credentials>,
-    /// The connection is closed if a reply is longer.
+    /// The maximum size of a reply. A longer reply closes the connection.
     pub max_reply_bytes: usize,
-    /// Counts all connections that are opened with these options or their clones.
+    /// Counts the traffic of all connections that are opened with these options or their clones.
     pub traffic: TrafficCounter,
 }
 
 impl ConnectOptions {
-    /// Whether its sessions may read more than an anonymous one.
+    /// Returns whether sessions with these options log in, and so may read more than an anonymous session.
     pub(crate) fn has_login(&self) -> bool {
         let has_certificate = self
             .tls
@@ -53,7 +53,7 @@ pub struct TlsOptions {
 pub enum Authorities {
     /// A PEM file or a truststore.
     File(Store),
-    /// In PEM format.
+    /// The certificates as text in PEM format.
     Text(Secret),
 }
 
@@ -66,7 +66,7 @@ pub enum ClientCertificate {
     },
     Store {
         store: Store,
-        /// Required if the store has several keys.
+        /// The alias of the key to use, which is required if the store has several keys.
         alias: Option<String>,
     },
 }
@@ -77,7 +77,7 @@ type TlsError = (&'static str, String);
 /// Certificates or a private key.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub enum Pem {
-    /// It is read for each session, so it can be renewed.
+    /// A PEM file. It is read again for each session, so it can be renewed while the console runs.
     File(PathBuf),
     Text(Secret),
 }
@@ -94,12 +94,12 @@ pub enum Credentials {
 }
 
 impl ConnectOptions {
-    /// Enough for the names of a million children.
+    /// The default limit for the size of a reply, which is enough for the names of a million children.
     pub const DEFAULT_MAX_REPLY_BYTES: usize = 64 * 1024 * 1024;
 }
 
 impl Authorities {
-    /// A file without a password.
+    /// Returns the CA certificates in a file that needs no password.
     pub fn file(path: impl Into<PathBuf>) -> Self {
         Self::File(Store::new(path))
     }
@@ -146,7 +146,7 @@ impl ClientCertificate {
 
     fn key_error(&self, error: &rustls::Error) -> TlsError {
         let error = &match error {
-            // Java 8 generates DSA keys by default.
+            // The key may be a DSA key, which Java 8 generates by default.
             rustls::Error::General(_) => {
                 "the key must be RSA with 2048 to 4096 bits, EC with P-256 or P-384, or Ed25519"
                     .to_owned()
@@ -194,10 +194,10 @@ fn in_file(path: &Path, error: &impl fmt::Display) -> String {
 }
 
 impl TlsOptions {
-    /// Reads the files. It blocks, for a store also while it derives keys from the password.
+    /// Reads the certificate files and builds the TLS configuration. This call blocks while it reads, and while it derives keys from the password of a store.
     ///
     /// # Errors
-    /// The key of `[cluster.tls]` and a message, if a file is unreadable or invalid, or if others can read a key or a password.
+    /// Returns the affected key of `[cluster.tls]` and a message if a file is unreadable or invalid, or if other users can read a private key or a password.
     pub fn client_config(&self) -> Result<Arc<ClientConfig>, (&'static str, String)> {
         let builder = ClientConfig::builder().with_root_certificates(self.ca.roots()?);
         let Some(certificate) = &self.client_certificate else {
@@ -223,11 +223,10 @@ pub struct ConnectString {
 impl ConnectString {
     const DEFAULT_PORT: u16 = 2181;
 
-    /// A server may be preceded by `tcp://` or `tcp+tls://`. The default port is 2181. Dubbo's form,
-    /// `zookeeper://a:2181?backup=b:2181,c:2181`, is accepted too.
+    /// Parses a connect string. A server may be preceded by `tcp://` or `tcp+tls://`, and the default port is 2181. Dubbo's form, `zookeeper://a:2181?backup=b:2181,c:2181`, is accepted too.
     ///
     /// # Errors
-    /// Advice for the operator if a host, a port or the chroot is invalid.
+    /// Returns advice for the operator if a host, a port or the chroot is invalid.
     pub fn parse(text: &str) -> Result<Self, String> {
         let dubbo_servers = dubbo_servers(text)?;
         let text = dubbo_servers.as_deref().unwrap_or(text);
@@ -260,8 +259,7 @@ impl ConnectString {
         })
     }
 
-    /// Connections then refuse link-local addresses, at which clouds serve the credentials of a machine. Each connection checks the
-    /// addresses that it uses, so a later change in DNS does not get around it.
+    /// Makes all connections refuse link-local addresses, where cloud providers serve a machine's credentials. Each connection checks the addresses that it actually uses, so a later change in DNS cannot bypass the check.
     #[must_use]
     pub fn without_link_local(self) -> Self {
         Self {
@@ -270,7 +268,7 @@ impl ConnectString {
         }
     }
 
-    /// All connections then go through the proxy, which also resolves the host names. The text of the connect string stays the same.
+    /// Routes all connections through a proxy, which also resolves the host names. The text of the connect string stays the same.
     #[must_use]
     pub fn with_proxy(self, proxy: SocksProxy) -> Self {
         Self {
@@ -279,7 +277,7 @@ impl ConnectString {
         }
     }
 
-    /// If there is one, names and addresses mean what they mean on the proxy's machine. That includes `localhost`.
+    /// Returns the SOCKS proxy, if there is one. Host names and addresses, including `localhost`, are then interpreted on the proxy's machine.
     pub fn proxy(&self) -> Option<&SocksProxy> {
         match &self.route {
             Route::Proxy(proxy) => Some(proxy),
@@ -287,7 +285,7 @@ impl ConnectString {
         }
     }
 
-    /// As if each server were preceded by `tcp+tls://`.
+    /// Enables TLS for all servers, as if each were preceded by `tcp+tls://`.
     #[must_use]
     pub fn with_tls(mut self) -> Self {
         for server in &mut self.servers {
@@ -303,12 +301,12 @@ impl ConnectString {
         }
     }
 
-    /// Whether both have the same chroot and a server in common.
+    /// Returns whether both connect strings have the same chroot and at least one server in common.
     pub fn names_same_tree(&self, other: &Self) -> bool {
         self.chroot == other.chroot && self.shares_server(other)
     }
 
-    /// Whether both name the same host and port, whatever their chroots are.
+    /// Returns whether both connect strings have a host and port in common, regardless of their chroots.
     pub fn shares_server(&self, other: &Self) -> bool {
         self.servers().any(|own| {
             let mut others = other.servers();
@@ -318,7 +316,7 @@ impl ConnectString {
         })
     }
 
-    /// Whether one chroot is the other, or below it.
+    /// Returns whether the two chroots are equal, or one is below the other.
     pub fn has_overlapping_chroot(&self, other: &Self) -> bool {
         self.chroot.is_within(&other.chroot) || other.chroot.is_within(&self.chroot)
     }
@@ -328,15 +326,15 @@ impl ConnectString {
         &self.chroot
     }
 
-    /// At least one, in the order of the text.
+    /// Returns the servers in the order of the connect string. There is always at least one.
     pub fn servers(&self) -> impl ExactSizeIterator<Item = &Server> {
         self.servers.iter()
     }
 }
 
-/// The servers of an address of Dubbo's registry, separated by commas. `None` if the text has another form.
+/// Extracts the servers from a Dubbo registry address, and returns them separated by commas. Returns `None` if the text is not such an address.
 ///
-/// Anything else in the address is refused: its path is no chroot, and its parameters can have a login. The error quotes no parameter.
+/// An address with anything besides servers is refused, because its path is not a chroot and its parameters can contain a login. For the same reason, the error never quotes a parameter.
 fn dubbo_servers(text: &str) -> Result<Option<String>, String> {
     let without_scheme = text.trim().strip_prefix("zookeeper://");
     let url = without_scheme.unwrap_or(text);

@@ -22,10 +22,10 @@ use zooscope_protocol::tree::session::QueryError;
 use super::route::{Route, RouteError};
 use super::{ConnectOptions, Server, TlsOptions, TrafficCounter};
 
-/// When the files are read again, because certificates are renewed while the console runs.
+/// How long certificates are cached before their files are read again. Certificates can be renewed while the console runs.
 const CERTIFICATES_MAX_AGE: Duration = Duration::from_secs(60);
 
-/// The default connects directly, and has no certificates.
+/// Opens connections to the servers of a cluster. The default dialer connects directly, and has no certificates.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Dialer {
     route: Route,
@@ -34,7 +34,7 @@ pub(crate) struct Dialer {
     traffic: TrafficCounter,
 }
 
-/// A client port, and the way to it.
+/// A server's client port, together with the dialer that reaches it.
 #[derive(Debug, Clone)]
 pub(crate) struct Endpoint {
     pub(crate) server: Server,
@@ -51,16 +51,16 @@ pub(crate) struct Stream {
 #[derive(Debug)]
 struct Certificates {
     options: TlsOptions,
-    /// With the time of the last attempt to read them.
+    /// The cached TLS configuration, and the time of the last attempt to read its files.
     loaded: Mutex<Option<(Instant, Arc<ClientConfig>)>>,
 }
 
-/// Why there is no stream to a server.
+/// Why a connection to a server could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum DialError {
     #[error(transparent)]
     Route(#[from] RouteError),
-    /// The console's own files are unreadable or invalid.
+    /// The console's own certificate files are unreadable or invalid.
     #[error("{0}")]
     Certificates(String),
     #[error("the server's host name cannot be part of a certificate")]
@@ -82,7 +82,7 @@ pub(crate) enum DialError {
 }
 
 impl Dialer {
-    /// Takes no password from `options`. The client certificate goes only to servers whose own certificate is valid.
+    /// Creates a dialer from the route and the certificates in `options`. It keeps no ZooKeeper password, and sends the client certificate only to servers whose own certificate is valid.
     pub(crate) fn new(options: &ConnectOptions) -> Self {
         let plain = Self {
             route: options.connect.route.clone(),
@@ -92,7 +92,7 @@ impl Dialer {
         plain.with_tls(options.tls.as_ref())
     }
 
-    /// The same route with other certificates.
+    /// Returns a dialer with the same route, but other certificates.
     pub(crate) fn with_tls(&self, tls: Option<&TlsOptions>) -> Self {
         let certificates = tls.map(|options| Certificates {
             options: options.clone(),
@@ -109,12 +109,12 @@ impl Dialer {
         &self.route
     }
 
-    /// Whether the proxy has not answered the newest attempt. A timeout then says nothing about the server.
+    /// Returns whether the proxy has yet to answer the newest connection attempt. In that case, a timeout says nothing about the server.
     pub(crate) fn awaits_proxy(&self) -> bool {
         self.awaits_proxy.load(Ordering::Relaxed)
     }
 
-    /// Otherwise the first connection reads them.
+    /// Reads the certificates now, instead of when the first connection is opened.
     pub(super) async fn load_certificates(&self) -> Result<(), DialError> {
         match &self.certificates {
             Some(certificates) => certificates.config().await.map(drop),
@@ -122,7 +122,7 @@ impl Dialer {
         }
     }
 
-    /// `on_step` gets the error that would explain a timeout from then on.
+    /// Opens a connection to a server. Before each step, `on_step` is called with the error to report if the caller times out during that step.
     pub(crate) async fn connect(
         &self,
         server: &Server,
@@ -136,7 +136,7 @@ impl Dialer {
         self.connect_with(server, config, on_step).await
     }
 
-    /// Starts a handshake that trusts no certificate, and looks at how it fails.
+    /// Returns whether a server's port uses TLS. It starts a handshake that trusts no certificate, and looks at how the handshake fails.
     pub(super) async fn speaks_tls(&self, server: &Server) -> bool {
         let config = ClientConfig::builder()
             .with_root_certificates(RootCertStore::empty())
@@ -188,7 +188,7 @@ impl Dialer {
 }
 
 impl Endpoint {
-    /// Another address on the same way.
+    /// Returns an endpoint for another server that uses the same dialer.
     pub(crate) fn at(&self, server: Server) -> Self {
         Self {
             server,
@@ -210,7 +210,7 @@ impl Endpoint {
 }
 
 impl Certificates {
-    /// Only the first call waits for the files, because a key store is slow to decrypt. If they become invalid, the old ones stay.
+    /// Returns the TLS configuration. Only the first call waits for the files. Later reloads run in the background, because a key store is slow to decrypt. If the files become invalid, the old configuration stays in use.
     async fn config(self: &Arc<Self>) -> Result<Arc<ClientConfig>, DialError> {
         let load = || {
             let certificates = self.clone();
@@ -254,7 +254,7 @@ impl DialError {
         }
     }
 
-    /// What it means for a four-letter word, or a command of the AdminServer.
+    /// Converts this error to the error of a four-letter word or an AdminServer command.
     pub(crate) fn query_error(&self) -> QueryError {
         match self {
             Self::Route(error) => match error.cause() {
@@ -284,7 +284,7 @@ impl DialError {
     }
 }
 
-/// For errors of an open stream. With TLS 1.3, a server refuses the client's certificate only after the handshake.
+/// Converts the error of a stream that is already open. It can still be a TLS error, because with TLS 1.3 a server refuses the client's certificate only after the handshake.
 impl From<io::Error> for DialError {
     fn from(error: io::Error) -> Self {
         match tls_error(&error) {
@@ -294,13 +294,13 @@ impl From<io::Error> for DialError {
     }
 }
 
-/// The error of TLS, if this is an I/O error that has one.
+/// Returns the TLS error inside an I/O error, if there is one.
 pub(crate) fn tls_error<'a>(error: &'a (dyn Error + 'static)) -> Option<&'a rustls::Error> {
     error.downcast_ref::<io::Error>()?.get_ref()?.downcast_ref()
 }
 
 impl Stream {
-    /// The server's own address. `None` with TLS, which needs its name, and behind a proxy.
+    /// Returns the IP address and port of the server at the other end. Returns `None` with TLS, which needs the host name, and behind a proxy.
     pub(super) fn plain_peer(&self, route: &Route) -> Option<Server> {
         match (&self.transport, route) {
             (Either::Right(_), _) | (_, Route::Proxy(_)) => None,

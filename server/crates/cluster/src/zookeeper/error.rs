@@ -1,4 +1,4 @@
-//! The errors of ZooKeeper and its client, each with a sentence and a reaction. The codes are those of `KeeperException.Code`.
+//! Defines the errors of ZooKeeper and its client, each with a message and a recommended [`Reaction`]. The numeric codes are those of `KeeperException.Code`.
 
 use zookeeper_client as zk;
 use zooscope_protocol::RefusalCode;
@@ -27,7 +27,7 @@ pub enum Error {
     NoWatcher,
     #[error("a hard quota is full; delete znodes, or raise the limit in /zookeeper/quota")]
     QuotaExceeded,
-    /// The request was not sent.
+    /// The request is too large, and was not sent.
     #[error(
         "the request would have {0} bytes, and the console sends at most 1 MiB, or 512 KiB to servers before ZooKeeper 3.6"
     )]
@@ -40,7 +40,7 @@ pub enum Error {
     Api,
     #[error("the server does not support this operation")]
     Unsupported,
-    /// The server also sends this for any exception while it processes a request, such as `addWatch` with `WatchManagerOptimized`.
+    /// The server could not decode or encode a message. It also sends this error for any exception while it processes a request, such as `addWatch` with `WatchManagerOptimized`.
     #[error("the server could not decode or process the request; see its log")]
     Marshalling,
     #[error("reconfiguration is disabled")]
@@ -67,10 +67,10 @@ pub enum Error {
     /// The mirror has no session to send the request on.
     #[error("the console is not connected to ZooKeeper; see the status of the cluster")]
     NotConnected,
-    /// ZooKeeper may be well, but without a tree the console cannot tell which znodes hold secrets.
+    /// The tree is too large to be mirrored. ZooKeeper may be healthy, but without a tree the console cannot tell which znodes hold secrets.
     #[error("the tree does not fit into the console's memory; see the status of the cluster")]
     NotMirrored,
-    /// The request may have been executed or not.
+    /// The server did not answer in time. The request may or may not have been executed.
     #[error("ZooKeeper does not answer")]
     NoAnswer,
     #[error("the request timed out in the server")]
@@ -98,12 +98,12 @@ pub enum Error {
         "ZooKeeper requires a login, and the console has no credentials; set [cluster.auth] in the configuration"
     )]
     LoginRequired,
-    /// The server also refuses valid credentials of a scheme that `enforce.auth.schemes` does not list.
+    /// The server has refused the credentials. It also refuses valid credentials if `enforce.auth.schemes` does not list their scheme.
     #[error(
         "ZooKeeper refused the console's credentials; check the scheme, the user and the password"
     )]
     AuthFailed,
-    /// The server refused the first step of the login, which contains no credentials. It also does so if it has only Kerberos.
+    /// The server refused the first step of the DIGEST-MD5 login, which contains no credentials. A server that offers only Kerberos does so too.
     #[error(
         "ZooKeeper does not offer SASL DIGEST-MD5, and has not checked the password; since 3.9.6 it needs -Dzookeeper.fips-mode=false \
          for that. Start the servers with it, or use another scheme in [cluster.auth]"
@@ -173,11 +173,11 @@ impl Error {
     /// Whether ZooKeeper certainly changed nothing, because it refused the request.
     pub fn is_refusal(&self) -> bool {
         match self.reaction() {
-            // The server also sends this if it fails to build the reply to a write that it has applied (`FinalRequestProcessor`).
+            // `Marshalling` is not a refusal, because the server also sends it if it fails to build the reply to a write that it has applied (`FinalRequestProcessor`).
             Reaction::Accept => *self != Self::Marshalling,
             Reaction::Retry => true,
             Reaction::NewSession => matches!(self, Self::ReadOnly | Self::Connect { .. }),
-            // The client fails all pending requests with it, also those that the server has executed.
+            // The client fails all pending requests with such an error, including those that the server has executed.
             Reaction::Reconfigure => false,
         }
     }
@@ -213,7 +213,7 @@ impl Error {
         }
     }
 
-    /// The codes for which `zookeeper_client` has no variant.
+    /// Converts an error code for which `zookeeper_client` has no variant.
     fn from_code(code: i32) -> Self {
         match code {
             -1 => Self::System,
@@ -255,7 +255,7 @@ impl From<zk::Error> for Error {
             zk::Error::ConnectionLoss => Self::ConnectionLost,
             zk::Error::Timeout | zk::Error::NoHosts => Self::NoAnswer,
             zk::Error::RuntimeInconsistent => Self::RuntimeInconsistency,
-            // Also the code -124, "a login is required". `SessionHandle::open` tells them apart.
+            // The client also maps the code -124, "a login is required", to this variant. `SessionHandle::open` tells the two apart.
             zk::Error::AuthFailed => Self::AuthFailed,
             zk::Error::UnexpectedErrorCode(code) => Self::from_code(code),
             zk::Error::UnmarshalError { .. } => Self::InvalidReply(error.to_string()),
@@ -264,7 +264,7 @@ impl From<zk::Error> for Error {
             zk::Error::Custom(custom) if custom.to_string().starts_with("no response") => {
                 Self::NoAnswer
             }
-            // I/O errors, and the client's move from a read-only server to a writable one.
+            // The other custom errors are I/O errors, and the client's move from a read-only server to a writable one.
             zk::Error::Custom(_) => Self::ConnectionLost,
             // The client's enum is `non_exhaustive`. The arms above cover the pinned version.
             _ => Self::Client(error.to_string()),

@@ -22,7 +22,7 @@ use super::route::Route;
 
 const KDC_PORT: u16 = 88;
 const HOST: &str = "{host}";
-/// The default of ZooKeeper's own client.
+/// The default service principal, which is the same as in ZooKeeper's own client.
 const DEFAULT_SERVICE: &str = "zookeeper/{host}";
 const FIRST_SEQUENCE_NUMBER: u32 = 1;
 /// ZooKeeper uses SASL only to authenticate. It neither signs nor encrypts later messages.
@@ -31,12 +31,12 @@ const NO_SECURITY_LAYER: u8 = 1;
 /// A principal with its keytab. Each connection reads the keytab and gets new tickets, so nothing expires or must be renewed.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct KerberosLogin {
-    /// Without the realm.
+    /// The name of the console's principal, without the realm.
     name: String,
     realm: String,
     keytab: PathBuf,
     kdcs: Vec<Server>,
-    /// Without the realm, which is the client's. It may contain [`HOST`].
+    /// The name of the servers' principal, which may contain [`HOST`]. It has no realm, because the client's realm is used.
     service: String,
 }
 
@@ -81,7 +81,7 @@ struct Key {
     bytes: Zeroizing<Vec<u8>>,
 }
 
-/// One login at one server.
+/// The state of one Kerberos login at one server.
 pub(super) struct Exchange {
     /// The principal of the server, with its realm.
     pub(super) service: String,
@@ -93,10 +93,10 @@ pub(super) struct Exchange {
 }
 
 impl KerberosLogin {
-    /// Checks the settings and the keytab, without contacting a KDC. Without `kdcs`, they come from `krb5.conf`.
+    /// Checks the settings and the keytab, without contacting a KDC. If `kdcs` is `None`, the KDCs are taken from `krb5.conf`.
     ///
     /// # Errors
-    /// The name of the wrong setting, and a message.
+    /// Returns the name of the wrong setting, and a message.
     pub fn new(
         principal: &str,
         keytab: PathBuf,
@@ -140,7 +140,7 @@ impl KerberosLogin {
         })
     }
 
-    /// Gets a ticket for the server with this host name, as it stands in the connect string. The KDC is reached like the servers.
+    /// Gets a ticket for a server. `host` is the server's name as written in the connect string. The KDC is reached over the same route as the servers.
     pub(super) async fn start(&self, host: &str, route: &Route) -> Result<Exchange, LoginError> {
         let service = self
             .service
@@ -176,7 +176,7 @@ impl KerberosLogin {
         })
     }
 
-    /// The error for a login that is given up while it waits for a ticket.
+    /// Returns the error to report if a login times out while it waits for a ticket.
     pub(super) fn timeout_error(&self) -> LoginError {
         let kdcs: Vec<String> = self.kdcs.iter().map(ToString::to_string).collect();
         LoginError::NoKdc(format!("{}: timed out", kdcs.join(", ")))
@@ -194,7 +194,7 @@ impl Exchange {
         let reply = verify_ap_rep_token(reply, *cipher, bytes, &self.time.0, self.time.1)
             .map_err(|_| LoginError::UnverifiedServer(self.service.clone()))?;
 
-        // Java sends a key of its own only with `sun.security.krb5.acceptor.subkey`.
+        // A Java server sends its own subkey only if `sun.security.krb5.acceptor.subkey` is set.
         let subkey = reply
             .subkey
             .map(|key| Key::new(key.keytype, key.keyvalue))
@@ -229,7 +229,7 @@ fn is_name(name: &str) -> bool {
         .all(|component| !component.is_empty() && component.chars().all(is_valid))
 }
 
-/// The type of a name is only a hint (RFC 4120, 6.2).
+/// Builds a principal name. The name type does not matter, because it is only a hint (RFC 4120, 6.2).
 fn principal_name(name: &str) -> PrincipalName {
     PrincipalName {
         name_type: NT_PRINCIPAL,

@@ -1,4 +1,4 @@
-//! The largest request for each kind of server, and the size of each write in it.
+//! Defines the largest request that each kind of server accepts, and computes the size of the writes in a request.
 
 use zooscope_model::RequestLimit;
 use zooscope_protocol::ZnodePath;
@@ -6,13 +6,13 @@ use zooscope_protocol::action::CreateMode;
 
 use super::{ServerKind, Write};
 
-/// The console's own ceiling, for servers with a raised limit.
+/// The largest request that the console ever sends, even to servers with a higher limit.
 pub(super) const MAX_REQUEST_BYTES: usize = 16 * 1024 * 1024;
-/// Before 3.6, a server accepts requests that then exceed the same limit on their way to its peers and its log (ZOOKEEPER-3496).
+/// The largest request for servers before 3.6. These servers accept requests that then exceed their own limit when forwarded to peers and written to the log (ZOOKEEPER-3496).
 const MAX_OLD_REQUEST_BYTES: usize = 512 * 1024;
 
 const TTL_BYTES: usize = 8;
-/// `auth:` and `world:anyone`. Each entry has its permissions and two lengths.
+/// The encoded size of the console's ACL, `auth:` and `world:anyone`. Each entry also has its permissions and two string lengths.
 const CONSOLE_ACL_BYTES: usize = 6 * size_of::<i32>() + "authworldanyone".len();
 
 pub(super) fn request_limit(server: ServerKind, chroot: &ZnodePath) -> RequestLimit {
@@ -26,7 +26,7 @@ pub(super) fn request_limit(server: ServerKind, chroot: &ZnodePath) -> RequestLi
 }
 
 impl Write {
-    /// Its size in a transaction, in bytes.
+    /// Returns the size of this write in a transaction, in bytes.
     pub fn size(&self, limit: RequestLimit) -> usize {
         let data_len = |data: &Option<Vec<u8>>| data.as_ref().map_or(0, Vec::len);
         match self {

@@ -1,7 +1,6 @@
-//! A proxy in this process between `zookeeper_client` and the servers. It adds the [`Dialer`], Kerberos, `null` data and the limits that the
-//! client (0.11.2, `session/mod.rs`) lacks: the client reads replies of any length, and queues watch events without a limit.
+//! An in-process proxy between `zookeeper_client` and the servers. It adds the [`Dialer`], Kerberos and `null` data. It also adds two limits that the client (0.11.2, `session/mod.rs`) lacks: the client reads replies of any length, and queues any number of watch events.
 //!
-//! The client connects to a port on loopback. A connection to a server that exceeds the limits is closed, which ends in a new session.
+//! The client connects to the relay on a loopback port. If a server exceeds a limit, the relay closes the connection, which leads to a new session.
 
 mod fields;
 mod handshake;
@@ -44,12 +43,12 @@ use super::{
     ConnectOptions, Credentials, Dialer, Endpoint, Error, KerberosLogin, Server, Stream, srvr,
 };
 
-/// Applies to all steps together until a server has opened the session.
+/// The time limit for all steps together, from connecting until a server has opened the session.
 const CONNECT_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long answers are still forwarded after the client has closed its side.
 const DRAIN_TIMEOUT: Duration = Duration::from_secs(2);
 const BUFFER_BYTES: usize = 64 * 1024;
-/// An event contains one path, and ZooKeeper limits requests to 1 MiB.
+/// The maximum size of a watch event. An event contains one path, and ZooKeeper limits the request with that path to 1 MiB.
 const MAX_EVENT_BYTES: usize = 1024 * 1024 + 64;
 /// The only four-letter word that is forwarded. The client sends it to find a server that accepts writes.
 const ISRO: &str = "isro";
@@ -65,7 +64,7 @@ const HEADER_BYTES: usize = 12;
 pub(super) struct Relay {
     pub(super) addresses: Vec<SocketAddr>,
     pub(super) state: Arc<RelayState>,
-    /// The client must send it as its first `auth` request.
+    /// The secret that the client must send as its first `auth` request, to prove that it belongs to this process.
     pub(super) pass: Option<Pass>,
     dialer: Dialer,
     _stop: DropGuard,
@@ -86,19 +85,19 @@ struct Upstream {
 pub(super) struct RelayState {
     pub(super) backlog: EventBacklog,
     pub(super) pace: Mutex<EventPace>,
-    /// For the address of a server, why its last attempt to open a session failed.
+    /// Why the last attempt to open a session failed, by the address of each server.
     connect_failures: Mutex<BTreeMap<String, (ConnectCause, String)>>,
     /// The server of the newest connection.
     pub(super) server: Mutex<Option<Server>>,
-    /// The number of replies, and so of this session's requests.
+    /// The number of replies so far, which is also the number of this session's answered requests.
     pub(super) replies: AtomicI64,
-    /// The newest transaction that a reply has named.
+    /// The highest zxid in any reply so far.
     pub(super) last_zxid: AtomicI64,
-    /// The transaction that the last reply to an ordinary request has named.
+    /// The zxid in the last reply to an ordinary request.
     reply_zxid: AtomicI64,
-    /// How often that has gone back.
+    /// How often `reply_zxid` has gone backwards.
     pub(super) setbacks: AtomicU64,
-    /// Whether the session has a recursive watch. Only its events are counted: a child watch gets one at most.
+    /// Whether the session has a recursive watch. Only the events of that watch count towards the backlog, because a child watch gets at most one event.
     pub(super) has_recursive_watch: AtomicBool,
 }
 
@@ -115,9 +114,9 @@ enum RelayError {
 }
 
 impl Relay {
-    /// Fails if there is no free port, or if the certificates cannot be read.
+    /// Starts listening on a loopback port for each server. Fails if there is no free port, or if the certificates cannot be read.
     pub(super) async fn start(options: &ConnectOptions) -> io::Result<Self> {
-        // Read for each session, because certificates are renewed while the console runs.
+        // The certificates are read again for each session, because they can be renewed while the console runs.
         let dialer = Dialer::new(options);
         dialer.load_certificates().await.map_err(io::Error::other)?;
 
@@ -129,7 +128,7 @@ impl Relay {
         let adds_identity =
             kerberos.is_some() || tls.is_some_and(|tls| tls.client_certificate.is_some());
 
-        // During a SASL login, the client holds back its other requests.
+        // The pass cannot be used with DIGEST-MD5, because the client holds back its other requests during a SASL login.
         let uses_sasl = matches!(options.credentials, Some(Credentials::DigestMd5 { .. }));
         let pass = (adds_identity && !uses_sasl).then(Pass::new);
 
@@ -216,7 +215,7 @@ impl RelayState {
     pub(super) fn connect_error(&self) -> Option<Error> {
         let failures = self.connect_failures.lock();
 
-        // The server that the console got furthest with says most about the ensemble.
+        // Report the cause from the server with which the console got furthest, because that says most about the ensemble.
         let causes = failures.values().map(|(cause, _)| *cause);
         let cause = causes.min_by_key(|cause| match cause {
             ConnectCause::LoginRefused | ConnectCause::NoKdc => 0,
@@ -241,7 +240,7 @@ impl RelayState {
 }
 
 impl Upstream {
-    /// Other users of the machine must not borrow the console's identity. A password is no risk, because the client sends it.
+    /// Returns whether a local connection may use the relay. Other users of the machine must not borrow the identity that the relay adds. A password is not at risk, because the client sends it, not the relay.
     async fn admits(&self, peer: SocketAddr, local: SocketAddr) -> bool {
         match tokio::task::spawn_blocking(move || peer_user(peer, local)).await {
             Ok(PeerUser::Same) => true,
@@ -277,7 +276,7 @@ impl Upstream {
         let (server, response) = match timeout(CONNECT_TIMEOUT, self.handshake(&request)).await {
             Ok(Ok(opened)) => opened,
             Ok(Err(failure)) => {
-                // Before the client's connection is closed, so that the client's error can be explained.
+                // Record the failure before the client's connection is closed, so that it is available to explain the client's error.
                 self.record_failure(&failure);
                 return Ok(());
             }
@@ -328,7 +327,7 @@ impl Upstream {
         }
     }
 
-    /// Lets the next events of a busy ensemble wait in the socket, until the client expects a reply.
+    /// On a busy ensemble, leaves the next events in the socket for a moment, so that they are forwarded as a bunch. The wait ends early if the client expects a reply.
     async fn collect_events(
         &self,
         server: &mut BufReader<impl AsyncRead + Unpin>,
@@ -349,7 +348,7 @@ impl Upstream {
         Ok(())
     }
 
-    /// Enforces the limits on replies and events. `unanswered` counts the requests without a reply.
+    /// Forwards replies and events to the client, and enforces the limits on them. `unanswered` counts the requests that have no reply yet.
     async fn forward_replies(
         &self,
         server: &mut (impl AsyncRead + Unpin),
@@ -383,7 +382,7 @@ impl Upstream {
             server.read_exact(&mut xid).await?;
             server.read_exact(&mut zxid).await?;
 
-            // An event continues with an error code and its type.
+            // In an event, the header is followed by an error code and the event type.
             let mut event_start = [0; 8];
             let event_start = if xid == EVENT_XID {
                 &mut event_start[..]
@@ -437,7 +436,7 @@ async fn forward_data(
     body: &mut Take<impl AsyncRead + Unpin>,
     client: &mut (impl AsyncWrite + Unpin),
 ) -> io::Result<u64> {
-    // The announced length may be a lie.
+    // Limit the initial allocation, because the announced length cannot be trusted.
     let mut reply = Vec::with_capacity((body.limit() as usize).min(16 * BUFFER_BYTES));
     body.read_to_end(&mut reply).await?;
 
@@ -486,7 +485,7 @@ struct PendingEvents {
     /// The length of each event, and the zxid of the last reply before it.
     events: VecDeque<(usize, Zxid)>,
     bytes: usize,
-    /// Including the released ones.
+    /// The number of all events so far, including those that have left the queue.
     total: u64,
 }
 

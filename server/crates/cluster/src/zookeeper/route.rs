@@ -15,7 +15,7 @@ pub use self::socks::SocksProxy;
 use super::Server;
 use super::server::is_link_local;
 
-/// Long enough for one lost packet, and short enough to report a wrong address quickly.
+/// The timeout for a TCP connection. It is long enough to survive one lost packet, and short enough to report a wrong address quickly.
 const TCP_TIMEOUT: Duration = Duration::from_secs(3);
 const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 
@@ -24,13 +24,13 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(1);
 pub(crate) enum Route {
     #[default]
     Direct,
-    /// Refuses link-local addresses.
+    /// Connects directly, but refuses link-local addresses.
     Guarded,
-    /// The proxy resolves the host names.
+    /// Connects through a SOCKS proxy, which also resolves the host names.
     Proxy(SocksProxy),
 }
 
-/// Why there is no TCP connection to a host.
+/// Why a TCP connection to a host could not be opened.
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum RouteError {
     #[error("the lookup of the host name timed out")]
@@ -62,7 +62,7 @@ impl RouteError {
 }
 
 impl Route {
-    /// Ignores `server.tls`. `on_step` gets the error that would explain a timeout from then on.
+    /// Opens a plain TCP connection, regardless of `server.tls`. Before each step, `on_step` is called with the error to report if the caller times out during that step.
     pub(super) async fn connect(
         &self,
         server: &Server,
@@ -103,8 +103,7 @@ impl Route {
             })
     }
 
-    /// The IP addresses of a host, or none if they are unknown. SOCKS has no request for them, so behind a proxy only those of
-    /// `localhost` and of addresses are known.
+    /// Returns the IP addresses of a host, or an empty set if they are unknown. SOCKS cannot look up a name, so behind a proxy this works only for `localhost` and for literal addresses.
     pub(crate) async fn resolve(&self, host: &str) -> BTreeSet<IpAddr> {
         if let Self::Proxy(_) = self {
             let address = match host {

@@ -12,7 +12,7 @@ const LOOKUP_TIMEOUT: Duration = Duration::from_secs(3);
 /// The client port of one server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Server {
-    /// A name or an address, without brackets.
+    /// The host name or IP address. An IPv6 address has no brackets.
     pub host: String,
     pub port: u16,
     pub tls: bool,
@@ -28,7 +28,7 @@ impl Server {
         }
     }
 
-    /// A port without TLS.
+    /// Creates a server without TLS at this socket address.
     pub(super) fn at(address: SocketAddr) -> Self {
         Self {
             host: address.ip().to_string(),
@@ -37,7 +37,7 @@ impl Server {
         }
     }
 
-    /// `false` also if its name cannot be resolved now.
+    /// Returns whether the host has a link-local address. The result is also `false` if its name cannot be resolved right now.
     pub async fn has_link_local_address(&self) -> bool {
         match timeout(LOOKUP_TIMEOUT, lookup_host((self.host.as_str(), self.port))).await {
             Ok(Ok(mut addresses)) => addresses.any(|address| is_link_local(&address)),
@@ -96,7 +96,7 @@ pub(super) fn is_link_local(address: &SocketAddr) -> bool {
 }
 
 impl fmt::Display for Server {
-    /// `HOST:PORT`, also for TLS.
+    /// Formats the server as `HOST:PORT`, without a prefix even if it uses TLS.
     fn fmt(&self, f: &mut fmt::Formatter<'_>) -> fmt::Result {
         write!(f, "{}:{}", self.bracketed(), self.port)
     }

@@ -19,15 +19,15 @@ use super::relay::{NULL_DATA, Pass, Relay, RelayState};
 use super::srvr::{ask, count_requests, count_znodes, identify};
 use super::{Error, Reaction, Server, ServerKind, ServerSoftware, Write};
 
-/// `zookeeper_client` has no timeout for a server that accepts requests and never answers.
+/// The time limit for each request. `zookeeper_client` would wait for ever on a server that accepts requests and never answers.
 const REQUEST_TIMEOUT: Duration = Duration::from_secs(10);
 /// How long a writable session retries one throttled request.
 const THROTTLE_TIMEOUT: Duration = Duration::from_secs(5);
 const THROTTLE_PAUSE: Duration = Duration::from_millis(100);
-/// The maximum size of the paths in one multi-read, unless it has only one.
+/// The maximum total size of the paths in one multi-read. A multi-read with a single path may exceed it.
 const MAX_READ_REQUEST_BYTES: usize = 256 * 1024;
 const MAX_MULTI_READS: usize = 1_000;
-/// For servers without multi-reads.
+/// How many separate reads are sent at once to a server that has no multi-read.
 const MAX_PIPELINED_READS: usize = 100;
 /// How many batches of reads are sent before the first is answered.
 const MAX_BATCHES_IN_FLIGHT: usize = 2;
@@ -49,17 +49,16 @@ static CONSOLE_ACL: [zk::Acl; 2] = [
 
 /// A ZooKeeper session. It is closed when the last clone is dropped. Paths are relative to the chroot.
 ///
-/// Besides its own errors, each request can fail with those whose [`Error::reaction`] is not to accept them, such as
-/// [`Error::NoAnswer`] or [`Error::ConnectionLost`]. A write may then have been executed.
+/// In addition to the errors that each method lists, any request can fail with an error of the session or the connection, such as [`Error::NoAnswer`] or [`Error::ConnectionLost`]. These are the errors whose [`Error::reaction`] is not `Accept`. After such an error, a write may or may not have been executed.
 #[derive(Debug, Clone)]
 pub struct SessionHandle {
     client: zk::Client,
     purpose: Purpose,
     options: Arc<ConnectOptions>,
     software: Arc<ServerSoftware>,
-    /// Has seen the state of the first connection.
+    /// A watcher that has seen the state of the first connection, so its next change is the end of that connection.
     first_state: zk::StateWatcher,
-    // After the client, because it forwards the request that closes the session.
+    // The relay must be dropped after the client, because it forwards the request that closes the session.
     pub(super) relay: Arc<Relay>,
 }
 
@@ -77,12 +76,12 @@ pub(crate) enum ConnectionState {
     Disconnected,
 }
 
-/// How far a session's server has come, by its replies. While this stays the same, no znode changes.
+/// The position of a session's server in the transaction history, according to its replies. No znode changes while this value stays the same.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub(crate) struct Progress {
-    /// The newest transaction that a reply has named.
+    /// The highest zxid in any reply so far.
     pub(crate) zxid: Zxid,
-    /// How often a reply has named an earlier transaction than the one before it, as after the AdminServer's `restore`.
+    /// How often a reply has had a lower zxid than the previous reply, as happens after the AdminServer's `restore`.
     pub(crate) setbacks: u64,
 }
 
@@ -110,26 +109,25 @@ pub(crate) enum WatchEvent {
 pub(crate) struct ZnodeEvent {
     pub(crate) kind: EventKind,
     pub(crate) path: ZnodePath,
-    /// Servers before 3.9 don't send it.
+    /// The zxid of the change. Servers before 3.9 don't send it.
     pub(crate) zxid: Option<Zxid>,
-    /// The last transaction that was known before the event. The server sends an event before any reply that reflects the change,
-    /// so a value of the znode includes the change if it is newer than this transaction.
+    /// The last zxid that was known before the event arrived. The server sends an event before any reply that reflects the change, so any state of the znode that is newer than this zxid includes the change.
     pub(crate) previous_zxid: Zxid,
 }
 
 /// The children of a directory and its stat, both from the same moment.
 #[derive(Debug)]
 pub(crate) struct Listing {
-    /// In no particular order.
+    /// The names of the children, in no particular order.
     pub(crate) names: Vec<String>,
     pub(crate) stat: Stat,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub(crate) enum Read {
-    /// Data and stat.
+    /// Reads the data and the stat.
     Data(ZnodePath),
-    /// A multi-read has no such operation, and returns the data too.
+    /// Reads only the stat. A multi-read has no such operation, so there the data is returned too.
     Stat(ZnodePath),
     Children(ZnodePath),
 }
@@ -148,7 +146,7 @@ impl Read {
 
 #[derive(Debug, Clone)]
 pub(crate) enum ReadResult {
-    /// `None` for `null`.
+    /// The data and the stat. The data is `None` for `null`.
     Data(Option<Vec<u8>>, Stat),
     Stat(Stat),
     /// The names in no particular order.
@@ -157,10 +155,10 @@ pub(crate) enum ReadResult {
     Failed(Error),
 }
 
-/// Why a transaction failed. After `Failed`, [`Error::is_refusal`] tells whether it certainly changed nothing.
+/// Why a transaction failed. For `Failed`, [`Error::is_refusal`] tells whether the transaction certainly changed nothing.
 #[derive(Debug, Clone, thiserror::Error)]
 pub enum CommitError {
-    /// Nothing was changed.
+    /// ZooKeeper refused one of the writes, so nothing was changed.
     #[error("write {index} of the transaction was refused")]
     Refused {
         index: usize,
@@ -184,7 +182,7 @@ impl SessionHandle {
     /// Like [`Self::open`], but skips read-only servers. The session retries throttled requests for a few seconds.
     ///
     /// # Errors
-    /// Those of [`Self::open`].
+    /// Returns the same errors as [`Self::open`].
     pub async fn open_writable(
         options: &ConnectOptions,
         session_timeout: Duration,
@@ -192,7 +190,7 @@ impl SessionHandle {
         Self::open_for(Purpose::Writing, options, session_timeout).await
     }
 
-    /// Like [`Self::open`], for one server. It gives up after `limit`, and its error has no text of the server.
+    /// Like [`Self::open`], but for testing a single server. It gives up after `limit`, and its error never contains text that the server has sent.
     pub(crate) async fn probe(
         options: &ConnectOptions,
         limit: Duration,
@@ -242,7 +240,7 @@ impl SessionHandle {
         let mut connector = zk::Client::connector()
             .with_session_timeout(session_timeout)
             .with_readonly(purpose == Purpose::Reading)
-            // Only makes the client send `create`, which every server knows, instead of `create2`.
+            // Claiming version 3.4 only makes the client send `create`, which every server knows, instead of `create2`.
             .with_server_version(3, 4, 0)
             .with_fail_eagerly();
         if let Some(pass) = &relay.pass {
@@ -306,12 +304,12 @@ impl SessionHandle {
         SessionId(self.client.session_id().0)
     }
 
-    /// The server of the connect string that it uses.
+    /// Returns the server from the connect string that this session is connected to.
     pub(crate) fn server(&self) -> Option<Server> {
         self.relay.state.server.lock().clone()
     }
 
-    /// The start of its server's answer to a four-letter word.
+    /// Sends a four-letter word to this session's server, and returns the beginning of the answer.
     pub(crate) async fn ask_server(&self, word: &str) -> Option<String> {
         ask(&self.relay.endpoint()?, word).await
     }
@@ -354,24 +352,23 @@ impl SessionHandle {
         self.relay.state.backlog.total()
     }
 
-    /// On a busy ensemble, events arrive in bunches, about 50 ms apart. Returns when the bunch of an event that has arrived at that time
-    /// will be complete, if that is still ahead.
+    /// Given an event that was received at `arrived`, returns when the rest of its bunch will have arrived, if that is still in the future. On a busy ensemble, the relay delivers events in bunches about 50 ms apart.
     pub(crate) fn bunch_complete_at(&self, arrived: Instant) -> Option<Instant> {
         let pace = self.relay.state.pace.lock();
         pace.complete_at(arrived, Instant::now())
     }
 
-    /// Suspends the bunches for ten seconds.
+    /// Makes the relay forward each event at once for the next ten seconds, instead of in bunches.
     pub(crate) fn hurry_events(&self) {
         self.relay.state.pace.lock().hurry(Instant::now());
     }
 
-    /// The root of the ensemble if the connect string names none.
+    /// Returns the session's chroot, which is `/` if the connect string has none.
     pub fn chroot(&self) -> &ZnodePath {
         self.options.connect.chroot()
     }
 
-    /// The same session, with paths from the root of the ensemble.
+    /// Returns the same session with paths that are relative to the ensemble's root instead of the chroot.
     pub fn without_chroot(self) -> Self {
         let (Ok(client) | Err(client)) = self.client.clone().chroot("/");
         Self { client, ..self }
@@ -386,7 +383,7 @@ impl SessionHandle {
         self.software.kind == ServerKind::Current
     }
 
-    /// The newest transaction that the server has named in a reply.
+    /// Returns the highest zxid in any reply of the server so far.
     pub(crate) fn last_zxid(&self) -> Zxid {
         Zxid(self.relay.state.last_zxid.load(Ordering::Relaxed))
     }
@@ -410,7 +407,7 @@ impl SessionHandle {
         }
     }
 
-    /// Only for [`ServerKind::Current`]. Fails with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
+    /// Sets a recursive watch on the chroot. Call this only for [`ServerKind::Current`]. It fails with [`Error::Marshalling`] if the server runs `WatchManagerOptimized`.
     pub(crate) async fn watch(&self) -> Result<Watch, Error> {
         let has_watch = &self.relay.state.has_recursive_watch;
         has_watch.store(true, Ordering::Relaxed);
@@ -492,10 +489,10 @@ impl SessionHandle {
         }
     }
 
-    /// `None` if the znode does not exist. Since 3.8.4 and 3.9.2, it needs READ permission (ZOOKEEPER-2590).
+    /// Returns the stat of a znode, or `None` if it does not exist.
     ///
     /// # Errors
-    /// [`Error::NoAuth`] on these versions.
+    /// Since ZooKeeper 3.8.4 and 3.9.2, this fails with [`Error::NoAuth`] without READ permission (ZOOKEEPER-2590).
     pub async fn stat(&self, path: &ZnodePath) -> Result<Option<Stat>, Error> {
         Ok(self
             .request(|| self.client.check_stat(path.as_str()))
@@ -503,10 +500,10 @@ impl SessionHandle {
             .map(|stat| to_stat(&stat)))
     }
 
-    /// Needs no permission.
+    /// Returns whether a znode exists. This needs no permission.
     ///
     /// # Errors
-    /// Only those of any request.
+    /// Fails only with an error of the session or the connection.
     pub async fn exists(&self, path: &ZnodePath) -> Result<bool, Error> {
         match self.stat(path).await {
             Ok(stat) => Ok(stat.is_some()),
@@ -515,7 +512,7 @@ impl SessionHandle {
         }
     }
 
-    /// The whole data; `None` for `null`, which clients distinguish from empty data.
+    /// Returns the whole data of a znode and its stat. The data is `None` for `null`, which clients distinguish from empty data.
     ///
     /// # Errors
     /// [`Error::NoNode`], or [`Error::NoAuth`] without READ permission.
@@ -524,11 +521,10 @@ impl SessionHandle {
         Ok(received_data(data, &stat))
     }
 
-    /// Like [`Self::data`] for each path, in the same order and in few requests. The sum of the data should stay well below
-    /// [`ConnectOptions::max_reply_bytes`], because one reply may contain all of it.
+    /// Reads the data of many znodes in few requests, and returns the results in the order of the paths. The total size of the data should stay well below [`ConnectOptions::max_reply_bytes`], because one reply may contain all of it.
     ///
     /// # Errors
-    /// Those of any request. [`Error::NoNode`] and [`Error::NoAuth`] are results of single paths.
+    /// Fails only with an error of the session or the connection. [`Error::NoNode`] and [`Error::NoAuth`] are returned in the result for each path.
     pub async fn read_all(
         &self,
         paths: &[ZnodePath],
@@ -579,13 +575,14 @@ impl SessionHandle {
         batches
     }
 
-    /// Depends on the version of the server and on the chroot.
+    /// Returns the size limit for requests, which depends on the server's version and on the chroot.
     pub fn limit(&self) -> RequestLimit {
         request_limit(self.software.kind, self.options.connect.chroot())
     }
 
-    /// The data of `/zookeeper/config`, also with a chroot. It is [`Error::NoNode`] before 3.5, and empty for a standalone server.
-    /// There a client may have written it, and must not choose the addresses that the console contacts.
+    /// Returns the data of `/zookeeper/config`, regardless of the chroot.
+    ///
+    /// The result is [`Error::NoNode`] before 3.5, and empty for a standalone server. On those servers a client may have written the znode, and clients must not be able to choose the addresses that the console contacts.
     pub(crate) async fn ensemble_config(&self) -> Result<Vec<u8>, Error> {
         let (config, _) = with_timeout(self.client.get_config()).await?;
 
@@ -596,7 +593,7 @@ impl SessionHandle {
         }
     }
 
-    /// The names, in no particular order.
+    /// Returns the names of a znode's children, in no particular order.
     ///
     /// # Errors
     /// [`Error::NoNode`], or [`Error::NoAuth`] without READ permission.
@@ -613,7 +610,7 @@ impl SessionHandle {
         self.acl_and_stat(path).await.map(|(acl, _)| acl)
     }
 
-    /// The stat has the version of the ACL, which [`Self::set_acl`] needs.
+    /// Returns the ACL of a znode and its stat. The stat has the ACL's version, which [`Self::set_acl`] needs.
     ///
     /// # Errors
     /// [`Error::NoNode`], or [`Error::NoAuth`] with neither READ nor ADMIN permission (ZOOKEEPER-1392).
@@ -698,10 +695,10 @@ impl SessionHandle {
         Ok(())
     }
 
-    /// Like [`Self::create`], for a znode that ends with this session.
+    /// Like [`Self::create`], but creates an ephemeral znode, which is deleted when this session ends.
     ///
     /// # Errors
-    /// Those of [`Self::create`].
+    /// Returns the same errors as [`Self::create`].
     pub async fn create_ephemeral(&self, path: &ZnodePath, data: &[u8]) -> Result<(), Error> {
         self.create_as(zk::CreateMode::Ephemeral, path, data).await
     }
@@ -751,7 +748,7 @@ impl SessionHandle {
 
         let results = self.request(transaction).await.map_err(|error| {
             match (error, writes.iter().position(Write::needs_3_5)) {
-                // 3.4 cannot decode the whole request.
+                // ZooKeeper 3.4 fails to decode the whole request, so nothing was written.
                 (Error::Marshalling, Some(index)) => CommitError::Refused {
                     index,
                     source: Error::Unsupported,
@@ -797,7 +794,7 @@ impl SessionHandle {
         Ok(writer)
     }
 
-    /// A server with a raised `jute.maxbuffer` may have larger znodes, so only old servers get a limit for single writes.
+    /// Checks the size of a single write, but only for servers before 3.6. Newer servers get no limit here, because they may have larger znodes if `jute.maxbuffer` was raised.
     fn check_single_write(
         &self,
         path: &ZnodePath,
@@ -833,7 +830,7 @@ impl SessionHandle {
         }
     }
 
-    /// Without credentials, the console cannot be distinguished from other clients.
+    /// Returns the ACL for the console's own znodes. Without credentials it is open to everyone, because ZooKeeper cannot then tell the console from other clients.
     fn console_acl(&self) -> zk::Acls<'static> {
         if self.options.credentials.is_some() {
             zk::Acls::new(&CONSOLE_ACL)
@@ -844,7 +841,7 @@ impl SessionHandle {
 }
 
 impl ChildWatch {
-    /// Also returns when the session ends.
+    /// Waits until the watch fires or the session ends.
     pub(crate) async fn fired(self) {
         self.0.changed().await;
     }
@@ -888,7 +885,7 @@ fn data_to_send(data: Option<&[u8]>) -> &[u8] {
     data.unwrap_or(NULL_DATA.as_bytes())
 }
 
-/// The relay marks `null` by a negative length in the stat.
+/// Converts the data and the stat of a reply. The data becomes `None` if the stat has a negative length, which is how the relay marks `null`.
 fn received_data(data: Vec<u8>, stat: &zk::Stat) -> (Option<Vec<u8>>, Stat) {
     let mut stat = to_stat(stat);
     let is_null = stat.data_length < 0;
@@ -907,9 +904,9 @@ fn create_options(mode: CreateMode, acls: zk::Acls<'_>) -> zk::CreateOptions<'_>
     }
 }
 
-/// The server uses the same error codes for all refused logins (observed with 3.9.6).
+/// Works out why a login was refused. The error code does not tell, because the server uses the same codes for all refused logins (observed with 3.9.6).
 fn explain_failed_login(credentials: Option<&Credentials>, relay: &RelayState) -> Error {
-    // DIGEST-MD5 proves the password in its second request, after the server's challenge.
+    // DIGEST-MD5 sends the proof of the password only in its second request. If the first request was refused, the password has not been checked.
     let is_first_reply = relay.replies.load(Ordering::Relaxed) == 1;
 
     match credentials {

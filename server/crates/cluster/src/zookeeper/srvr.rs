@@ -1,4 +1,4 @@
-//! The four-letter word `srvr`, which every server answers, whatever its whitelist says.
+//! Sends and parses the four-letter word `srvr`, which every server answers regardless of its whitelist.
 
 use std::collections::BTreeMap;
 use std::time::Duration;
@@ -13,17 +13,17 @@ const COUNT_TIMEOUT: Duration = Duration::from_secs(1);
 const IDENTIFY_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_ANSWER_BYTES: u64 = 64 * 1024;
 
-/// The program that a server runs. The default stands for a server that did not answer.
+/// The software that a server runs. The default value stands for a server that did not answer.
 #[derive(Debug, Clone, Default, PartialEq, Eq)]
 pub(crate) struct ServerSoftware {
     pub(crate) kind: ServerKind,
-    /// Such as `3.8.0`.
+    /// The server's version, such as `3.8.0`.
     pub(crate) version: Option<String>,
     pub(crate) is_standalone: bool,
 }
 
 impl ServerSoftware {
-    /// Before 3.5, `/zookeeper/config` is a znode like any other, which every client can create.
+    /// Returns whether the server is older than 3.5. On such a server, `/zookeeper/config` is an ordinary znode that any client can create.
     pub(crate) fn predates_config_znode(&self) -> bool {
         let version = self.version.as_deref().unwrap_or_default();
         self.kind == ServerKind::Old && !version.starts_with("3.5.")
@@ -42,7 +42,7 @@ pub(crate) enum ServerKind {
     Keeper,
 }
 
-/// The lines of an answer to `srvr`, such as `Mode: leader`. It is empty if the server has refused the word.
+/// The lines of an answer to `srvr`, such as `Mode: leader`. There are none if the server has refused the command.
 #[derive(Debug, Default)]
 pub(crate) struct SrvrAnswer {
     values_by_label: BTreeMap<String, String>,
@@ -66,7 +66,7 @@ impl SrvrAnswer {
         self.values_by_label.get(label).map(String::as_str)
     }
 
-    /// Such as `leader`, `standalone` or `read-only`.
+    /// Returns the server's mode, such as `leader`, `standalone` or `read-only`.
     pub(crate) fn mode(&self) -> Option<&str> {
         self.value("Mode")
     }
@@ -75,7 +75,7 @@ impl SrvrAnswer {
         self.mode() == Some("standalone")
     }
 
-    /// Older versions of Keeper print it in decimal.
+    /// Returns the server's last zxid. Older versions of ClickHouse Keeper print it in decimal instead of hexadecimal.
     pub(crate) fn zxid(&self) -> Option<Zxid> {
         let text = self.value("Zxid")?;
         let zxid = match text.strip_prefix("0x") {
@@ -125,8 +125,7 @@ pub(super) async fn identify(server: &Endpoint) -> ServerSoftware {
     SrvrAnswer::parse(&text).software().unwrap_or_default()
 }
 
-/// The number of requests that this server has received, plus the number of transactions of the ensemble: `srvr` does not count
-/// the writes that other servers forward.
+/// Returns the number of requests that this server has received, plus the ensemble's number of transactions. The transactions are added because `srvr` does not count writes that arrive through other servers.
 pub(super) async fn count_requests(server: &Endpoint) -> Option<i64> {
     let text = query(server, "srvr", COUNT_TIMEOUT).await?;
     SrvrAnswer::parse(&text).requests()
@@ -152,7 +151,7 @@ pub(super) async fn read_answer(server: &Endpoint, word: &str) -> Result<String,
     Ok(answer)
 }
 
-/// `3.9.5` for `3.9.5-293c895a, built on …`.
+/// Extracts the version number from a full version text, such as `3.9.5` from `3.9.5-293c895a, built on …`.
 pub(crate) fn short_version(text: &str) -> &str {
     let mut parts = text.trim_start_matches('v').split(['-', ',', ' ']);
     parts.next().unwrap_or_default()

@@ -3,9 +3,9 @@
 use std::sync::Arc;
 use std::sync::atomic::{AtomicU64, Ordering};
 
-/// Counts sessions, four-letter words and the AdminServer, without the overhead of TLS and TCP. Clones share the counts.
+/// Counts the bytes of sessions, four-letter words and AdminServer requests, without the overhead of TLS and TCP. Clones share the counts.
 ///
-/// All counters are equal, so that traffic does not look like a change of the settings that carry them.
+/// Any two counters compare as equal, so that new traffic does not look like a change of the options that contain the counter.
 #[derive(Debug, Clone, Default)]
 pub struct TrafficCounter(Arc<Counts>);
 

@@ -3,7 +3,7 @@
 use zooscope_protocol::action::CreateMode;
 use zooscope_protocol::{AclEntry, ZnodePath};
 
-/// An operation in a transaction. The numbers are data versions. Data that is `None` is written as `null`.
+/// An operation in a transaction. The numbers are the expected data versions. Data that is `None` is written as `null`.
 #[derive(Debug, Clone)]
 pub enum Write {
     Check(ZnodePath, i32),
@@ -12,7 +12,7 @@ pub enum Write {
     Create {
         path: ZnodePath,
         data: Option<Vec<u8>>,
-        /// `None` for the ACL of the console's own znodes.
+        /// The ACL of the new znode, or `None` to use the ACL of the console's own znodes.
         acl: Option<Vec<AclEntry>>,
         mode: CreateMode,
     },

@@ -24,7 +24,7 @@ const KDC_TIMEOUT: Duration = Duration::from_secs(3);
 const MAX_REPLY_BYTES: usize = 1024 * 1024;
 /// How long a KDC may take before the next one is asked too. A login must fit into the client's timeout for connections.
 const FAILOVER_DELAY: Duration = Duration::from_millis(250);
-/// The ciphers for the key that is shared with ZooKeeper. Java 8 knows only the first two.
+/// The ciphers that the console accepts for the session key that it shares with ZooKeeper. Java 8 supports only the first two.
 const SESSION_CIPHERS: [Etype; 4] = [
     Etype::Aes256CtsHmacSha196,
     Etype::Aes128CtsHmacSha196,
@@ -45,7 +45,7 @@ pub(super) struct Ticket {
 }
 
 impl KerberosLogin {
-    /// The AS exchange.
+    /// Requests a ticket-granting ticket from the KDC (the AS exchange).
     pub(super) async fn request_granting_ticket(
         &self,
         keys: &[Key],
@@ -76,7 +76,7 @@ impl KerberosLogin {
         let reply = self.decode_reply(&reply, TAG_AS_REP, &service)?;
         let key = find_key(reply.enc_part.etype).ok_or(LoginError::NoCommonCipher)?;
 
-        // Without pre-authentication, this is the first use of the key.
+        // If the KDC required no pre-authentication, this is the first use of the key, so a failure here means that the key is wrong.
         let secret = crypto::decrypt(
             key.cipher,
             &key.bytes,
@@ -87,7 +87,7 @@ impl KerberosLogin {
         to_ticket(&body, reply, &secret)
     }
 
-    /// The TGS exchange.
+    /// Requests a ticket for a service from the KDC (the TGS exchange).
     pub(super) async fn request_service_ticket(
         &self,
         granting: &Ticket,
@@ -144,14 +144,14 @@ impl KerberosLogin {
             from: None,
             till: util::utc_add_days(1),
             rtime: None,
-            // KDCs disagree on whether it has a sign.
+            // Keep the nonce positive, because KDCs disagree on whether it is signed.
             nonce: (random >> 1).cast_signed(),
             etype: ciphers.map(|cipher| cipher as i32).collect(),
             addresses: None,
         })
     }
 
-    /// Returns the first reply of any KDC.
+    /// Sends a request to the KDCs, and returns the first reply from any of them.
     async fn send(&self, request: &[u8], route: &Route) -> Result<Vec<u8>, LoginError> {
         let attempts = self.kdcs.iter().zip(0..).map(|(kdc, position)| async move {
             sleep(FAILOVER_DELAY * position).await;
@@ -161,7 +161,7 @@ impl KerberosLogin {
                     .connect(kdc, |_| {})
                     .await
                     .map_err(|error| match error {
-                        // The usual sentence is about ZooKeeper.
+                        // The usual message for this error mentions ZooKeeper, which would be wrong for a KDC.
                         RouteError::Refused => "the connection was refused".to_owned(),
                         error => error.to_string(),
                     })?;
@@ -203,14 +203,14 @@ impl KerberosLogin {
             14 => LoginError::NoCommonCipher,
             // PREAUTH_FAILED, BAD_INTEGRITY
             24 | 31 => LoginError::WrongKey(principal),
-            // NEVER_VALID, TKT_EXPIRED, TKT_NYV, SKEW. The ticket is only a moment old.
+            // NEVER_VALID, TKT_EXPIRED, TKT_NYV, SKEW. The ticket is only a moment old, so all of these mean that the clocks differ.
             11 | 32 | 33 | 37 => LoginError::ClockSkew,
             code => LoginError::Kdc(code),
         })
     }
 }
 
-/// Over TCP, each message follows its length (7.2.2).
+/// Sends a request to a KDC and reads the reply. Over TCP, each message is preceded by its length (RFC 4120, 7.2.2).
 async fn exchange(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> {
     let length = u32::try_from(request.len()).map_err(io::Error::other)?;
     stream
@@ -227,7 +227,7 @@ async fn exchange(mut stream: TcpStream, request: &[u8]) -> io::Result<Vec<u8>> 
     Ok(reply)
 }
 
-/// `secret` is the decrypted part of the reply.
+/// Extracts the ticket from a KDC's reply. `secret` is the decrypted part of that reply.
 fn to_ticket(request: &KdcReqBody, reply: KdcRep, secret: &[u8]) -> Result<Ticket, LoginError> {
     let secret = asn1::decode_enc_kdc_rep_part(secret)?;
     let is_for_service = request
@@ -256,7 +256,7 @@ fn encrypted_timestamp(key: &Key) -> Result<Vec<u8>, LoginError> {
     ))
 }
 
-/// A list with one entry.
+/// Encodes a `PA-DATA` list with a single entry.
 fn pa_data(padata_type: i32, padata_value: Vec<u8>) -> Vec<u8> {
     asn1::tlv_seq(&asn1::encode_pa_data(&PaData {
         padata_type,
@@ -274,7 +274,7 @@ fn encrypt(key: &Key, usage: u32, plaintext: &[u8]) -> Result<EncryptedData, Log
 }
 
 fn checksum(key: &Key, body: &[u8]) -> Vec<u8> {
-    // RFC 3962 and RFC 8009.
+    // The checksum type for each cipher is defined in RFC 3962 and RFC 8009.
     let checksum_type = match key.cipher {
         Etype::Aes128CtsHmacSha196 => 15,
         Etype::Aes256CtsHmacSha196 => 16,

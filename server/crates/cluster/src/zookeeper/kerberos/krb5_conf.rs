@@ -5,10 +5,10 @@ use std::path::{Path, PathBuf};
 
 use zooscope_host::KRB5_CONFIG_FILE;
 
-/// Ends files that include each other.
+/// The maximum depth of includes, which stops files that include each other.
 const MAX_INCLUDE_DEPTH: u32 = 4;
 
-/// The addresses in the files of `KRB5_CONFIG`, or in the default file. At least one.
+/// Returns the KDC addresses of a realm, from the files in `KRB5_CONFIG` or from the default file. Fails if there are none.
 pub(super) fn find_kdcs(realm: &str) -> Result<Vec<String>, String> {
     let files = std::env::var("KRB5_CONFIG").unwrap_or_else(|_| KRB5_CONFIG_FILE.to_owned());
     let kdcs: Vec<String> = std::env::split_paths(&files)
@@ -31,7 +31,7 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
     let text = fs::read_to_string(file).unwrap_or_default();
     let mut kdcs = Vec::new();
 
-    // The section, and the names of the open braces.
+    // The position in the file is the current section, followed by the names of the open braces.
     let mut position: Vec<&str> = Vec::new();
     for line in text
         .lines()
@@ -56,7 +56,7 @@ fn read_kdcs(file: &Path, realm: &str, depth: u32) -> Vec<String> {
                 value.split_whitespace().next().unwrap_or_default(),
             ) {
                 (name, "{") => position.push(name),
-                // A URL is a proxy for HTTPS.
+                // Skip URLs, because they stand for KDC proxies that are reached over HTTPS.
                 ("kdc", address) if position == ["realms", realm] && !address.contains("://") => {
                     kdcs.push(address.to_owned());
                 }
@@ -86,7 +86,7 @@ fn included_files(line: &str) -> Option<Vec<PathBuf>> {
     }
 }
 
-/// Leaves out the backups of editors and package managers.
+/// Returns whether a file in an included directory is read. Backup files of editors and package managers are not.
 fn is_included(name: &str) -> bool {
     let is_plain = name
         .chars()

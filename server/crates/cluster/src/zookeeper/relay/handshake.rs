@@ -15,9 +15,9 @@ use crate::zookeeper::{DialError, Endpoint, Server, SrvrAnswer, Stream};
 const PROBE_TIMEOUT: Duration = Duration::from_secs(1);
 /// A `ConnectResponse` has 37 bytes.
 const MAX_RESPONSE_BYTES: usize = 256;
-/// A `ConnectResponse` starts with this.
+/// The protocol version with which every `ConnectResponse` starts.
 const PROTOCOL_VERSION: [u8; 4] = [0; 4];
-/// Its position in a `ConnectResponse`.
+/// The position of the session id in a `ConnectResponse`.
 const SESSION_ID: Range<usize> = 8..16;
 
 /// Why a server has not opened a session.
@@ -88,14 +88,14 @@ impl Upstream {
             return Ok((server, response));
         };
 
-        // The ticket comes first, so that its failure leaves no session behind.
+        // Get the Kerberos ticket before connecting, so that a failure to get it leaves no session behind.
         self.record_failure(&login.timeout_error().into());
         let exchange = login.start(&self.server.host, self.dialer.route()).await?;
 
         self.record_failure(&DialError::Silent.into());
         let response = self.request_session(&mut server, request).await?;
 
-        // The server closes the connection after it has reported an expired session.
+        // Don't log in if the session id is 0. That is how the server reports an expired session, and it then closes the connection.
         if response.get(SESSION_ID).is_some_and(|id| id != [0; 8]) {
             sasl::log_in(&mut server, &exchange).await?;
         }
@@ -107,7 +107,7 @@ impl Upstream {
         server: &mut Stream,
         request: &[u8],
     ) -> Result<Vec<u8>, ConnectFailure> {
-        // Probes go to this address, because the name could resolve to another one next time.
+        // Later probes use this IP address, because the host name could resolve to another server next time.
         let peer = server.plain_peer(self.dialer.route());
         let endpoint = self
             .endpoint()
@@ -138,14 +138,13 @@ impl Upstream {
     }
 }
 
-/// A read-only server without local sessions sends the header of a reply instead of a `ConnectResponse`, with the error `NOTREADONLY`,
-/// and keeps the connection (observed with 3.9.6).
+/// Returns whether a response is a refusal by a read-only server. If such a server has no local sessions, it sends a reply header with the error `NOTREADONLY` instead of a `ConnectResponse`, and keeps the connection open (observed with 3.9.6).
 fn is_read_only_refusal(response: &[u8]) -> bool {
     const NOT_READ_ONLY: [u8; 4] = (-119_i32).to_be_bytes();
     response.get(HEADER_BYTES..) == Some(&NOT_READ_ONLY[..])
 }
 
-/// ZooKeeper refuses a session by closing the connection, whatever the reason is. Probes tell the reasons apart.
+/// Probes a server to find out why it has refused a session. ZooKeeper just closes the connection, whatever the reason is.
 async fn diagnose(endpoint: &Endpoint) -> Option<ConnectFailure> {
     let status = probe(endpoint).await;
     if let Some(failure) = status.as_deref().and_then(explain_status) {
@@ -157,8 +156,7 @@ async fn diagnose(endpoint: &Endpoint) -> Option<ConnectFailure> {
         return speaks_tls.ok()?.then_some(ConnectFailure::TlsRequired);
     }
 
-    // Only `secureClientPort` makes the server load the provider by itself (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without it,
-    // the server closes the connection without an alert.
+    // The server may lack the X.509 authentication provider, which it loads by itself only with `secureClientPort` (3.9.6, `QuorumPeerConfig.configureSSLAuth`). Without the provider, it closes the connection without a TLS alert.
     status.filter(String::is_empty)?;
     let plain = endpoint.at(Server {
         tls: false,
@@ -172,7 +170,7 @@ async fn probe(endpoint: &Endpoint) -> Option<String> {
     answer.ok()?.ok()
 }
 
-/// `None` unless this is ZooKeeper's answer to `srvr`.
+/// Derives the reason for a refused session from the server's answer to `srvr`. Returns `None` if the text is not such an answer.
 fn explain_status(status: &str) -> Option<ConnectFailure> {
     match SrvrAnswer::parse(status).mode() {
         Some("read-only") => Some(ConnectFailure::ReadOnly),

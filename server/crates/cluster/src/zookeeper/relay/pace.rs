@@ -1,14 +1,13 @@
-//! Decides when the relay collects events for a moment, instead of forwarding each one at once.
+//! Decides when the relay collects events into bunches, instead of forwarding each one at once.
 //!
-//! Each delivery wakes three tasks, and costs a request and a revision. On a busy ensemble that is most of the console's processor time.
-//! Replies are never delayed, and they bring all earlier events with them. So the mirror waits for the end of the bunch, too.
+//! Each delivery wakes three tasks, and costs a request and a revision. On a busy ensemble, that would be most of the console's processor time. Replies are never delayed, and a reply brings all earlier events with it. So the mirror also holds back its reads until the end of the bunch.
 
 use std::time::{Duration, Instant};
 
 const BUNCH_INTERVAL: Duration = Duration::from_millis(50);
 /// The time that the last events of a bunch need from the relay to the mirror.
 const DELIVERY_TIME: Duration = Duration::from_millis(3);
-/// With fewer events per second, each is forwarded at once.
+/// Below this many events per second, each event is forwarded at once.
 const MIN_COLLECTED_RATE: f64 = 400.0;
 const RATE_WINDOW: Duration = Duration::from_secs(1);
 const HURRY_TIME: Duration = Duration::from_secs(10);
@@ -17,7 +16,7 @@ const HURRY_TIME: Duration = Duration::from_secs(10);
 pub(in crate::zookeeper) struct EventPace {
     /// The start of the first bunch.
     origin: Option<Instant>,
-    /// The start of the current window, and the number of events before it.
+    /// The start of the current window for measuring the event rate, and the number of events before it.
     window: Option<(Instant, u64)>,
     /// Whether the previous window had many events.
     is_busy: bool,
@@ -25,7 +24,7 @@ pub(in crate::zookeeper) struct EventPace {
 }
 
 impl EventPace {
-    /// Until when the next events may wait in the socket. `events` is the number of all events so far.
+    /// Returns the time until which the next events may wait in the socket. `events` is the total number of events so far.
     pub(super) fn collect_until(&mut self, events: u64, now: Instant) -> Option<Instant> {
         self.origin.get_or_insert(now);
         let (start, earlier_events) = *self.window.get_or_insert((now, events));
@@ -39,7 +38,7 @@ impl EventPace {
         self.end_of_bunch(now, now)
     }
 
-    /// When the mirror will have the rest of the bunch of an event that it got at `arrived`. `None` if there is nothing to wait for.
+    /// Given an event that reached the mirror at `arrived`, returns when the rest of its bunch will have arrived too. Returns `None` if there is nothing to wait for.
     pub(in crate::zookeeper) fn complete_at(
         &self,
         arrived: Instant,

@@ -9,7 +9,7 @@ use super::fields::{ERROR, Fields, GET_CHILDREN, GET_DATA, MULTI_READ, NULL_LENG
 const STAT_BYTES: usize = 68;
 const DATA_LENGTH_OFFSET: usize = 52;
 
-/// The operations of a connection's unanswered requests for data, by their xid. A reply does not name its operation.
+/// The operation code of each unanswered request for data, by xid. The relay must remember it, because a reply does not say which operation it answers.
 #[derive(Debug, Default)]
 pub(super) struct PendingReads(Mutex<BTreeMap<i32, i32>>);
 
@@ -25,7 +25,7 @@ impl PendingReads {
     }
 }
 
-/// `reply` starts with its error code. Stops at anything unexpected, which the client then reports.
+/// Marks `null` data in a reply. `reply` must start at the error code. If the reply is malformed, this stops early and leaves it to the client to report.
 pub(super) fn mark_null_data(operation: i32, reply: &mut [u8]) -> Option<()> {
     let mut fields = Fields::new(reply);
     if fields.int()? != 0 {

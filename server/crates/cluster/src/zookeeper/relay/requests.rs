@@ -1,7 +1,6 @@
-//! Forwards requests, with two changes that the client (0.11.2) cannot make.
+//! Forwards requests to the server, with two changes that the client (0.11.2) cannot make itself.
 //!
-//! In transactions, it always sends `create2`, which ZooKeeper 3.4 does not know. `create` has the same arguments, and the console does
-//! not use the stat that `create2` adds to the result. And it cannot send `null` as data, so [`NULL_DATA`] stands for that.
+//! First, the relay replaces `create2` with `create` in transactions, because the client always sends `create2` there and ZooKeeper 3.4 does not know it. Both have the same arguments, and the console does not use the stat that `create2` adds to the result. Second, the client cannot send `null` as data, so the relay replaces the placeholder [`NULL_DATA`] with `null`.
 
 use std::io;
 use std::ops::Range;
@@ -20,7 +19,7 @@ use super::{BUFFER_BYTES, MAX_REQUEST_BYTES, read_frame, with_length};
 /// Data that is replaced by `null` in `setData` and in transactions. It is random and never leaves the process, so no znode has it.
 pub(in crate::zookeeper) static NULL_DATA: LazyLock<String> = LazyLock::new(random_id);
 
-/// Ends when the client has closed its side. Adds each request to `unanswered`.
+/// Forwards requests until the client closes its side, and counts each of them in `unanswered`.
 pub(super) async fn forward_requests(
     client: impl AsyncRead + Unpin,
     server: impl AsyncWrite + Unpin,
@@ -50,7 +49,7 @@ pub(super) async fn forward_requests(
     }
 }
 
-/// `unused` gets the ranges that must be removed from the request, in their order.
+/// Rewrites a request in place. The byte ranges that must then be removed from it are added to `unused`, in order.
 fn rewrite(request: &mut [u8], reads: &PendingReads, unused: &mut Vec<Range<usize>>) -> Option<()> {
     let mut fields = Fields::new(request);
     let xid = fields.int()?;
@@ -78,7 +77,7 @@ fn rewrite_arguments(
     operation: i32,
     unused: &mut Vec<Range<usize>>,
 ) -> Option<()> {
-    // The path.
+    // Skip the path.
     fields.skip_buffer()?;
 
     match operation {
@@ -88,7 +87,7 @@ fn rewrite_arguments(
             fields.nullify_buffer(NULL_DATA.as_bytes(), unused)?;
             for _ in 0..fields.int()? {
                 let _permissions = fields.int()?;
-                // The scheme and the id.
+                // Skip the scheme and the id of the ACL entry.
                 fields.skip_buffer()?;
                 fields.skip_buffer()?;
             }
@@ -96,7 +95,7 @@ fn rewrite_arguments(
         _ => return None,
     }
 
-    // The version or the flags, and the TTL.
+    // The remaining fields are the version or the flags, and for `CREATE_TTL` also the TTL.
     let rest = if operation == CREATE_TTL { 12 } else { 4 };
     fields.skip(rest).map(drop)
 }

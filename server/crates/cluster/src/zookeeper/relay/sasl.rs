@@ -3,13 +3,13 @@
 use super::{HEADER_BYTES, Stream, read_frame, with_length, write_frame};
 use crate::zookeeper::kerberos::{Exchange, LoginError};
 
-/// `ZooDefs.OpCode.sasl`
+/// The operation code of a SASL request (`ZooDefs.OpCode.sasl`).
 const SASL: i32 = 102;
-/// The server only returns it, so it may be one that the client uses later.
+/// The xid of the login requests. The server only echoes it, so it does no harm if the client uses the same xid later.
 const XID: i32 = 1;
 const MAX_REPLY_BYTES: usize = 64 * 1024;
 
-/// The three rounds of RFC 4752.
+/// Logs in with Kerberos, in the three rounds of RFC 4752.
 pub(super) async fn log_in(server: &mut Stream, exchange: &Exchange) -> Result<(), LoginError> {
     let refused = || LoginError::TicketRefused(exchange.service.clone());
 
@@ -28,7 +28,7 @@ pub(super) async fn log_in(server: &mut Stream, exchange: &Exchange) -> Result<(
     Ok(())
 }
 
-/// Returns the server's token. `None` if the server returns an error or closes the connection.
+/// Sends a SASL token and returns the server's token. Returns `None` if the server returns an error or closes the connection.
 async fn send_token(server: &mut Stream, token: &[u8]) -> Option<Vec<u8>> {
     let request = [
         &XID.to_be_bytes()[..],

@@ -59,7 +59,7 @@ async fn read_only_server_without_local_sessions_is_named() {
         traffic: crate::zookeeper::TrafficCounter::default(),
     };
     tokio::spawn(async move {
-        // Recorded from 3.9.6.
+        // This refusal was recorded from ZooKeeper 3.9.6.
         let refusal = [&[0; 12][..], &[0xff, 0xff, 0xff, 0x89]].concat();
         while let Ok((mut stream, _)) = listener.accept().await {
             read_frame(&mut stream, 1024).await.unwrap();
@@ -112,7 +112,7 @@ fn reply(xid: [u8; 4], body: &[u8]) -> Vec<u8> {
     with_length(&[&xid, &1_i64.to_be_bytes()[..], &0_i32.to_be_bytes(), body].concat())
 }
 
-/// A created event for a path of this length.
+/// Encodes a `NodeCreated` event for a path of this length.
 fn event(path: usize) -> Vec<u8> {
     let length = i32::try_from(path).unwrap().to_be_bytes();
     let path = format!("/{}", "x".repeat(path - 1));
@@ -148,7 +148,7 @@ async fn serve(
         let request = read_frame(&mut stream, MAX_REQUEST_BYTES).await?;
         let xid: [u8; 4] = request[..4].try_into().unwrap();
         stream.write_all(&reply(xid, &[0; 4])).await?;
-        // `addWatch`
+        // 106 is the operation code of `addWatch`.
         if request[4..8] == 106_i32.to_be_bytes() {
             break;
         }

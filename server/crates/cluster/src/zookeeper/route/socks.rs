@@ -17,16 +17,16 @@ use zooscope_protocol::cluster::connection_test::ConnectCause;
 use crate::zookeeper::Server;
 
 const DEFAULT_PORT: u16 = 1080;
-/// For the proxy's greeting, and again for its connection to the server.
+/// The time limit for the proxy's greeting, and again for the proxy's connection to the server.
 const STEP_TIMEOUT: Duration = Duration::from_secs(3);
-/// The proxy's version and its choice of a login method (RFC 1928, section 3).
+/// The length of the proxy's greeting, which has its version and its choice of a login method (RFC 1928, section 3).
 const GREETING_BYTES: usize = 2;
 
 /// The address of a SOCKS5 proxy that needs no login.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct SocksProxy(Server);
 
-/// The sentences continue "the SOCKS proxy HOST:PORT".
+/// Why a connection through the proxy failed. Each message completes a sentence that starts with "the SOCKS proxy HOST:PORT".
 #[derive(Debug, thiserror::Error)]
 pub(crate) enum Failure {
     #[error("cannot be reached ({0}); check that it runs")]
@@ -57,7 +57,7 @@ impl Failure {
             | Error::InvalidReservedByte
             | Error::UnknownAddressType => Self::NotSocks,
             Error::NoAcceptableAuthMethods | Error::AuthorizationRequired => Self::NeedsLogin,
-            // After the greeting, this error stands for an unknown reply code.
+            // This error means a login method only during the greeting. Later it stands for an unknown reply code.
             Error::UnknownAuthMethod if bytes_received == GREETING_BYTES => Self::NeedsLogin,
             Error::ConnectionNotAllowedByRuleset => Self::NotAllowed,
             _ => Self::HostUnreachable,
@@ -95,7 +95,7 @@ impl SocksProxy {
             .ok_or("write HOST:PORT, such as 127.0.0.1:1080")
     }
 
-    /// `on_step` gets the failure that would explain a timeout from then on.
+    /// Connects to a server through the proxy. Before each step, `on_step` is called with the failure to report if the caller times out during that step.
     pub(super) async fn connect(
         &self,
         server: &Server,
@@ -154,7 +154,7 @@ mod tests {
 
     use super::*;
 
-    /// Connects through a proxy that sends these bytes and no more. Returns the rest of them or the cause, and what the proxy got.
+    /// Connects through a fake proxy that sends only the bytes of `answer`. Returns the bytes left after the handshake or the cause of the failure, and the bytes that the proxy received.
     async fn connect(answer: &'static [u8], host: &str) -> (Result<String, ConnectCause>, Vec<u8>) {
         let listener = TcpListener::bind("127.0.0.1:0").await.unwrap();
         let proxy = SocksProxy::parse(&listener.local_addr().unwrap().to_string()).unwrap();
@@ -213,7 +213,7 @@ mod tests {
             (b"\x05\0\x05\x02\0\x01", ConnectCause::ProxyRefused),
             (b"\x05\0\x05\x05\0\x01", ConnectCause::UnreachableFromProxy),
             (b"\x05\0\x05\x09\0\x01", ConnectCause::UnreachableFromProxy),
-            // As `ssh -D` does.
+            // `ssh -D` closes the connection after the greeting like this if the server is dead.
             (b"\x05\0", ConnectCause::UnreachableFromProxy),
         ] {
             assert_eq!(connect(answer, "zk").await.0, Err(cause), "{answer:?}");
