@@ -1,6 +1,6 @@
-//! A cluster whose revisions come from the snapshots and transaction logs of a data directory.
+//! Builds the revisions of a cluster from the snapshots and transaction logs of a data directory.
 //!
-//! One replay fills the recording and keeps checkpoints. Any other moment is replayed again from the checkpoint before it.
+//! A first replay of all transactions fills the recording and saves checkpoints. To show an earlier moment, the transactions are replayed again from the last checkpoint before it.
 
 mod checkpoints;
 mod replay;
@@ -30,7 +30,7 @@ use self::timeline::{Timeline, time_of, to_record};
 pub(crate) use replay::{Ends, ReplayEvent};
 pub use timeline::Files;
 
-/// Why [`Cluster::open_files`](crate::Cluster::open_files) has failed. Damaged snapshots and logs are no failure.
+/// The error of [`Cluster::open_files`](crate::Cluster::open_files). Damaged snapshots and logs don't cause an error.
 #[derive(Debug, thiserror::Error)]
 pub enum OpenFilesError {
     #[error("cannot write the timelines to the temporary folder")]
@@ -45,9 +45,9 @@ pub enum OpenFilesError {
 #[derive(Debug)]
 pub struct FilesReader {
     timeline: Timeline,
-    /// Set at the end of the first replay.
+    /// The checkpoints, which become available when the first replay has ended.
     checkpoints: OnceLock<Checkpoints>,
-    /// A page asks several times for the same moment.
+    /// The last revision that was requested. It is cached because a page asks for the same moment several times.
     last_shown: Mutex<Option<(Position, Arc<Revision>)>>,
     activity: OnceLock<FilesActivity>,
 }
@@ -87,22 +87,22 @@ impl FilesReader {
         }
     }
 
-    /// It also has the transactions before [`Self::first`] and after [`Self::until`].
+    /// Returns the whole data directory, including the transactions before [`Self::first`] and after [`Self::until`].
     pub fn directory(&self) -> &Arc<DataDirectory> {
         &self.timeline.directory
     }
 
-    /// The first moment of the cluster.
+    /// Returns the earliest position that the cluster can show.
     pub fn first(&self) -> Position {
         self.timeline.first
     }
 
-    /// The start of its timelines. Earlier moments take longer to reach.
+    /// Returns the position at which the cluster's timelines begin. Earlier moments take longer to show.
     pub fn computed_from(&self) -> Position {
         self.timeline.from
     }
 
-    /// The present of the cluster.
+    /// Returns the last position that the cluster shows, which counts as its present.
     pub fn until(&self) -> Position {
         self.timeline.until
     }
@@ -115,21 +115,21 @@ impl FilesReader {
         &self.timeline.start_checks
     }
 
-    /// Of all znodes. The first call blocks while it reads all changes.
+    /// Returns the write activity of all znodes. The first call blocks while it reads all changes.
     pub fn activity(&self) -> &FilesActivity {
         self.activity
             .get_or_init(|| self.directory().activity(self.directory().last(), |_| true))
     }
 
-    /// Whether earlier moments than [`Self::first`] are still being read.
+    /// Returns whether files with moments before [`Self::first`] are still being read.
     pub fn awaits_older_files(&self) -> bool {
         self.timeline.next_stage == Some(OpeningStage::OlderFiles)
     }
 
-    /// Call it after reading, before the result is used.
+    /// Checks that the earlier reads were valid. Call this after reading and before using the result.
     ///
     /// # Errors
-    /// If the index in the temporary folder has become unreadable.
+    /// Fails if the index in the temporary folder has become unreadable.
     pub fn check(&self) -> Result<(), ReadRefusal> {
         self.directory().check().map_err(|error| {
             tracing::error!(%error, "cannot read the files");
@@ -137,7 +137,7 @@ impl FilesReader {
         })
     }
 
-    /// The time whose timelines a later stage will have.
+    /// Returns the period whose timelines are still missing, and will be computed by a later stage of opening the directory.
     pub(crate) fn pending_period(&self) -> Option<RecordingGap> {
         self.timeline.next_stage.map(|_| RecordingGap {
             since: self.timeline.start,
@@ -158,10 +158,10 @@ impl FilesReader {
         self.timeline.end
     }
 
-    /// The last transaction at or before a time. `None` is the present.
+    /// Returns the position of the last transaction at or before a time. `None` stands for the cluster's present.
     ///
     /// # Errors
-    /// If the time is after the present or before [`Self::first`].
+    /// Fails if the time is after the present or before [`Self::first`].
     pub fn position_at(&self, at: Option<Timestamp>) -> Result<Position, Refusal> {
         let Some(at) = at else {
             return Ok(self.until());
@@ -181,8 +181,7 @@ impl FilesReader {
         }
     }
 
-    /// The whole tree after a transaction. Its status is `Stale` in a gap and in a fuzzy part. It replays a few thousand revisions,
-    /// so call it outside the async runtime.
+    /// Returns the revision after a transaction, with the whole tree. Its status is `Stale` if transactions are missing there, or if the tree comes from a fuzzy snapshot. This replays a few thousand revisions, so call it outside the async runtime.
     pub fn revision(&self, position: Position) -> Arc<Revision> {
         let mut last_shown = self.last_shown.lock();
         last_shown.take_if(|(shown, _)| *shown != position);
@@ -193,7 +192,7 @@ impl FilesReader {
         revision.clone()
     }
 
-    /// `at` is between the transaction and the next one. `gap` is the gap of the recording at that time.
+    /// Returns the revision at the time `at`, which must be between the transaction at `position` and the next one. `gap` is the gap in the recording at that time, if there is one.
     pub(crate) fn revision_at(
         &self,
         position: Position,
@@ -223,7 +222,7 @@ impl FilesReader {
         Arc::new(replay.into_revision())
     }
 
-    /// A znode with its whole data and its ACL, without its recipe. `None` if it does not exist after that transaction.
+    /// Returns a znode as it was after a transaction, or `None` if it did not exist then. The result has the whole data and the ACL, but no recipe.
     pub fn node(&self, path: &ZnodePath, position: Position) -> Option<Node> {
         let znode = self.directory().state_at(position).get(path)?;
 
@@ -254,7 +253,7 @@ impl FilesReader {
             .collect()
     }
 
-    /// Replays everything for the recorder, and returns the revision of the present. `empty` has the settings of the cluster.
+    /// Replays all transactions for the recorder, and returns the final revision. `empty` is a revision without a tree that provides the cluster's settings.
     pub(crate) fn replay(
         &self,
         empty: &Arc<Revision>,
@@ -283,7 +282,7 @@ impl FilesReader {
         self.checkpoints.set(checkpoints).ok();
         self.directory().check()?;
 
-        // Nothing will follow that a reader could wait for. Any doubt about this tree is in `ClusterInfo::files`.
+        // The final revision is always live, because readers would otherwise wait for a revision that never comes. `ClusterInfo::files` says whether its tree is uncertain.
         replay.set_status(ClusterStatus::Live);
         Ok(replay.into_revision())
     }

@@ -1,4 +1,4 @@
-//! Drives the recorder and the monitor with the revisions and times of a data directory, instead of their own loops.
+//! Feeds the recorder and the monitor with the revisions and times of a data directory. Their own loops don't run during a replay.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -31,14 +31,14 @@ pub(crate) struct ReplayRecorder {
     monitor: Arc<Monitor>,
     mirror: Mirror,
     clock: ReplayClock,
-    /// The monitor measures durations with instants. They are derived from the files' times and this pair.
+    /// A reference point for converting the files' timestamps to `Instant`s, which the monitor needs to measure durations.
     start: ClockReading,
     end: Timestamp,
     has_contention_map: bool,
     newest: Arc<Revision>,
     queues_sampled_at: Timestamp,
     uncommitted: u32,
-    /// The replay passes on only the last changes of the files.
+    /// Whether the replay has begun to send changes for the journal, which it does only near the end of the files.
     has_events: bool,
 }
 
@@ -81,7 +81,7 @@ impl ReplayRecorder {
     }
 
     fn count_waits_until(&self, at: Timestamp) {
-        // The contention map does not reach further back, so earlier minutes are skipped.
+        // Skip the minutes that are too old for the contention map.
         let oldest = match self.has_contention_map {
             true => Timestamp(self.end.0 - KEEP_MS),
             false => self.end,
@@ -98,7 +98,7 @@ impl ReplayRecorder {
         self.start.instant + Duration::from_millis(self.start.time.millis_until(at))
     }
 
-    /// Replays the files on this thread, and records them on another. Returns the revision of the present.
+    /// Replays the files on this thread while another thread records them. Returns the final revision.
     pub(crate) fn record(
         mut self,
         files: &FilesReader,
@@ -165,7 +165,7 @@ impl ReplayRecorder {
     }
 
     fn revision(&mut self, revision: &Arc<Revision>, ends: &Ends) -> Result<(), OpenFilesError> {
-        // A commit in a gap does not extend the file, so the last one must come before it.
+        // Commit before a gap begins, because a commit during a gap does not extend the period that the file covers.
         let begins_gap = revision.info.status != ClusterStatus::Live
             && self.newest.info.status == ClusterStatus::Live;
         if begins_gap || self.uncommitted >= REVISIONS_PER_COMMIT {

@@ -1,4 +1,4 @@
-//! States of the first replay, from which any moment is reached. Their number and the memory of their trees are limited.
+//! Keeps checkpoints of the first replay, so that any moment can be replayed from a nearby state. Both the number of checkpoints and the memory of their trees are limited.
 
 use std::sync::Arc;
 
@@ -9,31 +9,31 @@ use zooscope_replay::Position;
 use super::replay::ReplayState;
 use super::timeline::{Files, Timeline};
 
-/// With 100 busy locks and as many queues, each takes about 1 MiB. Fewer make the way to a moment longer.
+/// The maximum number of checkpoints. With 100 busy locks and 100 busy queues, each takes about 1 MiB. With fewer checkpoints, showing a moment takes longer.
 const MAX_CHECKPOINTS: usize = if cfg!(test) { 8 } else { 128 };
 const MAX_TREE_BYTES: usize = if cfg!(test) { 10_000 } else { 96 * 1024 * 1024 };
-/// The memory of a znode without its data, with its share of the parent's copied map.
+/// The estimated memory of a changed znode without its data, including its share of the parent's copied map of children.
 const ZNODE_BYTES: usize = 400;
 
 #[derive(Debug)]
 pub(super) struct Checkpoints {
-    /// The revision before the first tree.
+    /// A revision without a tree, which provides the cluster's settings.
     empty: Arc<Revision>,
     all: Vec<Checkpoint>,
     offered: usize,
-    /// One of so many offered states is kept.
+    /// Only every `stride`-th state that is offered becomes a checkpoint.
     stride: usize,
-    /// The last tree that no checkpoint had.
+    /// The tree that was rebuilt most recently because no checkpoint had it.
     rebuilt: Mutex<Option<(Position, Tree)>>,
 }
 
 #[derive(Debug)]
 struct Checkpoint {
-    /// Without its tree.
+    /// The state of the replay, with an empty tree in place of the real one.
     state: ReplayState,
-    /// The oldest ones are dropped first.
+    /// The tree, or `None` if it was dropped to save memory. The oldest checkpoints lose their trees first.
     tree: Option<Tree>,
-    /// The memory of the znodes that the next tree does not share. `None` until it is measured.
+    /// The memory of the znodes that this tree does not share with the next checkpoint's tree. It is `None` until measured.
     own_bytes: Option<usize>,
 }
 
@@ -74,7 +74,7 @@ impl Checkpoints {
         self.drop_old_trees();
     }
 
-    /// The last state at or before a position. Before the first checkpoint, a new replay starts a little earlier.
+    /// Returns the state of the last checkpoint at or before a position. If there is none, it returns a new state that starts a little before the position.
     pub(super) fn before(&self, timeline: &Timeline, position: Position) -> ReplayState {
         let count = self
             .all
@@ -114,7 +114,7 @@ impl Checkpoints {
         }
     }
 
-    /// The requests of one page wait for the first of them, which also limits the memory.
+    /// Rebuilds the tree at a position from the nearest available tree. Only one tree is rebuilt at a time, so the other requests of a page can reuse it and memory stays limited.
     fn rebuild_tree(&self, timeline: &Timeline, position: Position) -> Tree {
         let mut rebuilt = self.rebuilt.lock();
         let kept = self

@@ -1,6 +1,6 @@
-//! Turns transactions into revisions: one for each transaction that touches a lock or an ephemeral znode, and others at each tick.
+//! Turns transactions into revisions. Each transaction that touches a lock or an ephemeral znode gets its own revision. Other changes are deferred until the next periodic tick.
 //!
-//! The result depends only on the files, so a replay from a checkpoint repeats the first one.
+//! The result depends only on the files, so a replay from a checkpoint gives the same revisions as the first replay.
 
 use std::collections::HashMap;
 use std::sync::Arc;
@@ -20,29 +20,29 @@ use zooscope_replay::{
 
 use super::timeline::{Timeline, is_gap, time_of, to_record};
 
-/// Without transactions, the next tick comes after this fraction of the idle time. So an idle month has about 115.
+/// While there are no transactions, the pause until the next tick is the idle time so far divided by this number. So an idle month needs only about 115 ticks.
 const IDLE_TICK_DIVISOR: u64 = 8;
-/// After so many revisions since a tick, those of known locks leave the rest of the tree to the next tick.
+/// After this many revisions since the last tick, a transaction on a known lock publishes only its own changes. Changes elsewhere in the tree then wait for the next tick.
 const WHOLE_REVISIONS_PER_TICK: u32 = if cfg!(test) { 5 } else { 100 };
 const MAX_DEFERRED: usize = 5_000;
 
-/// The costs of a revision and of a znode in it, as multiples of the cost of reading a transaction.
+/// The cost of making a revision, and (`ZNODE_WORK`) of applying one znode. The unit is the cost of reading one transaction.
 const REVISION_WORK: u64 = 20;
 const ZNODE_WORK: u64 = 5;
-/// About a tenth of a second. The files of the tests are small, and must have checkpoints too.
+/// The work between two checkpoints, which takes about a tenth of a second. Tests use a lower value, so that their small files have checkpoints too.
 const WORK_PER_CHECKPOINT: u64 = if cfg!(test) { 600 } else { 100_000 };
 
-/// Why znodes were deleted.
+/// The cause of each deletion, by the path of the deleted znode.
 pub(crate) type Ends = HashMap<ZnodePath, ContenderEnd>;
 
 /// What a replay passes on to the recorder.
 #[derive(Debug)]
 pub(crate) enum ReplayEvent {
-    /// Comes before the revision that has it. Only the last ones of the files are passed on.
+    /// A change of a znode, sent before the revision that includes it. Only the changes near the end of the files are sent.
     Change(Box<Change>, Timestamp),
-    /// In the order of their ids.
+    /// The next revision, with the causes of its deletions. Revisions are sent in the order of their ids.
     Revision(Arc<Revision>, Ends),
-    /// The last revision was that of a tick.
+    /// A tick has passed, and its revision has just been sent.
     Tick,
 }
 
@@ -63,26 +63,26 @@ pub(super) struct Replay<'a> {
     playback: Playback<'a>,
     data: DataReader<'a>,
     state: ReplayState,
-    /// It may have changes that the revision lacks.
+    /// The working tree, which may have changes that are not published as a revision yet.
     tree: Tree,
-    /// The newest versions that `tree` lacks.
+    /// The newest version of each changed znode that has not been applied to `tree` yet. `None` stands for a deletion.
     deferred: HashMap<ZnodePath, Option<Version>, RandomState>,
-    /// Since the last checkpoint.
+    /// The estimated work done since the last checkpoint.
     work: u64,
     observer: &'a mut dyn FnMut(ReplayEvent),
 }
 
-/// When a transaction must be in a revision, from the least urgent.
+/// How soon a transaction must appear in a revision. The variants are ordered from least to most urgent.
 #[derive(Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Urgency {
     NextTick,
-    /// At once, but earlier changes elsewhere can wait.
+    /// The transaction is published at once, but deferred changes elsewhere in the tree can wait.
     KnownLock,
     WithWholeTree,
 }
 
 impl ReplayState {
-    /// `empty` has the settings of the cluster, and `tree` is that of the position.
+    /// Creates the state from which a replay starts. `empty` provides the cluster's settings, and `tree` is the tree at `position`.
     pub(super) fn first(
         timeline: &Timeline,
         empty: &Revision,
@@ -145,7 +145,7 @@ impl<'a> Replay<'a> {
         None
     }
 
-    /// Applies the next transaction, after the ticks before it.
+    /// Runs the ticks that are due before the next transaction, and then applies that transaction.
     fn step(&mut self) {
         let step = self.playback.next_step();
         let at = time_of(&step);
@@ -203,7 +203,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The shown time is in a gap, although the transaction before it may be exact.
+    /// Marks the revision as lying in a gap of the recording. The requested time can be in a gap even if the state after the previous transaction is exact.
     pub(super) fn mark_gap(&mut self, gap: RecordingGap) {
         let was_live = self.is_live();
         let info = &mut self.state.info;
@@ -223,7 +223,7 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// The revision after [`Self::stop_at`], with the timeouts of its sessions. The files have no other details about them.
+    /// Returns the final revision after [`Self::stop_at`], with the session timeouts added. The files have no other details about sessions.
     pub(super) fn into_revision(self) -> Revision {
         let client = |(session, timeout_ms): (SessionId, i32)| {
             let client = ClientInfo {
@@ -256,7 +256,7 @@ impl<'a> Replay<'a> {
         self.state.info.status == ClusterStatus::Live
     }
 
-    /// Nothing is known from the millisecond after the last transaction. `next_at` is the time of the next one.
+    /// Begins a gap one millisecond after the last transaction, but no later than `next_at`, the time of the next transaction.
     fn begin_gap(&mut self, next_at: Timestamp) {
         self.publish_all(self.state.changed_at);
 
@@ -271,7 +271,7 @@ impl<'a> Replay<'a> {
         let mut ends = Ends::new();
 
         while let Some(change) = self.playback.next_change() {
-            // A deferred znode was in no lock, and recognising a new lock would have applied it.
+            // A znode with a deferred change cannot be part of a lock: it was in none when it was deferred, and recognising a new lock would have applied the change.
             let is_in_lock = !self.deferred.contains_key(&change.path)
                 && self.state.revision.is_part_of_lock(&change.path);
             if is_in_lock && is_busy {
@@ -293,7 +293,7 @@ impl<'a> Replay<'a> {
         (urgency, ends)
     }
 
-    /// An application can come and go between two revisions, so this looks at the tree before each deletion that may end one.
+    /// Remembers where an application keeps secrets, before a deletion that may remove the application. Checking only the revisions is not enough, because an application can come and go between two of them.
     fn remember_secrets(&mut self, deleted: &ZnodePath) {
         if may_mark_secrets(deleted) {
             self.apply_deferred();
@@ -302,9 +302,9 @@ impl<'a> Replay<'a> {
         }
     }
 
-    /// Returns the urgency, which it may raise.
+    /// Applies or defers the new znode versions of the current transaction. Returns the transaction's urgency, which may be higher than the one passed in.
     fn read_versions(&mut self, mut urgency: Urgency) -> Urgency {
-        // A new znode comes right after its parent.
+        // The version of a new znode comes right after that of its parent, so `was_empty` tells whether it is the parent's only child.
         let mut was_empty = false;
 
         while let Some((path, version)) = self.playback.next_version() {
@@ -312,7 +312,7 @@ impl<'a> Replay<'a> {
             let is_first_child = was_empty && stat.is_some_and(|stat| stat.version == 0);
             was_empty = stat.is_some_and(|stat| stat.num_children == 1);
 
-            // A queue that is nearly always empty would not be recognised at the ticks.
+            // Publish the first item of an unknown queue at once. A queue that is nearly always empty would not be recognised from the ticks alone.
             if urgency == Urgency::NextTick
                 && is_first_child
                 && is_sequential(&path)
@@ -338,7 +338,7 @@ impl<'a> Replay<'a> {
         urgency
     }
 
-    /// Returns false if the parent is missing.
+    /// Applies one znode version to the tree. Returns `false` if the znode's parent is missing.
     fn apply(&mut self, path: &ZnodePath, version: Option<Version>) -> bool {
         self.work += ZNODE_WORK;
         let Some(version) = version else {
@@ -351,7 +351,7 @@ impl<'a> Replay<'a> {
     }
 
     fn apply_deferred(&mut self) {
-        // Parents come first.
+        // Sort by path, so that parents are applied before their children.
         let mut versions = Vec::from_iter(std::mem::take(&mut self.deferred));
         versions.sort_unstable_by(|a, b| a.0.cmp(&b.0));
 
@@ -379,7 +379,7 @@ impl<'a> Replay<'a> {
         self.state.ticked_at = at;
         self.state.revisions_since_tick = 0;
 
-        // The next revision inherits them only if they are computed by then, and the monitor runs on another thread.
+        // Compute the deadlocks now, instead of leaving that to the monitor's thread. The next revision inherits them only if they have been computed by then.
         views::deadlocks(&self.state.revision);
         (self.observer)(ReplayEvent::Tick);
     }
@@ -423,7 +423,7 @@ fn is_sequential(path: &ZnodePath) -> bool {
     digits.is_some_and(|digits| digits.iter().all(u8::is_ascii_digit))
 }
 
-/// `None` for a persistent znode, which has no owner to compare the session with.
+/// Returns how a contender ended, given the cause of its deletion. Returns `None` for a persistent znode, because it has no owner to compare the deleting session with.
 fn contender_end(cause: DeleteCause, session: SessionId) -> Option<ContenderEnd> {
     match cause {
         DeleteCause::Owner => Some(ContenderEnd::Released),

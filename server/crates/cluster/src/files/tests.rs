@@ -55,7 +55,7 @@ fn open(name: &str, server: &str) -> Fixture {
         ..Options::for_tests()
     };
 
-    // As in `zooscope open`, the end comes first, and the whole replay shares its znodes.
+    // As in `zooscope open`, the final state is opened first, and the full replay then shares znodes with its tree.
     let end = Files {
         from: files.until,
         ..files.clone()

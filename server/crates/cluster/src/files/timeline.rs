@@ -1,4 +1,4 @@
-//! The shown part of a data directory, with its times and trees.
+//! Describes the range of a data directory that a cluster shows, and builds the tree at any position in it.
 
 use std::ops::Deref;
 use std::sync::Arc;
@@ -10,11 +10,11 @@ use zooscope_protocol::cluster::startup::StartCheck;
 use zooscope_protocol::{PathPattern, Timestamp};
 use zooscope_replay::{DataDirectory, DataReader, Position, Step, Version, pipe};
 
-/// Ticks are a second apart, unless the files would have more than this.
+/// The approximate maximum number of ticks in a replay. Ticks are a second apart, or further if there would otherwise be more than this.
 const MAX_TICKS: u64 = 50_000;
-/// The journal would drop the events of earlier transactions.
+/// Only this many of the last transactions are added to the journal, which would drop the events of earlier ones anyway.
 const JOURNAL_TRANSACTIONS: usize = 50_000;
-/// More masks would slow down each request.
+/// The maximum number of remembered paths with secrets. Each becomes a mask, and more masks would slow down every request.
 const MAX_PAST_SECRETS: usize = 200;
 
 /// The part of a data directory that a cluster shows.
@@ -23,16 +23,16 @@ pub struct Files {
     pub directory: Arc<DataDirectory>,
     /// Timelines and incidents begin here, or with the first tree if that is later.
     pub from: Position,
-    /// The present of the cluster.
+    /// The last position that the cluster shows, which counts as its present.
     pub until: Position,
-    /// The time of the present, if it is between `until` and the next transaction. Ages count up to it.
+    /// The time that counts as the present, from which ages are measured. It is clamped to lie between `until` and the next transaction.
     pub now: Option<Timestamp>,
-    /// Its cost grows with the time during which clients wait, even without transactions.
+    /// Whether to compute the contention map. Its cost grows with the time that clients spend waiting, even if there are no transactions.
     pub has_contention_map: bool,
     pub start_checks: Arc<[StartCheck]>,
-    /// Set if a more complete cluster will replace this one.
+    /// The next stage of opening the directory, if a more complete cluster will replace this one.
     pub next_stage: Option<OpeningStage>,
-    /// A tree that is in memory anyway. Equal znodes are shared with it.
+    /// A tree that is already in memory. New trees share equal znodes with it to save memory.
     pub similar: Tree,
 }
 
@@ -41,21 +41,21 @@ pub(super) struct Timeline {
     files: Files,
     /// The first moment that can be shown.
     pub(super) first: Position,
-    /// The times of `first`, `from` and `until`.
+    /// The time of the position `first`. `computed_from` and `end` are the times of `from` and `until`.
     pub(super) start: Timestamp,
     pub(super) computed_from: Timestamp,
     pub(super) end: Timestamp,
     /// The shortest time between two ticks.
     pub(super) tick_ms: u64,
-    /// Those of the applications that were deleted during the replay.
+    /// The paths with secrets of the applications that were deleted during the replay.
     past_secrets: Mutex<Vec<PathPattern>>,
 }
 
 impl Files {
-    /// Enough to see hand-overs and rates, and replayed in less than a second.
+    /// A number of transactions that is enough to show lock hand-overs and rates, and can be replayed in less than a second.
     pub const RECENT_TRANSACTIONS: u32 = 20_000;
 
-    /// All of a directory, up to its last good moment.
+    /// Selects the whole history of a directory, up to its last good position.
     pub fn new(directory: Arc<DataDirectory>) -> Self {
         Self {
             from: directory.first_with_tree(),
@@ -97,7 +97,7 @@ impl Timeline {
     }
 
     pub(super) fn new(files: Files) -> Self {
-        /// A longer pause needs about as many ticks as this one has seconds.
+        /// The most that one pause between transactions adds to the busy time. Ticks become rarer during a pause, so a longer one needs only about 60 ticks too.
         const MAX_PAUSE_MS: u64 = 60_000;
 
         let directory = &files.directory;
@@ -149,9 +149,9 @@ impl Timeline {
         position.0 + JOURNAL_TRANSACTIONS > self.until.0
     }
 
-    /// Takes about a second for a million znodes.
+    /// Builds the whole tree at a position, sharing equal znodes with `similar`. This takes about a second for a million znodes.
     pub(super) fn whole_tree(&self, position: Position, similar: &Tree) -> Tree {
-        // A tree that the files have not filled yet would share nothing.
+        // If the given tree is still much smaller than the timeline's own, it would share little, so use the timeline's.
         let similar = if similar.len() > self.similar.len() / 2 {
             similar
         } else {
@@ -169,7 +169,7 @@ impl Timeline {
         tree
     }
 
-    /// Makes the tree of a position from that of another, which is fastest if they are close.
+    /// Turns the tree at position `from` into the tree at position `to`. The closer the positions are, the faster this is.
     pub(super) fn move_tree(&self, mut tree: Tree, from: Position, to: Position) -> Tree {
         const MAX_VERSIONS: usize = if cfg!(test) { 100 } else { 150_000 };
 
@@ -189,14 +189,14 @@ impl Timeline {
     }
 }
 
-/// Whether the tree may be one that never existed. A wrong digest is only a warning, because the character set of the server can cause it.
+/// Returns whether the tree after this step may be one that never existed on the server. A wrong digest does not count, because the server's character set alone can cause one.
 pub(super) fn is_gap(step: &Step) -> bool {
     matches!(step.certainty, Certainty::Gap | Certainty::Fuzzy)
 }
 
-/// A damaged log can have any time, and sums of times must not overflow.
+/// Returns the time of a step, clamped so that sums of times cannot overflow. A damaged log can contain any time.
 pub(super) fn time_of(step: &Step) -> Timestamp {
-    /// In the year 4199.
+    /// This timestamp is in the year 4199.
     const MAX_MS: i64 = 1 << 46;
 
     Timestamp(step.time.0.clamp(0, MAX_MS))
