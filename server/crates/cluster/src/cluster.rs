@@ -1,4 +1,4 @@
-//! Starts the parts for one ensemble and connects them.
+//! Starts the mirror, the recorder and the other parts for one ensemble, and wires them together.
 
 use std::ops::ControlFlow;
 use std::sync::Arc;
@@ -31,7 +31,7 @@ const SESSION_INFO_TIMEOUT: Duration = Duration::from_millis(1_500);
 const MAX_QUEUED_REMOVALS: usize = 1_024;
 const HEARTBEAT_CHECK_INTERVAL: Duration = Duration::from_secs(1);
 
-/// The parts of the program that its clusters share.
+/// The services that all clusters of the program share.
 #[derive(Debug, Clone)]
 pub struct Services {
     /// The only source of timestamps in revisions, events and recordings.
@@ -40,19 +40,18 @@ pub struct Services {
     pub retention: Arc<RetentionClock>,
     pub recordings: Arc<Recordings>,
     pub memory: Arc<MemoryBudget>,
-    /// `None` without receivers.
+    /// The listener that delivers alerts, or `None` if no receivers are configured.
     pub alert_listener: Option<Arc<dyn AlertListener>>,
-    /// `None` if the data folder is temporary. Its disk is then not checked either.
+    /// The status of the audit log. It is `None` if the data folder is temporary, in which case the disk is not monitored either.
     pub audit: Option<Arc<dyn AuditStatus>>,
     pub session_queries: Arc<QueryCounts>,
-    /// Runs the tasks of the cluster. Wait for it after `stop`, so that the recording is complete. After a failure, the cluster is
-    /// never live again: stop it, and start a new one.
+    /// Runs the tasks of the cluster. After cancelling `stop`, wait for these tasks so that the recording is complete. If a task fails, the cluster never becomes live again, and must be stopped and replaced by a new one.
     pub tasks: Tasks,
-    /// Ends the tasks. Dropping a [`Cluster`] does not.
+    /// Cancel this token to end the tasks. Dropping a [`Cluster`] does not end them.
     pub stop: CancellationToken,
 }
 
-/// One ZooKeeper ensemble, mirrored and recorded. Clones share everything. Nothing that it returns is redacted.
+/// One ZooKeeper ensemble that the console mirrors and records. Clones refer to the same cluster. Nothing that it returns is redacted.
 #[derive(Debug, Clone)]
 pub struct Cluster {
     mirror: Mirror,
@@ -61,18 +60,18 @@ pub struct Cluster {
     ensemble: EnsembleWatcher,
     summary: Arc<Summary>,
     monitor: Arc<Monitor>,
-    /// `None` for a data directory.
+    /// The recording that the cluster writes, or `None` if the cluster shows a data directory.
     recording: Option<Arc<ActiveRecording>>,
 }
 
 impl Cluster {
-    /// Returns at once, before ZooKeeper has answered. The status in the revisions shows the progress and any failure to connect.
+    /// Starts the cluster's tasks and returns at once, before ZooKeeper has answered. The status in the revisions shows the progress and any failure to connect.
     ///
     /// # Errors
-    /// If SQLite cannot even keep incidents in memory. A full or damaged disk is only logged.
+    /// Fails only if SQLite cannot even keep incidents in memory. A full or damaged disk is logged, but is not an error.
     ///
     /// # Panics
-    /// Outside a Tokio runtime.
+    /// Panics if called outside a Tokio runtime.
     pub fn start(options: Options, services: &Services) -> rusqlite::Result<Self> {
         let Services {
             retention,
@@ -139,7 +138,7 @@ impl Cluster {
         );
         tasks.spawn_until_stop("ensemble", watching);
 
-        // The summary has restored what earlier runs have learned, so the first tree is judged with it.
+        // The mirror starts after the summary has restored the lessons of earlier runs, so that they already apply to the first tree.
         let stop_mirror = stop.child_token();
         tasks.spawn_lasting(
             "mirror",
@@ -169,7 +168,7 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Treats the deletions of other consoles like those of this one, but without a user.
+    /// Records the deletions that actions of other consoles make. They are treated like this console's own, except that the user is unknown.
     async fn follow_removals(self) {
         let (sender, mut removals) = mpsc::channel(MAX_QUEUED_REMOVALS);
         self.mirror.send_removals_to(sender);
@@ -211,22 +210,22 @@ impl Cluster {
             .recordings
             .must_give_way(&options.name, &options.access)
         {
-            // The new recording numbers its incidents from 1, so receivers must first hear the end of the old ones.
+            // The new recording numbers its incidents from 1 again, so receivers must first be told that the old incidents have ended.
             Self::close_recorded_incidents(options, services)?;
             services.recordings.set_aside(&options.name);
         }
         Ok(Arc::new(services.recordings.open(options)))
     }
 
-    /// Ends the open incidents in the recording of a cluster that does not run, and tells the listener. Blocks.
+    /// Ends the open incidents in the recording of a cluster that is not running, and notifies the alert listener. This call blocks.
     ///
     /// # Errors
-    /// As for [`Self::start`].
+    /// Fails in the same case as [`Self::start`].
     pub fn close_recorded_incidents(
         options: &Options,
         services: &Services,
     ) -> rusqlite::Result<()> {
-        // Opening a recording without days to keep would delete it.
+        // With `keep_days` at 0, opening the recording would delete it.
         let mut options = options.clone();
         options.history.keep_days = options.history.keep_days.max(1);
 
@@ -237,21 +236,19 @@ impl Cluster {
         Ok(())
     }
 
-    /// Whether ZooKeeper has turned out to be another ensemble than that of the recording. The mirror then stands still: stop the
-    /// cluster, call [`Self::change_recording`], and start it again.
+    /// Returns whether the servers belong to a different ensemble than the one that was recorded. If so, the mirror has stopped updating: stop the cluster, call [`Self::change_recording`], and start it again.
     pub fn needs_other_recording(&self) -> bool {
         self.recording
             .as_ref()
             .is_some_and(|recording| recording.has_successor())
     }
 
-    /// Whether the cluster has started without its `summary.db`, as on a full disk, and can open it now. Stop the cluster, close its
-    /// incidents, and start it again.
+    /// Returns whether the cluster started without its `summary.db`, for example on a full disk, and could open it now. If so, stop the cluster, close its incidents, and start it again.
     pub fn needs_reopening(&self) -> bool {
         self.summary.database.needs_reopening()
     }
 
-    /// Ends the incidents of a stopped cluster, and gives its name the recording of the ensemble that it has found. Blocks.
+    /// Ends the incidents of a stopped cluster, and switches it to the recording of the ensemble that it has actually found. This call blocks.
     pub fn change_recording(&self) {
         self.monitor.close_incidents();
         if let Some(recording) = &self.recording {
@@ -260,7 +257,7 @@ impl Cluster {
         }
     }
 
-    /// Waits for the first tree, and returns since when the cluster's name has stood for that ensemble.
+    /// Waits for the first tree, and returns the time since which the cluster's name has referred to this ensemble.
     pub async fn same_ensemble_since(&self) -> Timestamp {
         let mut changes = self.mirror.changes();
         while self.mirror.stats().stale_ms.is_none() {
@@ -272,13 +269,12 @@ impl Cluster {
             .unwrap_or_default()
     }
 
-    /// Replays a data directory through the model, the recorder and the monitor, and then stands still at its end. Blocks until then,
-    /// starts no task, and notifies no listener. `progress` gets the number of replayed transactions and their total.
+    /// Opens a data directory as a cluster. It replays all transactions through the model, the recorder and the monitor, and the cluster then shows the final state. This call blocks until the replay ends, starts no task, and sends no alerts. `progress` is called with the number of replayed transactions and their total.
     ///
-    /// It replaces the recording below `options.data_dir`, so that must be a new folder. `options.history` is ignored.
+    /// `options.data_dir` must be a new folder, because any recording in it is replaced. `options.history` is ignored.
     ///
     /// # Errors
-    /// If the recording cannot be written, or `services.stop` is cancelled.
+    /// Fails if the recording cannot be written, or if `services.stop` is cancelled.
     pub fn open_files(
         mut options: Options,
         services: &Services,
@@ -320,10 +316,10 @@ impl Cluster {
         Ok(cluster)
     }
 
-    /// Stands in for a data directory until its first tree is read. It has the status `Scanning`.
+    /// Creates a placeholder cluster with the status `Scanning`, to show until the first tree of a data directory has been read.
     ///
     /// # Errors
-    /// If SQLite cannot even keep incidents in memory.
+    /// Fails if SQLite cannot even keep incidents in memory.
     pub fn expect_files(options: &Options, services: &Services) -> Result<Self, OpenFilesError> {
         let (mut writer, mirror) = mirror::create(options, services.clock.clone());
         writer.expect_files(Some(OpeningStage::NewestFiles));
@@ -368,42 +364,42 @@ impl Cluster {
         self.mirror.current().info.capabilities
     }
 
-    /// `None` for a live cluster.
+    /// Returns the reader of the cluster's data directory, or `None` for a live cluster.
     pub fn files(&self) -> Option<&Arc<FilesReader>> {
         self.mirror.files()
     }
 
-    /// The wall clock, or the moment at which a data directory stands still.
+    /// Returns the cluster's current time: the wall clock for a live cluster, or the time at which the replay of a data directory ended.
     pub fn now(&self) -> Timestamp {
         self.mirror.clock().now()
     }
 
-    /// The present: revisions, events and earlier values.
+    /// Returns the mirror, which has the newest revision, the recent events and earlier values of znodes.
     pub fn mirror(&self) -> &Mirror {
         &self.mirror
     }
 
-    /// Client addresses, expiry and watches. They are queried only on request, and arrive in a later revision.
+    /// Returns the handle for requesting client addresses, session expiry and watches. These details are queried only on request, and arrive in a later revision.
     pub fn demand(&self) -> &Demand {
         &self.demand
     }
 
-    /// The health of the ZooKeeper servers.
+    /// Returns the watcher that reports the health of the ZooKeeper servers.
     pub fn ensemble(&self) -> &EnsembleWatcher {
         &self.ensemble
     }
 
-    /// The past: revisions and the timelines of locks.
+    /// Returns the recorder, which has past revisions and the timelines of locks.
     pub fn recorder(&self) -> &Recorder {
         &self.recorder
     }
 
-    /// Contention, the statistics of families, and the past of the servers.
+    /// Returns the summary, which has the history of contention, of lock families and of the servers.
     pub fn summary(&self) -> &Summary {
         &self.summary
     }
 
-    /// Incidents.
+    /// Returns the monitor, which tracks incidents and alerts.
     pub fn monitor(&self) -> &Monitor {
         &self.monitor
     }
@@ -414,14 +410,14 @@ impl Cluster {
         self.wait_for_report(|report| Some(report.at)).await;
     }
 
-    /// Like [`Self::refresh_sessions`], and also for the watches at and below a znode.
+    /// Like [`Self::refresh_sessions`], but also refreshes the watches at and below a znode.
     pub async fn refresh_watches(&self, path: &ZnodePath) {
         self.demand.request_lock(path);
         self.wait_for_report(|report| Some(report.watches.get(path)?.at.min(report.at)))
             .await;
     }
 
-    /// `reported_at` returns the time of the oldest detail that is needed, or `None` if one is missing.
+    /// Waits for a revision with recent session details. `reported_at` returns the time of the oldest detail that the caller needs, or `None` if a detail is missing.
     async fn wait_for_report(&self, reported_at: impl Fn(&SessionReport) -> Option<Timestamp>) {
         // Session details are published only while the cluster is connected.
         if !self.capabilities().servers || !self.mirror.current().info.status.allows_actions() {

@@ -1,4 +1,4 @@
-//! Tracks the session details that are needed now. The servers are queried only for these.
+//! Tracks which session details are currently needed, so that the servers are queried only for those.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -10,7 +10,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 
 /// How long a request is valid. Open pages renew theirs with each heartbeat.
 const REQUEST_LIFETIME: Duration = Duration::from_secs(15);
-/// Sessions are queried every five seconds, so this is enough for two queries.
+/// How long a brief request is valid. Sessions are queried every five seconds, so this is enough for two queries.
 const BRIEF_LIFETIME: Duration = Duration::from_secs(8);
 /// The maximum number of locks, and of single znodes, whose watches are queried at once.
 const MAX_PATHS: usize = 64;
@@ -45,11 +45,11 @@ pub(crate) struct RequestedInfo {
     pub(crate) sessions: bool,
     /// How often the sessions are queried even without a request.
     pub(crate) session_interval: Option<Duration>,
-    /// Locks whose watches are requested.
+    /// The locks whose watches are requested.
     pub(crate) locks: Vec<ZnodePath>,
     /// Single znodes whose watchers are requested.
     pub(crate) znodes: Vec<ZnodePath>,
-    /// Watches that were reported earlier must be queried again.
+    /// Watches that were reported before this time must be queried again.
     pub(crate) watches_since: Timestamp,
     /// Whether the owners of unreadable znodes must be queried again.
     pub(crate) owners: bool,
@@ -61,7 +61,7 @@ impl Demand {
         self.request_watches([lock], Timestamp::default(), Instant::now());
     }
 
-    /// Requests the details of all sessions, and the watchers of one znode. These are queried less often than those of a lock.
+    /// Requests the details of all sessions, and the watchers of one znode. The watchers of a znode are queried less often than the watches of a lock.
     pub fn request_watchers(&self, znode: &ZnodePath) {
         self.0.requests.lock().znodes.insert(znode, Instant::now());
         self.request_sessions();
@@ -72,13 +72,13 @@ impl Demand {
         self.request_watches(None, Timestamp::default(), Instant::now());
     }
 
-    /// Requests two reports about all sessions, so that the second can confirm the first. With 3,000 sessions, each has over 1 MB.
+    /// Requests just two reports about all sessions, so that the second can confirm the first. Reports are expensive: with 3,000 sessions, each is over 1 MB.
     pub(crate) fn request_sessions_briefly(&self, now: Instant) {
         self.0.requests.lock().brief_sessions = Some(now);
         self.0.changed.notify_one();
     }
 
-    /// Has the sessions queried at this interval until the next call, without any watches. It cannot shorten the usual interval.
+    /// Sets an interval at which the sessions, but not their watches, are queried even without a request. It applies until the next call, and cannot be shorter than the usual interval.
     pub(crate) fn set_session_interval(&self, interval: Option<Duration>) {
         let old = std::mem::replace(&mut self.0.requests.lock().session_interval, interval);
         if old != interval {
@@ -93,12 +93,12 @@ impl Demand {
         self.0.changed.notify_one();
     }
 
-    /// Must be called before the mirror is read for the query, so that no request is lost.
+    /// Clears the request for owners. Call this before reading the mirror to prepare the query, so that a request made in between is not lost.
     pub(crate) fn clear_owners_request(&self) {
         self.0.requests.lock().owners = false;
     }
 
-    /// Requests the watches of these locks as they are at the time `since` or later.
+    /// Requests the watches of these locks. Reports from before `since` don't satisfy the request.
     pub fn request_watches<'a>(
         &self,
         locks: impl IntoIterator<Item = &'a ZnodePath>,
@@ -149,7 +149,7 @@ impl RequestedPaths {
         }
     }
 
-    /// Also drops the expired requests.
+    /// Drops the expired requests, and returns the paths of the remaining ones.
     fn current(&mut self, now: Instant) -> Vec<ZnodePath> {
         self.0
             .retain(|_, at| now.duration_since(*at) < REQUEST_LIFETIME);

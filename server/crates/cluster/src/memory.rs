@@ -1,7 +1,6 @@
 //! Shares the console's memory limit among the mirrors of all clusters.
 //!
-//! The resident set of the process decides when memory is short. Estimates only decide which mirror gives way, and how much of its tree
-//! would fit.
+//! Whether memory is short depends on the resident set of the process. Size estimates are used only to choose which mirror must drop its tree, and to tell how much of that tree would fit.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -11,16 +10,16 @@ use parking_lot::Mutex;
 use zooscope_host::resources::{container_memory, machine_memory, resident_memory};
 use zooscope_protocol::cluster::memory::{LimitSource, MemoryLimit, MemoryUse};
 
-/// A first scan leaves room for the journal, the earlier values and the browsers, which come later.
+/// The percentage of the limit that may be in use during a first scan. The rest is left for the journal, the earlier values and the browsers' views, which grow later.
 const SCAN_PERCENT: u64 = 75;
 const LIVE_PERCENT: u64 = 85;
-/// Above this, the first mirror to stop does not wait for memory to be freed, and the others stop reading.
+/// Above this percentage of the limit, the mirror that was chosen to give way drops its tree at once, and the other mirrors stop reading.
 const EMERGENCY_PERCENT: u64 = 92;
-/// If all mirrors together are smaller, they are not the cause of a shortage.
+/// If all mirrors together use less than this percentage of the limit, they are not the cause of a shortage.
 const NEGLIGIBLE_PERCENT: u64 = 2;
-/// A shorter shortage may be a large answer to a request, or memory that the allocator has not returned yet.
+/// How long memory must be short before a mirror drops its tree. A brief shortage may come from a large response, or from memory that the allocator has not returned yet.
 const SHORTAGE_TIMEOUT: Duration = Duration::from_secs(2);
-/// How long it may take until the memory of a dropped tree is back at the system.
+/// How long it may take until the memory of a dropped tree is returned to the operating system.
 const RELEASE_TIMEOUT: Duration = Duration::from_secs(5);
 
 /// The memory limit of the process, and the mirrors that share it.
@@ -41,7 +40,7 @@ struct State {
 #[derive(Debug, Default)]
 struct MirrorSize {
     bytes: u64,
-    /// `bytes` at the end of its last scan. It is 0 without a tree.
+    /// The value of `bytes` at the end of the mirror's last scan, or 0 while it has no tree.
     scanned_bytes: u64,
     is_stopped: bool,
     short_since: Option<Instant>,
@@ -54,11 +53,11 @@ pub(crate) struct MemoryShare {
     id: u64,
 }
 
-/// What a mirror has and wants, as estimates in bytes.
+/// The estimated memory that a mirror uses now and is about to allocate.
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct MemoryNeed {
     pub(crate) bytes: u64,
-    /// Not allocated yet.
+    /// The memory that the mirror is about to allocate.
     pub(crate) upcoming_bytes: u64,
     pub(crate) is_first_scan: bool,
 }
@@ -73,7 +72,7 @@ pub(crate) enum Verdict {
 }
 
 impl MemoryBudget {
-    /// The limit is the lowest of `setting_bytes`, the limit of the control group, and the memory of the machine.
+    /// Creates a budget whose limit is the lowest of `setting_bytes`, the limit of the control group, and the memory of the machine.
     pub fn new(setting_bytes: Option<u64>) -> Self {
         let limits = [
             (setting_bytes, LimitSource::Setting),
@@ -90,7 +89,7 @@ impl MemoryBudget {
         }
     }
 
-    /// Asks the system, which is cheap.
+    /// Returns the memory use of the process and its limit. This asks the operating system, which is cheap.
     pub fn usage(&self) -> MemoryUse {
         MemoryUse {
             used_bytes: resident_memory(),
@@ -127,8 +126,9 @@ impl State {
         self.mirrors.values().map(|mirror| mirror.bytes).sum()
     }
 
-    /// A mirror in its first scan, so that a new cluster does not push out one that works, or else the one that has grown most since
-    /// its scan. Small mirrors are skipped, because they would free too little. `upcoming_bytes` belong to the mirror `asking`.
+    /// Chooses the mirror that must give way when memory is short.
+    ///
+    /// A mirror in its first scan is chosen first, so that a new cluster does not push out a working one. Otherwise it is the mirror that has grown most since its scan. Small mirrors are skipped, because they would free too little. `upcoming_bytes` is added to the size of the mirror `asking`.
     fn first_to_stop(&self, asking: u64, upcoming_bytes: u64) -> Option<u64> {
         let sizes = self.mirrors.iter().map(|(&id, mirror)| {
             let bytes = mirror.bytes + if id == asking { upcoming_bytes } else { 0 };
@@ -170,7 +170,7 @@ impl MemoryShare {
             && state.total_bytes() + need.upcoming_bytes > negligible
             && state.first_to_stop(self.id, need.upcoming_bytes) == Some(self.id);
 
-        // A disconnected mirror makes no checks, so the others cannot rely on it to give way.
+        // In an emergency, every large mirror gives way. The chosen mirror may be disconnected, and would then never run this check.
         let is_emergency = used > budget.percent(EMERGENCY_PERCENT);
         let must_give_way = is_first || (is_emergency && need.bytes > negligible);
         let is_releasing = state
@@ -191,7 +191,7 @@ impl MemoryShare {
         }
     }
 
-    /// Growth counts from this size on.
+    /// Records the mirror's size at the end of a scan. Later growth is measured from this size.
     pub(crate) fn finish_scan(&self, bytes: u64) {
         let mut state = self.budget.state.lock();
         let own = state.mirrors.entry(self.id).or_default();
@@ -199,8 +199,9 @@ impl MemoryShare {
         own.scanned_bytes = bytes;
     }
 
-    /// The estimate with which the trees of all mirrors together just pass a scan. Call it while this mirror still has the znodes
-    /// that `own_bytes` stands for: the comparison with the resident set then corrects most of the error of the estimates.
+    /// Returns the largest estimated size of all mirrors' trees together with which a scan would still succeed.
+    ///
+    /// Call this while the mirror still holds the znodes that `own_bytes` estimates. Comparing the estimate with the resident set then corrects most of its error.
     pub(crate) fn measure_capacity(&self, own_bytes: u64) -> u64 {
         let ceiling = self.budget.percent(SCAN_PERCENT);
         let used = resident_memory().unwrap_or_default();
@@ -209,7 +210,7 @@ impl MemoryShare {
         ceiling.saturating_sub(used.saturating_sub(estimated))
     }
 
-    /// This mirror's part of a [capacity](Self::measure_capacity). Stopped mirrors share what the others leave.
+    /// Returns this mirror's part of a [capacity](Self::measure_capacity). The memory that the other mirrors don't use is divided equally among the stopped mirrors.
     pub(crate) fn room(&self, capacity: u64) -> u64 {
         let free = capacity.saturating_sub(self.others_bytes());
         let state = self.budget.state.lock();
@@ -218,7 +219,7 @@ impl MemoryShare {
         free / stopped.count().max(1) as u64
     }
 
-    /// By how much the limit must rise, so that a scan has `bytes` more.
+    /// Returns by how much the limit must rise to give a scan `bytes` more room.
     pub(crate) fn limit_for(bytes: u64) -> u64 {
         bytes / SCAN_PERCENT * 100
     }
@@ -237,7 +238,7 @@ impl MemoryShare {
         }
     }
 
-    /// Waits until a dropped tree has left the resident set, or should have.
+    /// Waits until the memory of a dropped tree has been returned to the operating system, or until [`RELEASE_TIMEOUT`] has passed.
     pub(crate) async fn wait_for_release(&self) {
         let started = Instant::now();
         let is_full = |used| used > self.budget.percent(SCAN_PERCENT * 2 / 3);
@@ -288,7 +289,7 @@ mod tests {
         }
     }
 
-    /// The verdict when the same need has lasted.
+    /// Returns the verdict after the same need has lasted for the shortage timeout.
     fn lasting(share: &MemoryShare, need: MemoryNeed, used: u64) -> Verdict {
         let now = Instant::now();
         share.judge(need, used, now);

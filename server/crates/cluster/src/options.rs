@@ -15,39 +15,39 @@ use crate::zookeeper::{ConnectOptions, Server, TlsOptions};
 /// How to reach one ensemble, and how much of it to remember.
 #[derive(Debug, Clone)]
 pub struct Options {
-    /// Appears in revisions and logs, and names the folder of the recording. It must be a valid file name.
+    /// The cluster's name, which appears in revisions and logs. It must be a valid file name, because it also names the folder of the recording.
     pub name: String,
-    /// Copied into each revision.
+    /// The cluster's environment, which is copied into each revision.
     pub environment: Environment,
-    /// These credentials need only the READ permission.
+    /// How the mirror connects to ZooKeeper. Its credentials need only the READ permission.
     pub access: ConnectOptions,
-    /// Copied into each revision. It also covers the password for actions.
+    /// Whether a password, including the one for actions, is sent unencrypted. The flag is copied into each revision.
     pub has_unencrypted_password: bool,
-    /// Copied into each revision.
+    /// Whether the cluster is read-only. The flag is copied into each revision.
     pub read_only: bool,
-    /// A request: ZooKeeper grants between `minSessionTimeout` and `maxSessionTimeout`.
+    /// The session timeout to request. ZooKeeper grants a value between `minSessionTimeout` and `maxSessionTimeout`.
     pub session_timeout: Duration,
     pub read_rate: ReadRate,
     /// The subtrees that are not mirrored.
     pub leave_out: LeaveOut,
-    /// `None` if the AdminServer must not be used.
+    /// The address of the AdminServer, or `None` if it must not be used.
     pub admin: Option<AdminUrl>,
     /// Whether session details may be queried with `cons`, `dump` and, for few watches, `wchp`.
     pub four_letter_words: bool,
-    /// Whether members are also queried at the addresses in `/zookeeper/config`, and not only at those of the connect string.
+    /// Whether the ensemble's servers are also queried at the addresses in `/zookeeper/config`, in addition to those in the connect string.
     pub learn_addresses: bool,
-    /// When waiting and holding become findings.
+    /// The durations of waits and holds from which they are reported as findings.
     pub thresholds: Thresholds,
     /// The declared recipes at the start. [`Mirror::declare`](crate::Mirror::declare) replaces them.
     pub declarations: Arc<Declarations>,
     /// How many events the journal keeps.
     pub journal_events: usize,
-    /// The memory for earlier values of znodes. 0 keeps none.
+    /// The memory limit for earlier values of znodes. With 0, no values are kept.
     pub values_bytes: usize,
     /// The recording is in `history/NAME` below this folder.
     pub data_dir: PathBuf,
     pub history: HistoryLimits,
-    /// Why nothing was recorded since the end of the existing recording.
+    /// The cause to record for the gap between the end of the existing recording and this start.
     pub gap_cause: GapCause,
     /// Znodes whose data is never written to disk.
     pub masks: Vec<PathPattern>,
@@ -58,9 +58,9 @@ pub struct Options {
 /// Limits for the reads of the mirror, because other clients of ZooKeeper wait behind them.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct ReadRate {
-    /// One request is one batch of reads.
+    /// The maximum number of requests per second. A batch of reads counts as one request.
     pub requests_per_second: NonZeroU32,
-    /// The size of the replies.
+    /// The maximum volume of replies, in KiB per second.
     pub kib_per_second: NonZeroU32,
     /// Whether the mirror can exceed both rates while ZooKeeper is idle.
     pub is_adaptive: bool,
@@ -69,12 +69,12 @@ pub struct ReadRate {
 /// The oldest files of the recording are deleted when it exceeds either limit.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct HistoryLimits {
-    /// 0 records nothing and deletes earlier records.
+    /// How many days of history to keep. With 0, nothing is recorded and earlier records are deleted.
     pub keep_days: u32,
     pub max_mib: u32,
 }
 
-/// An HTTP or HTTPS address with `{host}` instead of the host of a server.
+/// The HTTP or HTTPS address of the AdminServer, in which `{host}` stands for the host of each server.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct AdminUrl {
     template: String,
@@ -91,7 +91,7 @@ impl AdminUrl {
         self.template.replace(Self::HOST, &server.bracketed())
     }
 
-    /// Whether it has `{host}`. If not, it is the address of the only server of the connect string.
+    /// Returns whether the address contains `{host}`. If not, it is valid only for the single server of the connect string.
     pub(crate) fn fits_any_server(&self) -> bool {
         self.template.contains(Self::HOST)
     }
@@ -100,12 +100,12 @@ impl AdminUrl {
         self.template == Self::DEFAULT
     }
 
-    /// Whether it starts with `https://`. It then needs [`Self::with_tls`].
+    /// Returns whether the address starts with `https://`. Such an address needs certificates from [`Self::with_tls`].
     pub fn is_encrypted(&self) -> bool {
         self.template.starts_with("https://")
     }
 
-    /// The AdminServer has the certificates of `ssl.quorum.keyStore`, which may differ from those of the client port.
+    /// Sets the TLS options for the AdminServer. It uses the certificates of `ssl.quorum.keyStore`, which may differ from those of the client port.
     #[must_use]
     pub fn with_tls(self, tls: TlsOptions) -> Self {
         Self {
@@ -118,10 +118,10 @@ impl AdminUrl {
         self.tls.as_ref()
     }
 
-    /// Returns `None` for `off`. `servers` is the number of servers in the connect string.
+    /// Parses the address of the AdminServer, and returns `None` for `off`. `servers` is the number of servers in the connect string.
     ///
     /// # Errors
-    /// Advice for the operator if the text is not an `http://` or `https://` address, has credentials, or cannot name each server.
+    /// Returns advice for the operator if the text is not an `http://` or `https://` address, contains credentials, or cannot address each server.
     pub fn parse(text: &str, servers: usize) -> Result<Option<Self>, String> {
         if text == "off" {
             return Ok(None);

@@ -1,8 +1,6 @@
-//! Keeps each recording with its ensemble, while the names and addresses of clusters change.
+//! Keeps each recording with its ensemble, even when the names and addresses of clusters change.
 //!
-//! A cluster records in `history/NAME`, whose label has the address and the landmarks of its tree. Recordings that must give way are
-//! renamed to `NAME~TIME`. The address selects a recording at the start, so that the past is there even if ZooKeeper is down. Each
-//! scan then confirms that choice, or asks for another.
+//! A cluster records in `history/NAME`. A label in that folder has the ensemble's address and the landmarks of its tree. A recording that may belong to another ensemble is renamed to `NAME~TIME`. At the start, the recording is chosen by address alone, so that the history is available even if ZooKeeper is down. Each scan then confirms that choice, or asks for another recording.
 
 use std::collections::BTreeSet;
 use std::fs;
@@ -38,21 +36,21 @@ const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 pub struct Recordings {
     history: PathBuf,
     clock: Clock,
-    /// No cluster may take the folder of one of these names.
+    /// The names of all known clusters. No other cluster may take over their folders.
     reserved: Mutex<BTreeSet<String>>,
 }
 
 #[derive(Debug, Clone, Serialize, Deserialize)]
 struct Label {
-    /// The connect string with which it was last written.
+    /// The connect string with which the recording was last written.
     address: String,
-    /// Since when the name of its folder has stood for this tree.
+    /// The time since which the folder's name has referred to this tree.
     since: Timestamp,
-    /// `None` until ZooKeeper has answered.
+    /// The landmarks of the recorded tree, or `None` until ZooKeeper has answered.
     identity: Option<TreeIdentity>,
-    /// It was written with a password or a certificate, so it may have what ACLs hide from a cluster without one.
+    /// Whether the recording was written with a password or a certificate. If so, it may contain data that ACLs hide from a cluster without a login.
     has_login: bool,
-    /// The setting with which it was last written.
+    /// The value of `keep_days` with which the recording was last written.
     keep_days: u32,
 }
 
@@ -66,10 +64,10 @@ pub(crate) struct ActiveRecording {
     successor: Mutex<Option<Successor>>,
 }
 
-/// The recording that a tree needs instead of the active one.
+/// The recording that must replace the active one, because the scanned tree belongs to another ensemble.
 #[derive(Debug)]
 struct Successor {
-    /// `None` for a new recording.
+    /// The folder of an existing recording, or `None` to start a new one.
     folder: Option<PathBuf>,
     identity: TreeIdentity,
 }
@@ -111,7 +109,7 @@ impl Label {
 }
 
 impl Recordings {
-    /// Reads nothing yet.
+    /// Creates the handle without reading the data folder.
     pub fn new(data_dir: &Path, clock: Clock) -> Self {
         Self {
             history: data_dir.join("history"),
@@ -120,10 +118,10 @@ impl Recordings {
         }
     }
 
-    /// Reads the versions of all recordings in a data folder, and changes nothing.
+    /// Checks the format versions of all recordings in a data folder, without changing anything.
     ///
     /// # Errors
-    /// If a file is newer than this program. Files that are too old pass, because the history then starts again.
+    /// Fails if a file was written by a newer version of this program. Files that are too old are accepted, because the history then simply starts again.
     pub fn check_versions(data_dir: &Path) -> Result<(), VersionError> {
         for folder in list_folder(&data_dir.join("history")) {
             LABEL_SCHEMA.check_file(&folder.join(LABEL_FILE))?;
@@ -134,8 +132,7 @@ impl Recordings {
         Ok(())
     }
 
-    /// Names all known clusters, running or not. Call it before they start: a recording under any other name goes to the next cluster
-    /// at its address.
+    /// Reserves the recordings of all known clusters, running or not. Call this before starting them, because a recording under any other name may be taken over by the next cluster with the same address.
     pub fn reserve(&self, names: BTreeSet<String>) {
         *self.reserved.lock() = names;
     }
@@ -150,9 +147,9 @@ impl Recordings {
             .collect()
     }
 
-    /// Deletes what has expired by `now` in the recordings that no cluster in `running` writes. Blocks.
+    /// Deletes the expired files of all recordings that don't belong to a cluster in `running`. This call blocks.
     ///
-    /// `keep_days` is only for recordings without a label, because a short run with other settings must not delete the others.
+    /// Each recording expires by the setting in its own label, so that a short run with other settings does not delete it. `keep_days` applies only to recordings without a label.
     pub fn expire(&self, running: &[String], keep_days: u32, now: Timestamp) {
         let is_older = |file: &Path, age_ms: i64| {
             let modified = file.metadata().and_then(|file| file.modified()).ok();
@@ -183,8 +180,9 @@ impl Recordings {
         }
     }
 
-    /// Whether the recording of this name was made at another address, or with a login that the cluster lacks. Also true if it
-    /// only stood in for one with a login, which the cluster can use again. A recording without a label is continued.
+    /// Returns whether the cluster must not continue the recording under its name.
+    ///
+    /// That is the case if the recording was made at another address, or with a login that the cluster lacks. It is also the case if the recording was made without a login, and an unused recording with a login fits the cluster again. A recording without a label is always continued.
     pub(crate) fn must_give_way(&self, name: &str, access: &ConnectOptions) -> bool {
         let has_fuller = || {
             self.unused()
@@ -204,7 +202,7 @@ impl Recordings {
         rename(&self.folder(name), &self.history.join(aside));
     }
 
-    /// If the name has no recording, it takes the newest unused one of its address.
+    /// Opens the recording of a cluster. If there is none under its name, the cluster takes over the newest unused recording with the same address.
     pub(crate) fn open(self: &Arc<Self>, options: &Options) -> ActiveRecording {
         let Options { name, access, .. } = options;
         let connect = &access.connect;
@@ -254,7 +252,7 @@ impl Recordings {
 }
 
 impl ActiveRecording {
-    /// Since when the cluster's name has stood for its present tree.
+    /// Returns the time since which the cluster's name has referred to its current tree.
     pub(crate) fn since(&self) -> Timestamp {
         self.label.lock().since
     }
@@ -268,7 +266,7 @@ impl ActiveRecording {
         self.successor.lock().is_some()
     }
 
-    /// Puts the successor in place, for the next start of the cluster. The cluster must have stopped.
+    /// Replaces the active recording with its successor, for the next start of the cluster. The cluster must have stopped.
     pub(crate) fn hand_over(&self) {
         let Some(Successor { folder, identity }) = self.successor.lock().take() else {
             return;
@@ -288,7 +286,7 @@ impl ActiveRecording {
         label.write(&own);
     }
 
-    /// Keeps the landmarks in the label current, also for the changes just before `stop`.
+    /// Keeps the landmarks in the label up to date, and updates them one last time when `stop` is cancelled.
     pub(crate) async fn follow_landmarks(self: Arc<Self>, mirror: Mirror, stop: CancellationToken) {
         let mut ticks = ticks(LABEL_INTERVAL);
 
@@ -314,8 +312,9 @@ impl ActiveRecording {
         }
     }
 
-    /// A copy of an ensemble has the same landmarks, so the name or the address must agree too. Otherwise a staging system that was
-    /// restored from production would take its past.
+    /// Finds an unused recording of this tree.
+    ///
+    /// Besides the landmarks, the name or the address must match too, because a copy of an ensemble has the same landmarks. Otherwise a staging system that was restored from production would take over the history of production.
     fn find_earlier(&self, tree: &Tree) -> Option<PathBuf> {
         let prefix = format!("{}~", escape_name(&self.name));
         let has_login = self.label.lock().has_login;
@@ -345,7 +344,7 @@ impl TreeCheck for ActiveRecording {
             .then(|| self.find_earlier(tree))
             .flatten();
 
-        // If ZooKeeper loses all its data while the console watches, that belongs to its history.
+        // If ZooKeeper has lost all its data while the console was running, keep the recording, because that loss is part of the ensemble's history.
         let is_other =
             likeness == Likeness::Other && lost_at.is_none_or(|at| existed_before(tree, at));
         if earlier.is_none() && !is_other {
@@ -365,7 +364,7 @@ impl TreeCheck for ActiveRecording {
     }
 }
 
-/// Prefers those whose ZooKeeper has ever answered, and then those with a login.
+/// Returns the folder of the newest recording. Recordings whose ZooKeeper has ever answered take precedence, and then recordings with a login.
 fn newest(recordings: impl Iterator<Item = (PathBuf, Label)>) -> Option<PathBuf> {
     let found = recordings
         .max_by_key(|(_, label)| (label.identity.is_some(), label.has_login, label.since));

@@ -1,4 +1,4 @@
-//! The model, the monitor and their store without ZooKeeper and without tasks. The scenarios drive them with their own trees and clock.
+//! Runs the model, the monitor and their storage without ZooKeeper and without tasks. Test scenarios drive them with their own trees and clock.
 
 use std::path::Path;
 use std::sync::Arc;
@@ -25,16 +25,16 @@ pub struct SimulatedCluster {
     writer: Writer,
     summary: Arc<Summary>,
     recorder: Arc<Recorder>,
-    /// `None` unless it adds up the turns.
+    /// The revisions that have yet to be added to the contention sums. It is `None` unless `add_up_turns` was called.
     revisions: Option<Receiver<Arc<Revision>>>,
     start: ClockReading,
 }
 
 impl SimulatedCluster {
-    /// Continues from what an earlier one has saved in `data_dir`.
+    /// Starts a simulated cluster, which continues from whatever an earlier one has saved in `data_dir`.
     ///
     /// # Errors
-    /// If SQLite cannot even keep incidents in memory.
+    /// Fails if SQLite cannot even keep incidents in memory.
     pub fn start(
         data_dir: &Path,
         clock: &Clock,
@@ -71,7 +71,7 @@ impl SimulatedCluster {
         })
     }
 
-    /// Keeps the sums of contention from now on. The columns before `first_read` are only as narrow as a reader gets them then.
+    /// Starts adding up contention. Time columns before `first_read` are kept only at the resolution that a reader would get at that time.
     pub fn add_up_turns(&mut self, first_read: Timestamp) {
         const MAX_QUEUED_REVISIONS: usize = 1_024;
 
@@ -81,7 +81,7 @@ impl SimulatedCluster {
         self.recorder.sums.lock().replay_until(first_read);
     }
 
-    /// Has the sums of all turns so far.
+    /// Returns the summary, after bringing its contention sums up to date.
     pub fn summary(&self) -> &Summary {
         self.count_turns();
         self.summary.save_sums(Duration::ZERO);
@@ -101,7 +101,7 @@ impl SimulatedCluster {
         sums.advance_by_columns(self.mirror.clock().now());
     }
 
-    /// Makes the mirror live with this tree. `None` begins a gap.
+    /// Publishes this tree as live. `None` makes the mirror stale, which begins a gap.
     pub fn publish(&mut self, tree: Option<Tree>) {
         self.writer.simulate(tree);
         self.count_turns();
