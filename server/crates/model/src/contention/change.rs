@@ -1,14 +1,13 @@
-//! Finds the period in which a series was higher than before, if chance cannot explain that.
+//! Finds a period in which a time series was higher than before, by more than chance can explain.
 //!
-//! The search tries each period, and takes the one that differs most from the rest. Its test allows for columns that vary more than their
-//! single values suggest, and for neighbours that resemble each other. Both are usual where clients queue.
+//! The search tries every period, and takes the one that differs most from the rest. The significance test allows for two effects that are usual where clients queue: columns vary more than their individual values would suggest, and neighbouring columns are correlated.
 
 use std::ops::Range;
 
-/// The values in one column.
+/// The count, the sum and the sum of squares of the values in one column of time.
 #[derive(Debug, Clone, Copy, Default)]
 pub(super) struct Sample {
-    /// How many values there are, or for a rate the seconds.
+    /// The number of values. For a rate, this is the number of seconds.
     pub(super) weight: f64,
     pub(super) sum: f64,
     pub(super) squares: f64,
@@ -16,13 +15,13 @@ pub(super) struct Sample {
 
 #[derive(Debug, Clone, Copy)]
 pub(super) enum Series {
-    /// The logarithms of durations.
+    /// The values are the logarithms of hold times.
     Holds,
-    /// Counts of events, whose variance equals their mean if they are independent.
+    /// The values are counts of requests. If requests are independent, the variance of a count equals its mean.
     Requests,
 }
 
-/// The least that the time before a change, and the time since, must have.
+/// The minimum amount of data that is needed both before a change and after it.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Minimum {
     pub(super) columns: usize,
@@ -43,7 +42,7 @@ impl Sample {
     }
 
     fn variance(self, series: Series) -> f64 {
-        /// Holds that are all alike must not make the smallest difference certain.
+        /// A floor for the variance. Without it, holds of identical length would make even the smallest difference significant.
         const MIN_VARIANCE: f64 = 0.1 * 0.1;
 
         match series {
@@ -53,11 +52,11 @@ impl Sample {
     }
 }
 
-/// The columns that are highest compared with all others. Quadratic in the number of columns.
+/// Returns the run of columns that stands out most above all other columns. Takes quadratic time in the number of columns.
 pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Range<usize>> {
     let total = Sample::total(samples);
 
-    // The weight before each column, and how far its sum is above the mean.
+    // Compute two prefix sums: the total weight before each column, and how far the values before it exceed the mean in total.
     let mut prefixes = vec![(0.0, 0.0)];
     for sample in samples {
         let (weight, excess) = prefixes[prefixes.len() - 1];
@@ -87,8 +86,9 @@ pub(super) fn highest_period(samples: &[Sample], minimum: Minimum) -> Option<Ran
     (!period.is_empty()).then(|| extended(samples, period, minimum))
 }
 
-/// The change has not ended unless enough later values are nearer to the earlier ones. If no value marks its start, that is in the
-/// middle of the empty columns.
+/// Adjusts both ends of a period that the search has found.
+///
+/// The period runs to the last column, unless enough later values have returned towards the earlier level. If the period begins with empty columns, its start moves to the middle of them.
 fn extended(samples: &[Sample], period: Range<usize>, minimum: Minimum) -> Range<usize> {
     let [before, inside, after] = [0..period.start, period.clone(), period.end..samples.len()]
         .map(|columns| Sample::total(&samples[columns]));
@@ -101,7 +101,7 @@ fn extended(samples: &[Sample], period: Range<usize>, minimum: Minimum) -> Range
     period.start + empty / 2..if has_ended { period.end } else { samples.len() }
 }
 
-/// By how many standard errors a period is above the columns before it.
+/// Returns the number of standard errors by which the mean of a period exceeds the mean of the columns before it.
 pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Series) -> f64 {
     const MAX_CORRELATION: f64 = 0.9;
 
@@ -126,7 +126,7 @@ pub(super) fn significance(samples: &[Sample], period: &Range<usize>, series: Se
     let dispersion = squares / (residuals.len() as f64 - 2.0).max(1.0);
     let inflation = (dispersion * (1.0 + correlation) / (1.0 - correlation)).max(1.0);
 
-    // The few values of a short period may be alike by chance.
+    // The few values of a short period may be alike by chance, so assume at least the variance of the earlier values.
     let inside_variance = inside.variance(series).max(before.variance(series));
     let variance = before.variance(series) / before.weight + inside_variance / inside.weight;
     (inside.mean() - before.mean()) / (variance * inflation).sqrt()

@@ -17,12 +17,12 @@ const WIDTHS_S: [u64; 15] = [
     1, 2, 5, 10, 15, 30, 60, 120, 300, 600, 1_800, 3_600, 7_200, 10_800, 21_600,
 ];
 
-/// The bars begin at multiples of their width, so that they keep their values while the range moves.
+/// Maps the columns of a range to the bars of a chart. Each bar begins at a multiple of the bar width, so that it keeps its value while the range moves.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Grid<'a> {
     range: &'a SumsRange,
     columns_per_bar: usize,
-    /// The number of columns of the first bar that are before the range.
+    /// The number of columns by which the first bar begins before the range.
     lead: usize,
 }
 
@@ -62,7 +62,7 @@ impl<'a> Grid<'a> {
         (column + self.lead) / self.columns_per_bar
     }
 
-    /// The bars that a period touches. There are none if it is outside the range.
+    /// Returns the bars that overlap a period. The result is empty if the period is outside the range.
     pub(super) fn bars_in(self, (from, to): (Timestamp, Timestamp)) -> Range<usize> {
         let (start, width) = (self.start(), self.bar_ms().max(1));
         let first = start.millis_until(from) / width;
@@ -79,7 +79,7 @@ impl<'a> Grid<'a> {
         column(bars.start)..column(bars.end).min(self.range.columns.len())
     }
 
-    /// The chart of `cells`, without marks. It has the clients that matter most in `focus`.
+    /// Builds the chart of `cells`, without marks. The chart names the top holders and waiters according to `focus`.
     pub(super) fn chart(
         self,
         cells: &[&Cell],

@@ -1,14 +1,14 @@
-//! Durations on a logarithmic scale, which can be added up across locks and times.
+//! A histogram of durations with logarithmic buckets. Histograms can be added up across locks and periods.
 
 use std::collections::BTreeMap;
 
 use serde::{Deserialize, Serialize};
 use zooscope_protocol::history::{Percentiles, histogram_position};
 
-/// The number of saved buckets in each bucket of a chart. Their middle is within 4 % of each of their durations.
+/// The number of stored buckets for each bar of a chart. At this resolution, every duration is within 4 % of the middle of its bucket.
 const BUCKETS_PER_BAR: u16 = 4;
 
-/// Its fields are saved.
+/// A distribution of durations. Its fields are part of the stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct Histogram {
     /// The number of durations of 0 ms.
@@ -45,7 +45,7 @@ impl Histogram {
         self.count() - self.zeros
     }
 
-    /// `None` without durations.
+    /// Returns the percentiles, or `None` if the histogram is empty.
     pub fn percentiles(&self) -> Option<Percentiles> {
         let count = Some(self.count()).filter(|count| *count > 0)?;
         let at = |percent: u64| self.duration_at(count.saturating_mul(percent).div_ceil(100));
@@ -59,7 +59,7 @@ impl Histogram {
         })
     }
 
-    /// The shortest duration has the rank 1.
+    /// Returns the duration with a given rank, where rank 1 is the shortest.
     fn duration_at(&self, rank: u64) -> u64 {
         let mut seen = self.zeros;
         if rank <= seen {
@@ -78,7 +78,7 @@ impl Histogram {
         })
     }
 
-    /// The counts in the buckets of a chart.
+    /// Returns the number of durations in each bar of a chart.
     pub fn bars(&self) -> Vec<u32> {
         let zeros = u32::try_from(self.zeros).unwrap_or(u32::MAX);
         let mut bars = Vec::from_iter((zeros > 0).then_some(zeros));

@@ -1,4 +1,4 @@
-//! Decides under which name the turns of a contender are added up.
+//! Decides under which client name the turns of a contender are counted.
 
 use std::collections::HashMap;
 use std::hash::{BuildHasher as _, BuildHasherDefault, DefaultHasher, Hash};
@@ -12,31 +12,31 @@ use zooscope_protocol::{Member, SessionId, ZnodePath};
 use crate::recognize::family_patterns::family_pattern;
 use crate::state::ClusterState;
 
-/// After so many turns in a row under names that were never seen before, the names are those of requests and not of clients.
+/// If a session uses a new name in more consecutive turns than this, its names identify requests rather than a client, and are ignored.
 const MAX_NEW_IN_SESSION: u32 = 8;
-/// The same for a lock, whose clients may open a session for each turn.
+/// The limit on consecutive new names at one lock or family. It catches clients that open a new session for each turn.
 const MAX_NEW_AT_LOCK: u32 = 32;
 const MAX_NAME_BYTES: usize = 200;
 
-/// A client across its sessions. It has a name or a host. The fields are saved in this order.
+/// Identifies a client across its sessions, by its name, its host or both. The order of the fields is part of the stored format.
 #[derive(Debug, Clone, Default, PartialEq, Eq, PartialOrd, Ord, Hash, Serialize, Deserialize)]
 pub struct ClientKey {
     pub name: Option<String>,
     pub host: Option<String>,
-    /// The tops of the subtrees outside the lock from which the name is taken.
+    /// The directories outside the lock that contain the znodes from which the name was taken.
     pub sources: Vec<ZnodePath>,
 }
 
 #[derive(Debug, Default)]
 pub(super) struct Names {
     masks: Masks,
-    /// By the hash of the name.
+    /// The hashes of the names that were seen recently.
     seen: RecentMap<u64, ()>,
     new_in_session: RecentMap<SessionId, u32>,
     new_at_family: RecentMap<ZnodePath, u32>,
 }
 
-/// Keeps at least the entries that were used last.
+/// A bounded map that keeps the most recently used entries.
 #[derive(Debug)]
 struct RecentMap<K, V> {
     young: HashMap<K, V>,
@@ -51,7 +51,7 @@ impl Names {
         }
     }
 
-    /// `None` if the client has neither a lasting name nor a known host.
+    /// Returns the key under which a contender's turns are counted. `None` if its client has neither a stable name nor a known host.
     pub(super) fn key(
         &mut self,
         state: &ClusterState,
@@ -99,7 +99,7 @@ pub(super) fn host(state: &ClusterState, session: Option<SessionId>) -> Option<S
     Some(host_of(address).to_owned())
 }
 
-/// A znode has a new name in each turn or session, and so may the directory of a family's lock.
+/// Returns a directory above a znode whose path stays the same over time. The znode gets a new name in each turn or session, and so may its parent if that is a lock of a family.
 fn lasting_directory(znode: &ZnodePath) -> ZnodePath {
     let parent = znode.parent().unwrap_or_default();
     match family_pattern(&parent) == parent {

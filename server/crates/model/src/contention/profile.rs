@@ -1,4 +1,4 @@
-//! Ranks locks and clients by their waiting.
+//! Ranks locks and clients by their waiting time.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -21,7 +21,7 @@ const MAX_HOT_KEYS: usize = 5;
 
 type Places<'a> = Vec<(&'a Place, &'a Vec<Cell>)>;
 
-/// What a profile is about. The fields are those of `ContentionProfileRequest`.
+/// The parameters of a profile. The fields match those of `ContentionProfileRequest`.
 #[derive(Debug, Clone, Copy, Default)]
 pub struct ProfileQuery<'a> {
     pub path: Option<&'a ZnodePath>,
@@ -29,19 +29,19 @@ pub struct ProfileQuery<'a> {
     pub text: &'a str,
     pub client: Option<&'a str>,
     pub with_chart: bool,
-    /// The maximum number of locks, and of clients.
+    /// The maximum length of the list of locks, and of the list of clients.
     pub limit: usize,
 }
 
-/// The columns for which figures are made. The columns before them only serve to find a change.
+/// The columns for which the profile reports figures. Earlier columns are used only to detect a change.
 struct Period<'a> {
     range: &'a SumsRange,
     columns: Range<usize>,
 }
 
-/// The profile of a lock, of a family or of all locks. It has no gaps and marks yet.
+/// Computes the profile of one lock, one family or all locks. The caller adds the gaps and marks.
 ///
-/// `range` must have all locks, because the explanation of one looks at the others.
+/// `range` must contain all locks, because the explanation for one lock compares it with the others.
 pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile {
     let ProfileQuery { path, limit, .. } = *query;
     let grid = Grid::of(range);
@@ -68,7 +68,7 @@ pub fn profile(range: &SumsRange, query: &ProfileQuery<'_>) -> ContentionProfile
     let whole = period.subject(path.cloned().unwrap_or_default(), &wanted);
     let is_one_lock = path.is_some() && whole.keys.is_none();
 
-    // The figures and the explanation of a family are about all its keys.
+    // The text filter does not apply within a family, because its figures and its explanation cover all its locks.
     wanted.retain(|(place, cells)| path.is_none() || matches(place, cells, &text));
     let filtered;
     let parts = if path.is_none() && text.is_empty() {
@@ -156,7 +156,7 @@ pub fn main_causes(range: &SumsRange, locks: &[ZnodePath]) -> BTreeMap<ZnodePath
     causes.collect()
 }
 
-/// `text` must be in lower case.
+/// Whether a row matches the text filter. `text` must be in lower case.
 fn matches(place: &Place, cells: &[Cell], text: &str) -> bool {
     let has_text = |name: &str| name.to_lowercase().contains(text);
     let session = SessionId::from_any_base(text);
@@ -178,7 +178,7 @@ fn changed_columns(range: &SumsRange, change: &WaitChange) -> Range<usize> {
 }
 
 impl<'a> Period<'a> {
-    /// Each large family, and each other lock.
+    /// Returns one subject for each large family, and one for each lock outside those families.
     fn subjects(&self, places: &Places<'a>) -> Vec<Subject<'a>> {
         let mut families: BTreeMap<Option<ZnodePath>, Places<'a>> = BTreeMap::new();
         for &(place, cells) in places {
@@ -237,7 +237,7 @@ impl<'a> Period<'a> {
                 nested: Vec::new(),
                 ..figures
             },
-            // The path may be no lock, a hidden one, or one whose waiters cannot be seen.
+            // A path without sums may not be a lock, may be hidden, or may have waiters that cannot be seen. So only the recorded time is reported.
             Some(_) if whole.cells.is_empty() => TurnFigures {
                 recorded_ms: figures.recorded_ms,
                 ..TurnFigures::default()
@@ -267,7 +267,7 @@ impl<'a> Period<'a> {
         }
     }
 
-    /// The keys that have at least a twentieth of a family's waiting.
+    /// Returns the locks of a family that each account for at least 5 % of its waiting time.
     fn hot_keys(&self, family: &Subject<'_>, all: &[Subject<'_>]) -> Vec<RankedLock> {
         let least_ms = (family.sums.total.waited_ms / 20).max(1);
         let mut keys = Vec::from_iter(family.keys.iter().flatten().filter(|it| it.1 >= least_ms));
@@ -284,7 +284,7 @@ impl<'a> Period<'a> {
     }
 }
 
-/// A lock whose waiters cannot be seen may have some, so it comes last instead of being left out.
+/// Ranks the locks and families that have contention. A lock whose waiters cannot be seen may still have some, so it is listed last rather than left out.
 fn ranking<'a, 'b>(subjects: &'a [Subject<'b>], query: &ProfileQuery<'_>) -> Vec<&'a Subject<'b>> {
     let weight = |sums: &LockSums<ClientName>| {
         let Some(name) = query.client else {
@@ -307,7 +307,7 @@ fn clients(sums: &LockSums<ClientName>, limit: usize) -> (Vec<ClientFigures>, Cl
     clients.sort_by_key(|(_, own)| Reverse((own.caused_ms, own.waited_ms, own.held_ms)));
     clients.truncate(limit);
 
-    // Between two holders of a semaphore, nobody causes the waiting.
+    // While a semaphore is between two holders, no holder is charged for the waiting. Start from the total waiting time, so that this remainder goes to "others".
     let total = TurnSums {
         caused_ms: sums.total.waited_ms,
         ..sums.total

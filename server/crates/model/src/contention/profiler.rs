@@ -1,4 +1,4 @@
-//! Follows the open turns from revision to revision, and charges each millisecond of waiting to its waiter and to the holders.
+//! Follows the unfinished turns at each lock from revision to revision. Each millisecond of waiting is charged to the waiter, and to the holders that cause it.
 
 use std::collections::{BTreeMap, HashMap};
 use std::sync::Arc;
@@ -13,40 +13,40 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::holders::HolderRule;
 use crate::revision::Revision;
 
-/// Of the locks that are held without waiters, those that changed last are followed. The others add no busy time until they change.
+/// The maximum number of followed locks that are held but have no waiters. The most recently changed ones are kept. The rest add no busy time until they change again.
 const MAX_QUIET_LOCKS: usize = 1_000;
 const MAX_LISTED: usize = 50_000;
-/// The limits for finding nested turns.
+/// The maximum number of a session's holds that are tracked to find nested locks.
 const MAX_HOLDS_PER_SESSION: usize = 16;
 const MAX_INNER_LOCKS: usize = 8;
-/// The start of a wait is estimated from the clock of ZooKeeper.
+/// The tolerance for the start of a wait, which is estimated from ZooKeeper's clock.
 const MAX_CLOCK_ERROR_MS: u64 = 20;
 
 type Client = Arc<ClientKey>;
 
-/// It must get each revision. After a gap, call [`Self::restart`].
+/// Adds up the waiting and holding times at all locks. The caller must pass every revision to it, and call [`Self::restart`] after a gap.
 #[derive(Debug, Default)]
 pub struct Profiler {
     locks: HashMap<ZnodePath, FollowedLock>,
-    /// The newest holds of each session, the oldest first.
+    /// The most recent open holds of each session, in the order in which they began.
     holds: HashMap<SessionId, Vec<OuterHold>>,
     names: Names,
 }
 
 #[derive(Debug, Default)]
 struct FollowedLock {
-    /// The waiting and the busy time are complete until `summed_until`, but not yet charged to the open turns.
+    /// The sums since they were last taken. Time has been counted up to `summed_until`, but has not yet been charged to the unfinished turns.
     sums: LockSums<Client>,
     summed_until: Timestamp,
     changed_at: Timestamp,
     waiters: HashMap<ZnodePath, Waiter>,
     holders: HashMap<ZnodePath, Holder>,
-    /// The waiting that one holder would have caused since the lock is followed.
+    /// The waiting time that a client would have caused if it had held the lock ever since the profiler began to follow it.
     caused_ms: f64,
     capacity: Option<u32>,
-    /// The waiter whose turn goes on as the next hold.
+    /// The session and client of the waiter that is about to become the next holder.
     last_served: Option<(Option<SessionId>, Option<Client>)>,
-    /// Whether its contenders must be compared with the revision.
+    /// Whether the contenders must be listed again from the revision.
     is_stale: bool,
 }
 
@@ -62,10 +62,10 @@ struct Holder {
     client: Option<Client>,
     session: Option<SessionId>,
     czxid: Zxid,
-    /// `None` if the console has not seen the acquisition.
+    /// The time at which the holder acquired the lock. `None` if the console did not see that.
     since: Option<Timestamp>,
     waited_ms: u64,
-    /// The lock's `caused_ms` up to which it was charged.
+    /// The value of the lock's `caused_ms` up to which this holder has been charged.
     charged_ms: f64,
 }
 
@@ -78,7 +78,7 @@ struct OuterHold {
 }
 
 impl Profiler {
-    /// Names from the znodes that `masks` covers are not used, because the sums are saved.
+    /// Creates a profiler. It takes no client names from the znodes that `masks` covers, because its sums are written to disk.
     pub fn new(masks: Masks) -> Self {
         Self {
             names: Names::new(masks),
@@ -86,7 +86,7 @@ impl Profiler {
         }
     }
 
-    /// Forgets all turns, and begins with those of a revision. The sums must have been taken before.
+    /// Forgets all turns, and starts again with the contenders of `revision`. Call [`Self::take`] first, or the present sums are lost.
     pub fn restart(&mut self, revision: Option<&Revision>, at: Timestamp) {
         self.locks.clear();
         self.holds.clear();
@@ -120,7 +120,7 @@ impl Profiler {
         }
     }
 
-    /// Gives the open turns their hosts, which the servers report only now and then. Linear in the number of those turns.
+    /// Adds the clients' hosts to the unfinished turns, because the servers report hosts only now and then. Linear in the number of those turns.
     pub fn learn_hosts(&mut self, revision: &Revision) {
         for lock in self.locks.values_mut() {
             let waiters = lock.waiters.values_mut();
@@ -139,7 +139,7 @@ impl Profiler {
         }
     }
 
-    /// The sums since the last call, up to `until`. The counting goes on at `resume`. Linear in the number of open turns.
+    /// Returns the sums from the last call until `until`. Counting continues at `resume`. Linear in the number of unfinished turns.
     pub fn take(
         &mut self,
         until: Timestamp,
@@ -214,7 +214,7 @@ impl Profiler {
                 lock.sums.waits.add(*waited_ms);
             }
             TurnEvent::HoldBegan { holder, waited_ms } => {
-                // A name that is looked up twice in one turn would seem to last.
+                // Reuse the client from the wait. Looking its name up a second time would make a one-off name look stable.
                 let served = lock
                     .last_served
                     .take_if(|(session, _)| *waited_ms > Some(0) && *session == holder.session);
@@ -248,7 +248,7 @@ impl Profiler {
         }
     }
 
-    /// Adds a turn that ends to the holds of its session that began before it.
+    /// When a turn ends, records it as nested in each hold of the same session that began before it.
     fn note_nested(&mut self, lock: &ZnodePath, event: &TurnEvent, at: Timestamp) {
         let (session, czxid, waited_until, waited_ms) = match event {
             TurnEvent::HoldEnded { holder, .. } => {
@@ -284,7 +284,7 @@ impl Profiler {
         }
     }
 
-    /// Takes over the kind of a lock, and lists its contenders again if the events have not explained them all.
+    /// Copies the properties of a lock from the revision, and lists its contenders again if the events do not account for all of them.
     fn align(&mut self, path: &ZnodePath, revision: &Revision, at: Timestamp) {
         let Some(lock) = self.locks.get_mut(path) else {
             return;
@@ -306,7 +306,7 @@ impl Profiler {
         let (held_by, waiter_count) = (counts.0 as usize, counts.1 as usize);
         let (holders, waiters) = (lock.holders.len(), lock.waiters.len());
 
-        // Between its two znodes, the first client of a semaphore is a holder for one of the two counts only.
+        // While the first client of a semaphore moves from its request znode to its lease, the profiler and the revision may disagree on whether it holds. That difference is tolerated.
         let is_in_between = record
             .is_some_and(|it| it.detected.rule.request_directory(path).is_some())
             && waiter_count > 0
@@ -342,7 +342,7 @@ impl Profiler {
 
 type Members = BTreeMap<ZnodePath, Member>;
 
-/// The holders and the waiters. A pending lease waits with its request.
+/// Returns the holders and the waiters of a lock. A client with a pending lease is listed as a waiter, under the znode of its request.
 fn contenders(path: &ZnodePath, rule: HolderRule, revision: &Revision) -> (Members, Members) {
     let Some(directory) = revision.directory(path) else {
         return Default::default();
@@ -383,7 +383,7 @@ fn begin_outer_hold(
     });
 }
 
-/// Returns the turns that lay inside the hold.
+/// Stops tracking a hold, and returns the turns at other locks that were nested in it.
 fn end_outer_hold(
     holds: &mut HashMap<SessionId, Vec<OuterHold>>,
     session: Option<SessionId>,
@@ -401,7 +401,7 @@ fn end_outer_hold(
 }
 
 impl FollowedLock {
-    /// The contenders have not changed until this time.
+    /// Counts the time up to `to`. The contenders must not have changed before then.
     fn advance(&mut self, to: Timestamp) {
         let passed_ms = self.summed_until.millis_until(to);
         self.summed_until = to;
@@ -453,7 +453,7 @@ impl FollowedLock {
         Some(holder)
     }
 
-    /// Ends the turns that are not listed, without counting them. Returns the znodes and sessions of those holders.
+    /// Ends the turns of all contenders that are in neither list, without counting those turns. Returns the znodes and sessions of the removed holders.
     fn remove_others(
         &mut self,
         holders: &Members,
@@ -509,7 +509,7 @@ impl Waiter {
 }
 
 impl Holder {
-    /// A fraction of a millisecond stays for the next time, so that the holders never cause more than the waiters wait.
+    /// Charges the holder for the waiting that it has caused. A fraction of a millisecond is carried over, so that the holders are never charged for more than the waiters have waited.
     fn charge(&mut self, sums: &mut LockSums<Client>, caused_ms: f64) {
         let whole_ms = (caused_ms - self.charged_ms).floor();
         self.charged_ms += whole_ms;

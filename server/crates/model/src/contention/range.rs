@@ -1,4 +1,4 @@
-//! The stored sums of a time range, as one reader may see them.
+//! The stored sums of a time range, restricted to what one reader may see.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -10,39 +10,39 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use super::sums::LockSums;
 use crate::recognize::family_patterns::family_pattern;
 
-/// The name or the host by which a reader knows a client.
+/// The label under which a reader sees a client: its name or its host.
 pub type ClientName = Arc<str>;
 
-/// Columns of equal width, with the sums of each lock in each.
+/// A time range that is divided into columns of equal width, with the sums of each lock in each column.
 #[derive(Debug, Clone, Default)]
 pub struct SumsRange {
     /// The start of the first column.
     pub from: Timestamp,
     pub column_ms: u64,
     pub columns: Vec<Coverage>,
-    /// The cells of each place are sorted by column.
+    /// The cells of each row, sorted by column.
     pub places: BTreeMap<Place, Vec<Cell>>,
     /// The locks whose waiters may be standbys.
     pub possible_elections: BTreeSet<ZnodePath>,
-    /// The tops of the subtrees from which each name is taken.
+    /// For each client name, the subtrees that contain the znodes from which it was taken.
     pub name_sources: BTreeMap<ClientName, BTreeSet<ZnodePath>>,
 }
 
 #[derive(Debug, Clone, Copy, Default)]
 pub struct Coverage {
-    /// For how long the console was counting.
+    /// The time within the column during which the console was counting.
     pub recorded_ms: u64,
-    /// False for the columns of earlier versions, which have only the waiting, perhaps acquisitions, and some distributions.
+    /// False if an earlier version of the console wrote the column. Such a column has only the waiting time, some distributions and perhaps the acquisitions.
     pub has_all_sums: bool,
-    /// The number of items in all queues at its end. The earliest versions have neither this number nor acquisitions.
+    /// The number of items in all queues at the end of the column. The earliest versions of the console stored neither this number nor the acquisitions.
     pub items: Option<u64>,
 }
 
-/// What a row of sums belongs to.
+/// The lock, or the group of locks, that a row of sums describes.
 #[derive(Debug, Clone, PartialEq, Eq, PartialOrd, Ord, Hash)]
 pub enum Place {
     Lock(ZnodePath),
-    /// The locks that did not fit: those of the family with this pattern, or with the root those of any other.
+    /// The locks for which there was no room for a separate row. The path is the pattern of their family, or `/` for all remaining locks.
     Others(ZnodePath),
 }
 
@@ -59,7 +59,7 @@ impl Place {
         }
     }
 
-    /// The pattern of its family. `None` if its name has no number or id.
+    /// Returns the pattern of the row's family. `None` if the lock's name contains no number or id.
     pub fn family(&self) -> Option<ZnodePath> {
         match self {
             Self::Lock(path) => Some(family_pattern(path)).filter(|pattern| pattern != path),
@@ -67,7 +67,7 @@ impl Place {
         }
     }
 
-    /// Whether it is the lock at a path, or a part of the family with that pattern.
+    /// Whether this row describes the lock at `path`, or locks of the family whose pattern is `path`.
     pub fn belongs_to(&self, path: &ZnodePath) -> bool {
         match self {
             Self::Lock(own) if own == path => true,
@@ -90,7 +90,7 @@ impl SumsRange {
         matches!(place, Place::Lock(path) if self.possible_elections.contains(path))
     }
 
-    /// The cells of a lock, or of a family without its possible elections.
+    /// Returns the cells of a lock or family. For a family, locks that may be elections are left out.
     pub fn cells_of(&self, path: &ZnodePath) -> Vec<&Cell> {
         let is_counted = |place: &Place| place.path() == path || !self.is_possible_election(place);
         let places = self.places.iter();
@@ -98,7 +98,7 @@ impl SumsRange {
         places.flat_map(|(_, cells)| cells).collect()
     }
 
-    /// The columns in which a lock or family has no sums of its own, although its turns may be among the others.
+    /// Returns the columns in which a lock or family has no sums of its own, but its turns may have been counted in a [`Place::Others`] row.
     pub fn crowded_columns(&self, path: &ZnodePath, cells: &[&Cell]) -> BTreeSet<usize> {
         let family = Place::Lock(path.clone()).family();
         let places = [Some(ZnodePath::root()), family].into_iter().flatten();
@@ -120,7 +120,7 @@ impl SumsRange {
         sums
     }
 
-    /// `sums` must be those of these columns.
+    /// Computes the figures for some columns. `sums` must be the sums of exactly these columns.
     pub fn figures(
         &self,
         sums: &LockSums<ClientName>,

@@ -1,4 +1,4 @@
-//! The sums of the turns at one lock in one period. They can be added up, across periods and across locks.
+//! The sums of the turns at one lock in one period. Sums can be added up across periods and across locks.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -9,49 +9,49 @@ use zooscope_protocol::ZnodePath;
 use super::histogram::Histogram;
 use crate::learn::TurnOutcome;
 
-/// Keeps the jitter of very short holds from dominating their logarithms.
+/// This offset is added to each hold time before taking its logarithm, so that the jitter of very short holds does not dominate.
 const LOG_OFFSET_MS: f64 = 10.0;
-/// Logarithms are saved as whole numbers of this unit.
+/// Logarithms are stored as whole multiples of this unit.
 const LOG_UNIT: f64 = 0.02;
 
-/// `C` identifies a client. The fields are saved in this order.
+/// The sums of one lock. `C` identifies a client. The order of the fields is part of the stored format.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct LockSums<C: Ord> {
-    /// Also of the clients that are not listed.
+    /// The sums of all clients, including those that `clients` does not list.
     pub total: TurnSums,
-    /// For how long the lock had a holder. A semaphore of a known size counts with the share of its leases.
+    /// The time during which the lock had a holder. For a semaphore of known size, the time is weighted by the share of its leases that were in use.
     pub busy_ms: u64,
     pub holds: Histogram,
     pub waits: Histogram,
     pub clients: BTreeMap<C, TurnSums>,
     /// The milliseconds that each session has waited.
     pub sessions: BTreeMap<i64, u64>,
-    /// By the pattern of the inner lock.
+    /// The turns at other locks that were nested in holds of this lock, keyed by the family pattern of the inner lock.
     pub nested: BTreeMap<ZnodePath, NestedSums>,
-    /// At the end of the period.
+    /// Whether the lock could have been an election at the end of the period.
     pub may_be_election: bool,
-    /// Whether its waiters create no znodes.
+    /// Whether the lock's waiters create no znodes, so that the console cannot see them.
     pub has_unseen_waiters: bool,
 }
 
-/// The turns of one client, or of all. The fields are saved in this order.
+/// The sums of the turns of one client, or of all clients. The order of the fields is part of the stored format.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct TurnSums {
     pub acquired: u64,
     pub gave_up: u64,
     pub unknown: u64,
     pub waited_ms: u64,
-    /// The waiting of others during its holds.
+    /// The time that other clients waited during these holds.
     pub caused_ms: u64,
-    /// The holds that were seen from start to end.
+    /// The number of holds that the console saw from start to end.
     pub holds: u64,
     pub held_ms: u64,
-    /// The sum of the logarithms of those holds, and that of their squares. Unlike a mean, they are not at the mercy of a heavy tail.
+    /// The sum of the logarithms of the hold times. The next field sums their squares. Unlike a plain mean, logarithms are not dominated by a few very long holds.
     pub log_sum: u64,
     pub log_squares: u64,
 }
 
-/// The whole turns at another lock that lay inside holds of the same session.
+/// The sums of the turns at an inner lock that began and ended while the same session held the outer lock.
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq, Serialize, Deserialize)]
 pub struct NestedSums {
     pub holds: u64,
@@ -98,7 +98,7 @@ impl TurnSums {
         sums
     }
 
-    /// One hold, without its acquisition.
+    /// Returns the sums for one finished hold. Its acquisition is counted separately.
     pub fn of_hold(held_ms: u64) -> Self {
         let log = ((held_ms as f64 / LOG_OFFSET_MS).ln_1p() / LOG_UNIT).round() as u64;
         Self {
@@ -110,17 +110,17 @@ impl TurnSums {
         }
     }
 
-    /// The sum of the natural logarithms of the holds, and that of their squares.
+    /// Returns the sum of the natural logarithms of the hold times, and the sum of their squares.
     pub(super) fn logarithms(&self) -> (f64, f64) {
         let squares = self.log_squares as f64 * LOG_UNIT * LOG_UNIT;
         (self.log_sum as f64 * LOG_UNIT, squares)
     }
 
-    /// The geometric mean. `None` without holds.
+    /// Returns the geometric mean of the hold times, or `None` if there are no holds.
     pub(super) fn typical_hold_ms(&self) -> Option<u64> {
         let mean = self.logarithms().0 / self.holds as f64;
         let typical_ms = (mean.exp_m1() * LOG_OFFSET_MS).round() as u64;
-        // Rounding must not lift it above the arithmetic mean, which it equals if all holds are alike.
+        // Rounding must not lift the geometric mean above the arithmetic mean. The two are equal if all holds have the same length.
         Some(typical_ms.min(self.held_ms.checked_div(self.holds)?))
     }
 }
@@ -169,7 +169,7 @@ impl<C: Ord + Clone> LockSums<C> {
         self.total == TurnSums::default() && self.busy_ms == 0
     }
 
-    /// Adds to the total, and to the client if it is known.
+    /// Adds `sums` to the total, and to the client's own sums if the client is known.
     pub fn count(&mut self, client: Option<&C>, sums: &TurnSums) {
         self.total.add(sums);
         if let Some(client) = client.filter(|_| *sums != TurnSums::default()) {
@@ -177,7 +177,7 @@ impl<C: Ord + Clone> LockSums<C> {
         }
     }
 
-    /// Clients with the same new key are added up. Those without one remain only in the total.
+    /// Replaces the key of each client. Clients that get the same key are added up, and clients that get `None` remain only in the total.
     pub fn map_clients<D: Ord>(self, mut key_of: impl FnMut(&C) -> Option<D>) -> LockSums<D> {
         let mut clients: BTreeMap<D, TurnSums> = BTreeMap::new();
         for (client, sums) in &self.clients {
