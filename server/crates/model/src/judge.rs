@@ -1,4 +1,4 @@
-//! The last step to a verdict: compares the state of each lock and queue with its limits, and gives the findings.
+//! Compares the state of each lock and queue with its limits, and produces the findings.
 
 pub(crate) mod findings;
 pub(crate) mod holds;

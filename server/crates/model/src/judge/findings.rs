@@ -1,8 +1,6 @@
-//! Problems, each as a fact with its evidence.
+//! Collects the findings of a revision. A finding is a fact about a problem, with the znodes that are its evidence.
 //!
-//! Findings that depend only on one directory are stored in the catalogue. The checks here need the time or the servers' reports. They
-//! examine contended locks and queues, never every member of a healthy lock. The facts contain start times, not durations, so that they
-//! do not change every second.
+//! Findings that depend on only one directory are stored in the catalogue. The checks here also need the time or the servers' reports. They examine contended locks and queues, and never every member of a healthy lock. Facts contain start times rather than durations, so that they do not change every second.
 
 use std::cmp::Reverse;
 use std::collections::BTreeMap;
@@ -32,7 +30,7 @@ mod watches;
 pub(crate) use locks::contended_locks;
 pub(crate) use queues::{claim_limit, pause_limit, pause_stall};
 
-/// Adds the findings that it detects. Their order does not matter, because they are sorted afterwards.
+/// A check appends the findings that it detects. Their order does not matter, because they are sorted afterwards.
 type Check = fn(&ClusterState, &mut Vec<Finding>);
 
 const CHECKS: &[&[Check]] = &[
@@ -47,7 +45,7 @@ const CHECKS: &[&[Check]] = &[
     &[left_over_directories, rollback],
 ];
 
-/// The findings of one directory are made without the names and addresses of sessions, which are known only here.
+/// Adds the client to a finding about a leaked contender. The catalogue creates that finding without knowing the names and addresses of sessions.
 fn name_client(state: &ClusterState, finding: &mut Finding) {
     let client = || {
         let (.., member) = state.contender(finding.members.first()?)?;
@@ -125,7 +123,7 @@ impl Findings {
     }
 }
 
-/// The number of findings of each code, the worst code first.
+/// Counts the findings of each code. The code with the worst finding comes first.
 pub(crate) fn finding_counts<'a>(
     findings: impl IntoIterator<Item = &'a Finding>,
 ) -> Vec<FindingCount> {
@@ -186,8 +184,7 @@ fn directory_finding(state: &ClusterState, path: &ZnodePath, finding: &Finding) 
     finding
 }
 
-/// A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone
-/// (observed with 3.9.5).
+/// Reports a rollback of the ensemble's data. A server does not answer a client that has seen a later zxid than its own, so that client never learns that its session is gone (observed with 3.9.5).
 fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
     let Some(Rollback { at, from, to }) = state.info.rollback else {
         return;
@@ -198,7 +195,7 @@ fn rollback(state: &ClusterState, found: &mut Vec<Finding>) {
     found.push(Finding::new(fact, Severity::Critical, scope, Vec::new()));
 }
 
-/// Directories of unused locks. There is one finding for each parent.
+/// Reports the directories that unused locks have left behind, with one finding for each parent.
 fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     const MIN_DIRECTORIES: u32 = 50;
     const MAX_SCANNED: usize = 256;
@@ -219,7 +216,7 @@ fn left_over_directories(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// The children of `parent` that are empty directories of locks, and are known to be unchanged for the threshold.
+/// Returns the children of `parent` that are empty lock directories, and are known to have been unchanged for longer than the `left_over` threshold.
 pub fn left_over_locks(state: &ClusterState, parent: &ZnodePath) -> Vec<ZnodePath> {
     let unused = unused_locks(state, parent, usize::MAX);
     unused.map(|(path, _)| path).collect()
@@ -239,7 +236,7 @@ fn unused_locks<'a>(
             .zip(last_old)
             .is_some_and(|(last, old)| last <= old);
 
-        // kazoo's semaphore keeps its number of leases in the data.
+        // A directory with data is not left over: kazoo's semaphore stores its number of leases there.
         is_old && is_left_over(znode) && znode.stat().data_length == 0
     };
 
@@ -251,7 +248,7 @@ fn unused_locks<'a>(
         .filter(|(path, _)| is_in_family_of_locks(state, path))
 }
 
-/// Whether the console has seen a lock at this path or in its family. An empty queue or group looks the same as an unused lock.
+/// Whether the console has seen a lock at this path or in its family. The znode alone cannot tell, because an empty queue or group looks the same as an unused lock.
 fn is_in_family_of_locks(state: &ClusterState, path: &ZnodePath) -> bool {
     let families = &state.observations.families.by_pattern;
     let of_family = || Some(families.get(&family_pattern(path))?.example.as_ref());

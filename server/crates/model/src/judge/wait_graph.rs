@@ -1,10 +1,10 @@
 //! The wait graph: how many clients each lock and session blocks, and which sessions wait for each other.
 //!
-//! A session that waits for a lock waits for its holders: until all of them release it (a mutex, a writer behind readers), or any of them (a
-//! semaphore). The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits
-//! for itself is not a deadlock, because it may have several threads. The standbys of an election are at work, so elections are left out.
+//! A session that waits for a lock waits for its holders. At a mutex, or as a writer behind readers, it needs all of them to release. At a semaphore, any one is enough.
 //!
-//! The time is nearly linear in the number of waiters.
+//! The nodes are sessions and not contenders, because one thread of a process may hold what another one needs. A session that waits for itself is not a deadlock, because it may have several threads. Elections are left out, because their standbys are not blocked.
+//!
+//! The analysis takes nearly linear time in the number of waiters.
 
 use std::cmp::Reverse;
 use std::collections::{BTreeMap, BTreeSet};
@@ -26,7 +26,7 @@ use deadlock::TrackedDeadlock;
 pub(crate) use input::Shown;
 use input::{DeadlockLink, WaitInput};
 
-/// When each deadlock began.
+/// The start time of each deadlock, keyed by the sessions and znodes that form it.
 pub(crate) type KnownDeadlocks = BTreeMap<Vec<DeadlockLink>, Timestamp>;
 
 #[derive(Debug, Default)]
@@ -39,14 +39,14 @@ pub(crate) struct WaitAnalysis {
 #[derive(Debug, Default)]
 pub(crate) struct Waits {
     input: WaitInput,
-    /// By the index of the lock.
+    /// The number of clients that each lock blocks, by the lock's index.
     blocked_by_lock: Vec<u32>,
-    /// By the index of the session.
+    /// The number of clients that each session blocks, by the session's index.
     blocked_by_session: Vec<u32>,
 }
 
 impl WaitAnalysis {
-    /// `known` has the deadlocks of the earlier revisions.
+    /// Analyses a state. `known` lists the deadlocks of earlier revisions, which keep their start times.
     pub(crate) fn of(state: &ClusterState, known: &KnownDeadlocks) -> Self {
         let waits = Arc::new(Waits::of(state, |_| true));
         let deadlocks = deadlock::find(state, &waits.input, known);
@@ -57,12 +57,12 @@ impl WaitAnalysis {
         &self.waits
     }
 
-    /// Includes those that are not confirmed yet.
+    /// Whether there is any deadlock, including one that is not confirmed yet.
     pub(crate) fn has_deadlocks(&self) -> bool {
         !self.deadlocks.is_empty()
     }
 
-    /// The deadlocks without hidden waiters and masked identities. `waits` has only the shown contenders.
+    /// Returns the deadlocks without hidden waiters and masked identities. `waits` must contain only the visible contenders.
     pub(crate) fn deadlocks(&self, shown: &impl Shown, waits: &Waits) -> Vec<Deadlock> {
         let describe = |tracked: &TrackedDeadlock| {
             let mut deadlock = tracked.with_identities(shown);
@@ -103,7 +103,7 @@ impl WaitAnalysis {
             .collect()
     }
 
-    /// `waits` has only the shown contenders.
+    /// Returns the graph that a reader sees. `waits` must contain only the visible contenders.
     pub(crate) fn graph(&self, shown: &impl Shown, waits: &Waits) -> WaitGraph {
         let deadlocked = self
             .visible_deadlocks(shown)
@@ -121,7 +121,7 @@ impl WaitAnalysis {
 }
 
 impl Waits {
-    /// Leaves out the locks and contenders that are not visible.
+    /// Computes the waits among the visible locks and contenders.
     pub(crate) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
         let input = WaitInput::of(state, is_visible);
         let (blocked_by_lock, blocked_by_session) = blocked::count_blocked(&input);
@@ -137,7 +137,7 @@ impl Waits {
         saturating_u32(locks.iter().map(|lock| lock.waiters.len()).sum())
     }
 
-    /// The number of waiters whose client also waits for another lock, and is counted there.
+    /// Returns how many waiters a sum over the selected locks would count twice, because their client waits for several of those locks.
     pub(crate) fn repeated_waiters(&self, is_counted: impl Fn(&ZnodePath) -> bool) -> u32 {
         let locks = self.input.locks.iter();
         let counted: Vec<bool> = locks.map(|lock| is_counted(&lock.path)).collect();
@@ -170,7 +170,7 @@ impl Waits {
             .map_or(0, |index| self.blocked_by_session[index])
     }
 
-    /// Another lock that keeps the holders of a lock from releasing it. One free holder is enough to keep a semaphore moving.
+    /// Returns another lock for which the holders of this lock are waiting. For a semaphore, all holders must be waiting, because one running holder keeps it moving.
     pub(crate) fn awaited_by_holders(
         &self,
         path: &ZnodePath,
@@ -195,7 +195,7 @@ impl Waits {
         }
     }
 
-    /// The first locks for which a session waits.
+    /// Returns the first few locks for which a session waits.
     pub(crate) fn locks_awaited_by(&self, session: SessionId) -> Vec<ZnodePath> {
         let Some(index) = self.input.session_index(session) else {
             return Vec::new();
@@ -209,7 +209,7 @@ impl Waits {
         )
     }
 
-    /// The sessions that block the most, those in deadlocks first, and the edges between them.
+    /// Builds the graph of the most important sessions: first those in deadlocks, then those that block the most clients.
     fn graph(&self, shown: &impl Shown, deadlocked: impl Iterator<Item = SessionId>) -> WaitGraph {
         const MAX_EDGES: usize = 4 * WaitGraph::MAX_SESSIONS;
 
@@ -281,8 +281,7 @@ impl Waits {
         }
     }
 
-    /// The direct blockers of a waiter, and whether they hold the lock. The list is capped, because a writer may wait for a thousand
-    /// readers.
+    /// Returns the direct blockers of a waiter, each with whether it holds the lock. The list is capped, because a writer may wait for a thousand readers.
     fn blockers(&self, lock: usize, waiter: usize) -> Vec<(usize, bool)> {
         const MAX_HOLDERS: usize = 16;
 

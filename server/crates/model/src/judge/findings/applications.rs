@@ -1,4 +1,4 @@
-//! Faults of applications that have lasted: no leader or the wrong one, work that has stopped, and registrations without a session.
+//! Reports lasting faults of known applications: a missing or wrong leader, work that has stopped, and registrations without a session.
 
 use zooscope_protocol::fact::{Client, Excerpt, RecipeText, Verbatim};
 use zooscope_protocol::finding::application_members::{
@@ -25,7 +25,7 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
         };
 
         let about = symptom.about.clone();
-        // Between two attempts to take over, the election has no znode.
+        // Between two attempts to take over, the election has no znode and so is not recognised as a lock.
         let is_election = matches!(symptom.kind, SymptomKind::FailedTakeover { .. });
         let scope = if is_election || state.lock(&about).is_some() {
             FindingScope::Lock(about)
@@ -45,7 +45,7 @@ fn lasting_symptoms(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// `None` while the symptom may still be normal.
+/// Returns the severity of a symptom, or `None` while it is still young enough to be normal.
 fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity> {
     let thresholds = &state.thresholds;
     let seconds = observed.first_seen.millis_until(observed.last_seen) / 1_000;
@@ -64,14 +64,14 @@ fn severity(state: &ClusterState, observed: &ObservedSymptom) -> Option<Severity
             (state.seconds_since(since) >= thresholds.queue).then_some(Severity::Warn)
         }
         SymptomKind::InactiveMember => (seconds >= thresholds.abandoned).then_some(Severity::Warn),
-        // Nothing shows whether their processes still run.
+        // Persistent members are only an info, because nothing shows whether their processes still run.
         SymptomKind::PersistentMembers => Some(Severity::Info),
         SymptomKind::Backlog { .. } if seconds < thresholds.queue => Some(Severity::Info),
         SymptomKind::Backlog { .. } => Some(Severity::Warn),
         SymptomKind::JobBlocked { period_seconds, .. } => {
             (seconds >= thresholds.queue.max(period_seconds)).then_some(Severity::Warn)
         }
-        // A restart of a member causes these for a moment.
+        // An ordinary restart of a member causes these symptoms for a moment.
         SymptomKind::DeadMemberHasWork { .. }
         | SymptomKind::FailedMember { .. }
         | SymptomKind::NoProvider

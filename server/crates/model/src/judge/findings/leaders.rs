@@ -1,4 +1,4 @@
-//! Leaders that change all the time or have no successor, and released leaders and holders that may still be at work.
+//! Reports leaders that keep changing or have no successor, and released leaders and holders that may still be running.
 
 use zooscope_protocol::fact::Client;
 use zooscope_protocol::finding::holders::{LeaderExpired, LeaderFlapping, ReleasedHolderAlive};
@@ -41,7 +41,7 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        // Between two terms the election may have no znode.
+        // Between two leaders, the election may have no znode.
         let is_election = state
             .lock(path)
             .is_none_or(|lock| state.is_election(path, lock));
@@ -62,7 +62,7 @@ fn leader_flapping(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Its scope is the directory, so that it is a problem of its own: the release has ended the problem of the lock.
+/// Reports released holders that may still be running. The finding is scoped to the directory rather than the lock, so that it is a new problem: the release has already ended the lock's problem.
 fn released_holder_alive(state: &ClusterState, found: &mut Vec<Finding>) {
     for holder in state.released_holders.iter() {
         let fact = ReleasedHolderAlive {

@@ -1,4 +1,4 @@
-//! Stalled and growing queues, items that are taken for too long, and poison items.
+//! Reports stalled and growing queues, items that a consumer keeps for too long, and poison items.
 
 use zooscope_protocol::fact::limit::{Limit, TimeLimit};
 use zooscope_protocol::fact::protection::Protection;
@@ -48,7 +48,7 @@ fn queue_finding(
     Finding::new(fact, severity, FindingScope::Queue(queue.clone()), members)
 }
 
-/// Claims of consumers whose items do not exist. Curator deletes an item before its claim, so they are ignored for some seconds.
+/// Reports claims whose items do not exist. Curator deletes an item before its claim, so such a claim is ignored for the first few seconds.
 fn orphaned_claim(state: &ClusterState, found: &mut Vec<Finding>) {
     const GRACE_PERIOD_MS: u64 = 5_000;
 
@@ -73,7 +73,7 @@ fn queues_with_work(
     state: &ClusterState,
 ) -> impl Iterator<Item = (&ZnodePath, &DetectedQueue, &QueueFlow)> {
     let queues = state.catalog.queues.iter().filter(|(_, queue)| {
-        // Dead letters are meant to stay. ClickHouse's log of DDL is read by every host and cleared later.
+        // Dead letters are meant to stay. So are the entries of ClickHouse's DDL log, which every host reads and which is cleared later.
         queue.depth > 0
             && queue.kind != QueueKind::DeadLetter
             && queue.item_kind != MemberKind::ClickhouseQuery
@@ -95,15 +95,15 @@ fn is_past_threshold(state: &ClusterState, since: Timestamp) -> bool {
     state.seconds_since(since) >= state.thresholds.queue
 }
 
-/// Why a queue should be left alone. A declared one is protected only because the console cannot move its items.
+/// Returns the reason why an operator should leave a queue alone. A queue that is merely declared has no such reason: it is protected only because the console cannot move its items.
 fn hands_off(queue: &DetectedQueue) -> Option<Protection> {
     let is_own = queue.recipe.declared.is_some() && queue.recipe.application.is_none();
     queue.recipe.protection().filter(|_| !is_own)
 }
 
-/// A queue that belongs to an application should be left alone. One that is known only by its shape may be a log.
+/// Returns the severity for a stalled queue. It depends on whether a known application owns the queue, and on how sure the console is: a queue that is known only by its shape may really be a log.
 fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Severity {
-    // The entries of a purged log also leave in order, but without a rhythm.
+    // The entries of a log also leave in order when it is purged. Only a regular rhythm shows that there are consumers.
     let has_shown_consumers = queue.recipe.confidence == Confidence::Observed
         && Past::of(
             state,
@@ -113,7 +113,7 @@ fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue)
         .is_known;
 
     match hands_off(queue) {
-        // TaskFlow is a library. Its board is protected only because the console cannot move its jobs.
+        // TaskFlow is a library, not an application. Its job board is protected only because the console cannot move its jobs.
         Some(_)
             if queue.item_kind == MemberKind::TaskflowJob && queue.recipe.application.is_none() =>
         {
@@ -132,7 +132,7 @@ fn stall_severity(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue)
     }
 }
 
-/// A consumer may then be working on the first item, unseen.
+/// Whether the mirror may leave out the claims of a queue. If so, a consumer may be working on the first item without the console seeing it.
 fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     let mut candidates = queue
         .claims
@@ -145,7 +145,7 @@ fn has_left_out_claims(state: &ClusterState, queue: &DetectedQueue) -> bool {
     })
 }
 
-/// Whether its application is stopped, or has only just started. A Solr node can leave its last message behind (observed with 9.10.1).
+/// Whether the application that owns a queue is stopped or has only just started. A Solr node can leave its last message behind when it stops (observed with 9.10.1).
 fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     let is_new = |member: &&Znode| {
         state
@@ -159,7 +159,7 @@ fn waits_for_start(state: &ClusterState, queue: &ZnodePath) -> bool {
     members.is_some_and(|members| members.iter().all(is_new))
 }
 
-/// When the present pause began, if it is overdue and there is no sign of a consumer.
+/// Returns the start of the queue's present pause, if the pause is overdue and there is no sign of a consumer.
 fn stopped_since(
     state: &ClusterState,
     path: &ZnodePath,
@@ -200,7 +200,7 @@ fn ceiling(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Sev
     }
 }
 
-/// The present pause, or one that begins now.
+/// Describes the present pause of a queue as a stall. If the queue is not pausing, describes a pause that begins now.
 pub(crate) fn pause_stall(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Stall {
     let rhythm = state.observations.flow(path).map(|flow| &flow.rhythm);
     let since = rhythm
@@ -235,7 +235,7 @@ fn claim_stall(
     }
 }
 
-/// `None` if a pause is never a warning.
+/// Returns the time limit for a pause of this queue, or `None` if a pause never becomes a warning there.
 pub(crate) fn pause_limit(
     state: &ClusterState,
     path: &ZnodePath,
@@ -246,7 +246,7 @@ pub(crate) fn pause_limit(
         .then(|| stall.limit(&state.thresholds))
 }
 
-/// For the oldest claim, or one that begins now. `None` if the queue has no claims to judge.
+/// Returns the time limit for the oldest claim, or for a claim that begins now if there is none. `None` if the queue has no claims that can be judged.
 pub(crate) fn claim_limit(
     state: &ClusterState,
     path: &ZnodePath,
@@ -257,7 +257,7 @@ pub(crate) fn claim_limit(
     has_claims.then(|| claim_stall(state, path, queue, since).limit(&state.thresholds))
 }
 
-/// Returns the crawl of a queue whose consumers are far too slow, unless the present pause shows that they have now stopped.
+/// Returns the period in which a queue's consumers have been far too slow. `None` if the present pause shows that they have stopped altogether.
 fn crawl(state: &ClusterState, path: &ZnodePath, queue: &DetectedQueue) -> Option<Crawl> {
     let flow = state.observations.flow(path);
     let rhythm = &flow.filter(|flow| !flow.counts_claims)?.rhythm;
@@ -304,7 +304,7 @@ fn no_consumer(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        // The next batch may take it.
+        // The consumers' next batch may still take the first item, so allow it as much time as a pause.
         let limit_ms = pause_stall(state, path, queue)
             .limit(&state.thresholds)
             .warn_ms;
@@ -314,7 +314,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
             .filter(|since| is_past_threshold(state, *since))
             .filter(|_| !has_left_out_claims(state, queue));
         let Some(since) = since else { continue };
-        // An item that a consumer has taken leaves when it is done.
+        // An item that a consumer has taken is not stuck: it leaves when the consumer is done.
         let Some(item) = first_due(state, queue).filter(|item| item.taken_by.is_none()) else {
             continue;
         };
@@ -340,7 +340,7 @@ fn stuck_head(state: &ClusterState, found: &mut Vec<Finding>) {
 
 fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue, flow) in queues_with_work(state) {
-        // A queue that crawls need not grow for the whole threshold first, because its pauses are overdue already.
+        // A queue with very slow consumers is reported without waiting for the growth threshold, because its pauses are already overdue.
         let crawl = crawl(state, path, queue).map(|crawl| (crawl.first, crawl.last));
         let Some((first, last)) = crawl.or(flow.growth.steady()) else {
             continue;
@@ -373,7 +373,7 @@ fn queue_grows(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Dead letters count, too: a setting may allow none.
+/// Reports queues that exceed a depth or waiting time that a setting states. This includes dead-letter queues, because a setting may allow no dead letters at all.
 fn over_limits(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue) in &state.catalog.queues {
         let limit = |limit| state.declarations().limit(path, limit);
@@ -402,14 +402,14 @@ fn over_limits(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// Items that are taken for too long, or by a session without a connection.
+/// Reports items that a consumer has kept for too long, or whose consumer's session has no connection.
 fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
     for (path, queue) in state
         .catalog
         .queues
         .iter()
         .filter(|(_, queue)| queue.taken_items.in_flight > Some(0))
-        // Builds take hours, and the lock of an item has findings of its own.
+        // Skip queues whose items are claimed with whole locks. Their builds take hours, and each such lock has findings of its own.
         .filter(|(_, queue)| queue.item_kind.item_locks().is_none())
     {
         let Some(items) = state.items(queue) else {
@@ -425,7 +425,7 @@ fn taken_long(state: &ClusterState, found: &mut Vec<Finding>) {
                 .is_some_and(|flow| flow.has_grown_since_claim(thresholds))
         };
 
-        // All items are examined only if one of them is taken for too long.
+        // The items are scanned only if at least one of them has been taken for too long.
         let has_long = queue.taken_items.since.is_some_and(is_long);
         let mut taken: Vec<_> = items
             .taken_items(if has_long {
@@ -496,7 +496,7 @@ fn poison_loop(state: &ClusterState, found: &mut Vec<Finding>) {
             continue;
         };
 
-        // Nothing is retried once the consumers are gone.
+        // Once the consumers are gone, no item is being retried.
         if stopped_since(state, path, queue).is_some() {
             continue;
         }
@@ -542,7 +542,7 @@ fn round_down(times: u32) -> u32 {
     }
 }
 
-/// How soon the list of a queue's items will be too long for clients.
+/// Estimates how soon the list of a queue's items will be too large for clients to read.
 pub(super) fn time_until_full(state: &ClusterState, path: &ZnodePath) -> Option<Period> {
     let queue_path = if state.queue(path).is_some() {
         path.clone()

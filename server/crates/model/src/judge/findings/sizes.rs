@@ -1,5 +1,4 @@
-//! Data and lists of children that approach `jute.maxbuffer`. Sizes are rounded to tenths of the limit, so that a finding does not change
-//! with every write.
+//! Reports data and lists of children whose size approaches `jute.maxbuffer`. Sizes are rounded to tenths of the limit, so that a finding does not change with every write.
 
 use zooscope_protocol::finding::directories::{DataSize, ListSize};
 use zooscope_protocol::{Finding, FindingScope, Severity};
@@ -14,7 +13,7 @@ pub(super) const CHECKS: &[Check] = &[data_size, list_size];
 const DATA_WARNING_TENTHS: usize = 8;
 const LIST_WARNING_TENTHS: usize = 7;
 
-/// Never critical: data above the limit was accepted, so the real limit is higher.
+/// Reports large data. This is never critical: if the server has accepted data above the assumed limit, its real limit is higher.
 fn data_size(state: &ClusterState, found: &mut Vec<Finding>) {
     let sizes = &state.catalog.directories.sizes.data;
 
@@ -53,12 +52,12 @@ fn list_size(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// In bytes.
+/// Converts tenths of the limit to bytes.
 fn tenths_of_limit(state: &ClusterState, tenths: usize) -> usize {
     (state.thresholds.max_packet_bytes() * tenths).div_ceil(10)
 }
 
-/// At most 100.
+/// Converts bytes to a percentage of the limit, capped at 100.
 fn percent_of_limit(state: &ClusterState, bytes: usize) -> u32 {
     let tenths = bytes * 10 / state.thresholds.max_packet_bytes();
     saturating_u32(tenths.min(10) * 10)

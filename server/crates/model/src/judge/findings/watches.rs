@@ -28,7 +28,7 @@ const MAX_REPORTED: usize = 3;
 fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     for lock in state.watched_locks() {
         let path = lock.directory.path;
-        // The lock has another recipe, so the expected watches are unknown.
+        // These watches contradict the assumed recipe, so it is unknown which watches the waiters should have.
         if state.watch_analysis.waiting_holders(path).next().is_some()
             || state.observations.may_be_shared(path)
         {
@@ -54,7 +54,7 @@ fn never_wakes(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// `None` if the watched znode was deleted between the two reports.
+/// Builds the finding for a waiter that will never wake. Returns `None` if the znode that it watches was deleted between the two reports.
 fn silent_waiter_finding(
     state: &ClusterState,
     lock: &WatchedLock<'_>,
@@ -148,7 +148,7 @@ fn holder_waits(state: &ClusterState, found: &mut Vec<Finding>) {
 }
 
 fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
-    // Clients watch a leader to find it, as Accumulo's tablet servers do.
+    // Clients without a znode may watch a leader just to find it, as Accumulo's tablet servers do.
     let is_followed = |lock: &WatchedLock<'_>| {
         lock.lock.recipe.application.is_some() || state.is_election(lock.directory.path, lock.lock)
     };
@@ -182,7 +182,9 @@ fn phantom_waiter(state: &ClusterState, found: &mut Vec<Finding>) {
     }
 }
 
-/// A waiter watches its predecessor. If the next number was never given out or is still there, a watcher without a znode is an observer.
+/// Whether the znode that was created right after `watched` has been deleted.
+///
+/// A waiter watches its predecessor. So a session that watches without owning a znode can only be a waiter that lost its znode if the next sequence number was given out and is gone. Otherwise the session is just an observer.
 fn has_lost_successor(lock: &WatchedLock<'_>, watched: &Member) -> bool {
     const MAX_SCANNED: usize = 1_000;
 
@@ -201,7 +203,7 @@ fn has_lost_successor(lock: &WatchedLock<'_>, watched: &Member) -> bool {
         && !names.any(|name| sequence::split(name).is_some_and(|(_, number)| number == next))
 }
 
-/// Many sessions that watch one znode.
+/// Reports a herd: many sessions that watch the same znode, and so all wake at once.
 fn herd(state: &ClusterState, found: &mut Vec<Finding>) {
     const INFO_WATCHERS: usize = 20;
     const WARN_WATCHERS: usize = 100;

@@ -1,10 +1,14 @@
-//! How many clients each lock and each session blocks, directly or through others.
+//! Counts the clients that each lock and each session blocks, directly or through others.
 //!
-//! The edges of the graph lead from a session to the locks that it holds and to the waiters right behind its own, from a lock to the waiters that
-//! wait for its holders, and from a waiter to its session. A node blocks the waiters that can be reached from it. Most of the graph is a forest,
-//! where sums suffice; only nodes that can be reached in several ways need a search.
+//! A node of the graph blocks the waiters that can be reached from it. The edges lead:
 //!
-//! A session that waits for two locks is one client. Several waiters of one session at one lock are threads, and each is a client.
+//! - from a session to the locks that it holds, and to the waiters directly behind its own waiters
+//! - from a lock to the waiters that wait for its holders
+//! - from a waiter to its session
+//!
+//! Most of the graph is a forest, where the counts can simply be added. Only nodes that can be reached in several ways need a search.
+//!
+//! A session that waits for two locks counts as one client. Several waiters of one session at one lock are threads, and each counts as a client.
 
 use petgraph::algo::kosaraju_scc;
 use petgraph::graph::{DiGraph, NodeIndex};
@@ -12,17 +16,17 @@ use petgraph::graph::{DiGraph, NodeIndex};
 use super::input::{LockSession, WaitInput};
 use crate::saturating_u32;
 
-/// The total number of search steps. After that, waiters that are reached in several ways are counted several times.
+/// The budget of search steps. Once it is used up, a waiter that can be reached in several ways is counted several times.
 const MAX_STEPS: usize = 2_000_000;
 
 type Graph = DiGraph<(), (), usize>;
 
-/// The numbers for each lock and for each session of the input.
+/// Returns the number of blocked clients for each lock, and for each session.
 pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     let sessions = input.sessions.len();
     let locks = input.locks.len();
 
-    // The nodes are the sessions, the locks, the waiters of the first lock, those of the second lock, and so on.
+    // The nodes are numbered in this order: all sessions, all locks, the waiters of the first lock, the waiters of the second lock, and so on.
     let mut first_waiters = Vec::with_capacity(locks);
     let mut nodes = sessions + locks;
     for lock in &input.locks {
@@ -48,7 +52,7 @@ pub(super) fn count_blocked(input: &WaitInput) -> (Vec<u32>, Vec<u32>) {
     (by_lock.collect(), by_session.collect())
 }
 
-/// The clients that each node stands for. A waiter with a session is counted there.
+/// Returns the number of clients that each node stands for. A waiter that has a session is counted at the node of its session.
 fn weights(input: &WaitInput) -> Vec<usize> {
     let sessions = input.sessions.iter().map(LockSession::waiting_threads);
     let locks = input.locks.iter().map(|_| 0);
@@ -92,13 +96,13 @@ fn graph(input: &WaitInput, first_waiters: &[usize], nodes: usize) -> Graph {
 struct Reachability {
     /// The strongly connected component of each node.
     component: Vec<usize>,
-    /// The number for each component, including its own waiters.
+    /// The number of waiters that can be reached from each component, including the component's own.
     waiters: Vec<usize>,
 }
 
 impl Reachability {
     fn of(graph: &Graph, weights: &[usize]) -> Self {
-        // A component comes after those that can be reached from it.
+        // In this list, each component comes after all components that can be reached from it.
         let components = kosaraju_scc(graph);
         let mut component = vec![0; graph.node_count()];
         let mut own_waiters = vec![0; components.len()];
@@ -163,12 +167,12 @@ impl Reachability {
 
 struct Search {
     steps_left: usize,
-    /// The start of the last search that visited each component.
+    /// For each component, the starting point of the last search that visited it.
     visited_from: Vec<usize>,
 }
 
 impl Search {
-    /// The sum of the waiters of all components that can be reached. `None` once no steps are left.
+    /// Adds up the waiters of all reachable components. Returns `None` once the budget of steps is used up.
     fn count(
         &mut self,
         start: usize,

@@ -1,4 +1,4 @@
-//! Finds deadlocks. Each gets one cycle as its explanation, and a victim to release.
+//! Finds deadlocks. Each deadlock gets one cycle that explains it, and a holder whose release would resolve it.
 
 use std::collections::btree_map::Entry;
 use std::collections::{BTreeMap, BTreeSet, VecDeque};
@@ -20,28 +20,28 @@ use crate::state::ClusterState;
 
 #[derive(Debug, Clone)]
 pub(super) struct TrackedDeadlock {
-    /// Its members have no identities, because these depend on the reader.
+    /// The deadlock without the names of its clients, because those depend on what the reader may see.
     pub(super) deadlock: Deadlock,
     cycle: Vec<CycleStep>,
     pub(super) znodes: Cycle,
-    /// Whether one of its locks may be none.
+    /// Whether one of the locks in the deadlock may not really be a lock.
     is_doubtful: bool,
-    /// The znodes by which it is recognised in the next revision.
+    /// The znodes by which the next revision recognises the same deadlock.
     pub(super) links: Vec<DeadlockLink>,
-    /// When it began, by the console's clock.
+    /// The time at which the deadlock began, by the console's clock.
     pub(super) since: Timestamp,
     /// The indexes of all sessions that wait for each other, not only of those in the cycle.
     pub(super) sessions: Vec<usize>,
 }
 
 impl TrackedDeadlock {
-    /// Whether none of its locks is hidden.
+    /// Whether the reader may see all locks of the deadlock.
     pub(super) fn is_visible(&self, shown: &impl Shown) -> bool {
         let mut members = self.deadlock.members.iter();
         members.all(|member| shown.shows(&member.holds))
     }
 
-    /// The deadlock with the names and addresses that are shown.
+    /// Returns the deadlock with the client names and addresses that the reader may see.
     pub(super) fn with_identities(&self, shown: &impl Shown) -> Deadlock {
         let mut deadlock = self.deadlock.clone();
         for member in &mut deadlock.members {
@@ -77,7 +77,7 @@ impl TrackedDeadlock {
             advice: advice.cloned().unwrap_or(DeadlockAdvice::EndProcess),
         };
 
-        // The finding is hidden if one of these paths is.
+        // The finding is hidden from any reader who may not see one of these paths.
         let locks = members.iter().map(|member| &member.holds);
         let evidence = victim.iter().map(|victim| &victim.member).chain(locks);
 
@@ -117,7 +117,7 @@ pub(super) fn find(
     };
     let mut deadlocks = describe_all(&stuck, &components);
 
-    // A young cycle may hide an old one among other threads of the same sessions.
+    // A new cycle may conceal an older one between other threads of the same sessions, so search again without the recent waits.
     if deadlocks.iter().any(|tracked| !tracked.deadlock.confirmed) {
         let mut ignored = stuck.standbys;
         for index in components.iter().flat_map(|component| &component.locks) {
@@ -143,7 +143,7 @@ pub(super) fn find(
     deadlocks
 }
 
-/// The sessions that have not yet waited for the present holder beyond the lock's warning time.
+/// Returns the sessions whose wait for the present holder is still shorter than the lock's warning time.
 fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
     let Some(judged) = JudgedLock::at(state, &lock.path) else {
         return BTreeSet::new();
@@ -167,16 +167,17 @@ fn young_waits(state: &ClusterState, lock: &ContendedLock) -> BTreeSet<usize> {
     &sessions(0) - &sessions(limit_ms)
 }
 
-/// Sessions that wait for each other, and the locks between them, as indexes.
+/// A set of sessions that wait for each other, and the locks between them. Both are given as indexes.
 struct Component {
-    /// Sorted by id.
+    /// The indexes of the sessions, sorted by session id.
     sessions: Vec<usize>,
     locks: Vec<usize>,
 }
 
 impl Component {
-    /// The waits that block nothing, each as a lock and a session. A session that asked for its lock after it began to wait in a possible
-    /// election has gone on working, as a standby does.
+    /// Returns the waits that do not block their session, as pairs of lock and session.
+    ///
+    /// If a session began to wait in a possible election and later requested another lock, it evidently kept running, as a standby does.
     fn standbys(&self, state: &ClusterState, input: &WaitInput) -> Vec<(usize, usize)> {
         let holders = self
             .locks
@@ -192,7 +193,7 @@ impl Component {
             }
 
             for (session, queued) in newest_by_session(&lock.waiters) {
-                // A private znode may have no czxid.
+                // The czxid of a znode that the console may not read can be unknown.
                 if queued > Zxid(0) && holds.get(&session).is_some_and(|asked| *asked > queued) {
                     standbys.push((index, session));
                 }
@@ -252,26 +253,26 @@ fn find_components(input: &WaitInput, stuck: &StuckSessions) -> Vec<Component> {
     components.collect()
 }
 
-/// The sessions that remain after graph reduction, in which every unblocked session releases its locks.
+/// The sessions that can never continue. They are found by graph reduction: each unblocked session releases its locks, which may unblock others.
 struct StuckSessions {
-    /// By the index of the session.
+    /// Whether each session is stuck, by the session's index.
     sessions: Vec<bool>,
-    /// By the index of the lock.
+    /// The holders of each lock, by the lock's index.
     holders: Vec<LockHolders>,
-    /// See [`Component::standbys`].
+    /// The waits that do not block their session; see [`Component::standbys`].
     standbys: BTreeSet<(usize, usize)>,
 }
 
 struct LockHolders {
     sessions: BTreeSet<usize>,
-    /// How many of them are stuck.
+    /// The number of the lock's holders that are stuck.
     stuck: usize,
     /// Whether there is also a holder without a session.
     has_persistent: bool,
 }
 
 impl StuckSessions {
-    /// Linear: each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
+    /// Runs the graph reduction. It takes linear time, because each wait stops blocking at most once, and is examined only when a holder of its lock can continue.
     fn of(input: &WaitInput, standbys: BTreeSet<(usize, usize)>) -> Self {
         let sessions: Vec<bool> = input
             .sessions
@@ -356,7 +357,7 @@ impl StuckSessions {
             && holders.stuck == holders.sessions.len()
     }
 
-    /// The sessions that are unblocked if one more holder can continue.
+    /// Returns the sessions that become unblocked when one more holder of a lock can continue.
     fn unblocked_by(&self, input: &WaitInput, lock: usize, session: usize) -> Vec<usize> {
         let holders = &self.holders[lock];
         let waiters = input.locks[lock]
@@ -376,18 +377,18 @@ impl StuckSessions {
                     .filter(|waiter| all_stuck && !is_holder(waiter))
                     .collect()
             }
-            // Without the last stuck holder nobody is blocked. The other holders were not blocked before, either.
+            // When the last stuck holder continues, no waiter stays blocked. Waiters that are holders themselves were already unblocked.
             1 => waiters
                 .into_iter()
                 .filter(|waiter| !is_holder(waiter))
                 .collect(),
-            // The only other stuck holder does not block itself.
+            // Only one stuck holder remains. If it also waits for this lock, it is now unblocked, because it does not block itself.
             2 => waiters.into_iter().filter(is_holder).collect(),
             _ => Vec::new(),
         }
     }
 
-    /// The waits that block a stuck session, each as the lock and the index among its waiters.
+    /// Returns the waits that block a stuck session. Each is the index of the lock and the position among its waiters.
     fn blocking_waits(&self, input: &WaitInput, session: usize) -> Vec<(usize, usize)> {
         let waits = input.sessions[session].waits.iter().copied();
         waits
@@ -404,7 +405,7 @@ struct CycleStep {
     waiter: usize,
 }
 
-/// Each step with the lock that its session holds: the one for which the previous session waits.
+/// Pairs each step of a cycle with the lock that its session holds, which is the lock for which the previous session waits.
 fn with_held_locks(cycle: &[CycleStep]) -> impl Iterator<Item = (&CycleStep, usize)> {
     cycle.iter().zip(
         cycle
@@ -466,7 +467,7 @@ fn describe(
     // The clock of the servers may be ahead of the console's.
     let since = known.get(&links).copied().unwrap_or(newest).min(state.at);
 
-    // Threads that share a session form cycles all the time, but their locks keep changing hands.
+    // Threads that share a session form brief cycles all the time. So a deadlock is confirmed only once it has outlasted the warning times of its locks.
     let limit_ms = judged()
         .map(|(lock, holder)| lock.limit(holder).warn_ms)
         .max();
@@ -504,7 +505,7 @@ fn find_cycle(
     let start = *sessions.first()?;
     let members: BTreeSet<usize> = sessions.iter().copied().collect();
 
-    // The step that led to each session.
+    // This map stores the step through which the search reached each session.
     let mut steps: BTreeMap<usize, CycleStep> = BTreeMap::new();
     let mut known_locks = BTreeSet::new();
     let mut open = VecDeque::from([start]);
@@ -517,7 +518,7 @@ fn find_cycle(
             };
             let holders = &stuck.holders[lock].sessions;
 
-            // The holders of a lock are visited once, but one of them does not visit itself.
+            // Visit the holders of each lock only once. A visit from one of the holders does not count, because it skips that holder.
             if !holders.contains(&session) && !known_locks.insert(lock) {
                 continue;
             }
@@ -527,7 +528,7 @@ fn find_cycle(
                 .filter(|holder| members.contains(holder) && **holder != session)
             {
                 if *holder == start {
-                    // No step leads to the start, so this ends there.
+                    // Walk the steps backwards. The walk ends at the starting session, because no step leads to it.
                     let mut cycle: Vec<_> =
                         successors(Some(step), |step| steps.get(&step.session).copied()).collect();
                     cycle.reverse();
@@ -551,8 +552,9 @@ fn holder(lock: &ContendedLock, session: usize) -> Option<&Contender> {
         .find(|holder| holder.session == Some(session))
 }
 
-/// The releasable holder that blocks the fewest waiters. Except in a semaphore it must be the only holder, because another reader would
-/// still block a writer. A certain lock comes first, because a release in an election makes two leaders.
+/// Chooses the holder whose release resolves the deadlock and affects the fewest waiters.
+///
+/// Except in a semaphore, it must be the only holder of its lock, because another reader would still block a writer. A path that is certainly a lock is preferred, because a release in an election creates two leaders.
 fn find_victim(state: &ClusterState, input: &WaitInput, cycle: &[CycleStep]) -> Option<Victim> {
     const MAX_CANDIDATES: usize = 100;
 

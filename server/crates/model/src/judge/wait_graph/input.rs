@@ -1,4 +1,4 @@
-//! The contended locks with their holders and waiters, by index.
+//! The input of the wait analysis: the contended locks with their holders and waiters, which refer to each other by index.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::ops::Range;
@@ -14,7 +14,7 @@ use crate::state::ClusterState;
 /// The contended locks and the sessions that hold them or wait for them.
 #[derive(Debug, Default)]
 pub(super) struct WaitInput {
-    /// Sorted by path.
+    /// The contended locks, sorted by path.
     pub(super) locks: Vec<ContendedLock>,
     pub(super) sessions: Vec<LockSession>,
     session_indexes: BTreeMap<SessionId, usize>,
@@ -34,20 +34,20 @@ pub(super) struct ContendedLock {
 #[derive(Debug)]
 pub(super) struct Contender {
     pub(super) path: ZnodePath,
-    /// The index of its session. `None` for a persistent znode.
+    /// The index of the contender's session. `None` for a persistent znode.
     pub(super) session: Option<usize>,
     pub(super) czxid: Zxid,
     pub(super) since: Timestamp,
-    /// The index of the waiter for which it waits. `None` if it waits for the holders.
+    /// The index of the waiter for which this contender waits. `None` if it waits for the holders.
     pub(super) waits_for: Option<usize>,
 }
 
 #[derive(Debug)]
 pub(super) struct LockSession {
     pub(super) id: SessionId,
-    /// The indexes of the locks that it holds.
+    /// The indexes of the locks that the session holds.
     pub(super) holds: Vec<usize>,
-    /// The locks for which it waits, in their order, each with its index among the waiters.
+    /// The waits of the session, sorted by lock. Each is the index of the lock and the position among its waiters.
     pub(super) waits: Vec<(usize, usize)>,
 }
 
@@ -61,7 +61,7 @@ pub(crate) trait Shown {
 }
 
 impl LockSession {
-    /// The highest number of its waiters at one lock. A client that waits for two locks counts once.
+    /// Returns the largest number of waiters that the session has at any one lock. A client that waits for two locks thus counts once.
     pub(super) fn waiting_threads(&self) -> usize {
         let by_lock = self.waits.chunk_by(|(lock, _), (other, _)| lock == other);
         by_lock.map(<[_]>::len).max().unwrap_or(0)
@@ -72,9 +72,9 @@ impl LockSession {
 pub(crate) type DeadlockLink = (SessionId, Zxid, Zxid);
 
 impl WaitInput {
-    /// Leaves out the locks and contenders that are not visible, and elections, whose standbys are not blocked.
+    /// Collects the contended locks. Hidden locks and contenders are left out, and so are elections, whose standbys are not blocked.
     pub(super) fn of(state: &ClusterState, is_visible: impl Fn(&ZnodePath) -> bool) -> Self {
-        /// Limits the time for a directory with a million contenders.
+        /// The maximum number of contenders that are read from one lock. This bounds the time for a directory with a million of them.
         const MAX_CONTENDERS: usize = 50_000;
 
         let mut input = Self::default();
@@ -92,7 +92,7 @@ impl WaitInput {
                 continue;
             }
 
-            // Each resource of a shared directory is a lock of its own.
+            // If several resources share one directory, each resource is a separate lock.
             let mut resources: BTreeMap<String, [Vec<Member>; 2]> = BTreeMap::new();
             for waiter in members {
                 let [_, waiters] = resources
@@ -124,7 +124,7 @@ impl WaitInput {
         members: Vec<Member>,
     ) {
         let lock_index = self.locks.len();
-        // A reader that holds out of turn blocks only the writers behind it.
+        // A reader that holds the lock ahead of its turn blocks only the writers behind it.
         let last_writer = members
             .iter()
             .rfind(|waiter| waiter.mode == LockMode::Write);
@@ -151,7 +151,7 @@ impl WaitInput {
             };
             indexes.insert(member.path.clone(), waiters.len());
 
-            // The owner of a pending lease has queued before it created the lease.
+            // The owner of a pending lease began to wait before it created the lease.
             let queued = match member.state {
                 MemberState::Pending => lock.counts.waiting_since,
                 _ => None,
@@ -190,7 +190,7 @@ impl WaitInput {
         });
     }
 
-    /// One for each contended resource at this path.
+    /// Returns the indexes of the locks at a path. There is one for each contended resource.
     pub(super) fn lock_indexes(&self, path: &ZnodePath) -> Range<usize> {
         let start = self.locks.partition_point(|lock| lock.path < *path);
         start..self.locks.partition_point(|lock| lock.path <= *path)
