@@ -1,7 +1,6 @@
-//! Computes the exact steps of an action from the state of the cluster, or refuses it.
+//! Computes the exact steps of an action from the state of the cluster, or refuses the action.
 //!
-//! The digest of a plan covers its steps and guards, but not its warnings and effects, such as the next holder. Those may change while the
-//! operator reads the plan.
+//! The digest of a plan covers its steps and guards. It does not cover the warnings and effects, such as the next holder, because they may change while the operator reads the plan.
 
 use zooscope_protocol::action::refusal::ZnodeRefusal;
 use zooscope_protocol::action::{Effect, Guard, Warning};
@@ -55,7 +54,7 @@ pub use znodes::{checked_data_warning, size_warning};
 use draft::Draft;
 use items::TakenPolicy;
 
-/// Reads only `state`: nothing is sent to ZooKeeper.
+/// Plans an action. This reads only `state`, and sends nothing to ZooKeeper.
 ///
 /// `salt` goes into the digest. It must differ between clusters, and must be secret if a reader of the digest may not see all data.
 ///
@@ -65,10 +64,10 @@ pub fn plan(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, R
     Ok(draft(state, action, TakenPolicy::Refuse)?.finish(salt, action))
 }
 
-/// Plans an action that follows a returning item to its znode at execution time.
+/// Like [`plan`], but an action on a returning item applies to whichever znode the item has at execution time.
 ///
 /// # Errors
-/// Those of [`plan`], except that a returning item is not refused for being taken.
+/// The same as for [`plan`], except that a returning item is not refused because a consumer has taken it.
 pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Result<Plan, Refusal> {
     let Some(following) = returning_item::follow(state, action)? else {
         return plan(state, salt, action);
@@ -84,10 +83,9 @@ pub fn plan_following(state: &ClusterState, salt: &str, action: &Action) -> Resu
     Ok(draft.finish_following(salt, action))
 }
 
-/// Plans the deletion of a znode that the console may not read. [`plan`] refuses that, so it is never part of a batch or a job.
+/// Plans the deletion of a znode that the console may not read. [`plan`] refuses such a deletion, so it is never part of a batch or a job.
 ///
-/// The caller must check the role. If the stat is withheld, it must also find out whether the znode has children, and bind the digest
-/// to the parent's count of deleted children.
+/// The caller must check the user's role. If ZooKeeper withholds the stat, the caller must also find out whether the znode has children, and bind the digest to the parent's count of deleted children.
 ///
 /// # Errors
 /// If the znode is missing, changed, protected or a member of a lock or queue, or is known to have children.
@@ -118,7 +116,7 @@ fn draft(state: &ClusterState, action: &Action, taken: TakenPolicy) -> Result<Dr
     complete(state, draft)
 }
 
-/// Applies the checks of all plans, and adds the notes.
+/// Runs the checks that apply to every plan, and adds the notes from the declarations.
 fn complete(state: &ClusterState, mut draft: Draft) -> Result<Draft, Refusal> {
     left_out::check_steps(state, &draft.steps)?;
 
@@ -160,7 +158,7 @@ fn draft_without_notes(
         Action::Create(action) => znodes::create(state, action),
         Action::SetData(action) => znodes::set_data(state, action),
         Action::SetAcl(action) => set_acl::set_acl(state, action),
-        // The znodes that these write are not part of the state, so the server plans them.
+        // These actions write znodes that are not part of the state, so the console's server plans them itself.
         Action::Restore(_) | Action::Import(_) | Action::Copy(_) | Action::Move(_) => {
             Err(ZnodeRefusal::NoSavedZnodes.into())
         }

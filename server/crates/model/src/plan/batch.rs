@@ -63,7 +63,7 @@ fn combine(
         }
 
         for mut effect in plan.effects {
-            // The places of the items depend on each other.
+            // In a batch, the new positions of the items depend on each other, so they are not reported.
             if let Effect::ItemMovedToTail {
                 position: TailPosition::NewPriority { ahead, others, .. },
             } = &mut effect

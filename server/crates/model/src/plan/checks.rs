@@ -13,7 +13,7 @@ use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// Fails if the target has changed since the operator saw it.
+/// Returns the target's znode, or refuses if it has changed since the operator saw it.
 pub(super) fn current_znode<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -54,7 +54,7 @@ pub(super) fn check_unchanged(target: &Target, znode: &Znode) -> Result<(), Refu
     Err(ZnodeRefusal::TargetChanged { path, change }.into())
 }
 
-/// The executor reads each znode to verify that it is still the planned one.
+/// Refuses a znode that the console may not read, because the executor must read each znode to verify that it is still the planned one.
 pub(super) fn check_readable(path: &ZnodePath, znode: &Znode) -> Result<(), Refusal> {
     if znode.readable() {
         return Ok(());
@@ -70,7 +70,7 @@ pub(super) fn check_unprotected(recipe: &DetectedRecipe) -> Result<(), Refusal> 
     }
 }
 
-/// Refuses a lock or queue for which a declaration switches actions off, or that may belong to an application whose marks are left out.
+/// Refuses a lock or queue whose actions a declaration has switched off. Also refuses one that may belong to an application whose identifying znodes the mirror leaves out.
 pub(super) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result<(), Refusal> {
     if let Some(protection) = state.declarations().actions_off(path) {
         return Err(ZnodeRefusal::ActionsOff { protection }.into());
@@ -82,7 +82,7 @@ pub(super) fn check_actions_on(state: &ClusterState, path: &ZnodePath) -> Result
     }
 }
 
-/// The current znode at a path, as a target.
+/// Describes a znode in its present version as the target of an action.
 pub fn target(path: ZnodePath, znode: &Znode) -> Target {
     let stat = znode.stat();
     Target {
@@ -112,7 +112,7 @@ pub(super) fn expected_znode(path: &ZnodePath, znode: &Znode) -> ExpectedZnode {
     }
 }
 
-/// The guards of every plan for one znode.
+/// Returns the guards that every plan for a single znode has.
 pub(super) fn identity_guards(target: &Target) -> Vec<Guard> {
     vec![
         Guard::SameCzxid {
@@ -146,7 +146,7 @@ pub(super) fn watchers_effect(
     (count > 0).then_some(Effect::WatchersNotified { count })
 }
 
-/// In bytes.
+/// Returns the size of a znode's data in bytes.
 pub(super) fn data_size(znode: &Znode) -> u32 {
     u32::try_from(znode.stat().data_length).unwrap_or(0)
 }

@@ -10,7 +10,7 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// `None` for other queues, including Curator's `SimpleDistributedQueue`, whose consumers keep no state.
+/// Returns the library whose consumers read a queue. `None` if the reaction of the consumers is not described here, as for Curator's `SimpleDistributedQueue`, whose consumers keep no state.
 pub(super) fn library(queue: &DetectedQueue) -> Option<ConsumerLibrary> {
     match queue.item_kind {
         MemberKind::KazooEntry => Some(ConsumerLibrary::Kazoo),
@@ -32,9 +32,9 @@ pub(super) fn order_warning(state: &ClusterState, steps: &[Step]) -> Option<Warn
 fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warning> {
     let (_, queue) = queue_with_items(state, &prefix.parent()?)?;
     let may_miss_it = match library(queue)? {
-        // A `LockingQueue` lists the children again for each item.
+        // A `LockingQueue` is not affected, because it lists the children again for each item.
         ConsumerLibrary::Kazoo => !queue.recipe.names.contains(&"kazoo.LockingQueue"),
-        // In the other kinds, a new item is always the last.
+        // In Curator's other kinds of queue, a new item always goes to the end.
         ConsumerLibrary::Curator => matches!(queue.kind, QueueKind::Priority | QueueKind::Delay),
     };
 
@@ -48,7 +48,7 @@ fn overtaking_warning(state: &ClusterState, prefix: &ZnodePath) -> Option<Warnin
     (may_miss_it && items.item(next).is_some()).then_some(Warning::TakenLate)
 }
 
-/// One warning for each library whose queues lose a directory with this subtree. The top comes first in `znodes`.
+/// Returns one warning for each library whose queues would lose a directory if this subtree were deleted. The first entry of `znodes` must be the top of the subtree.
 pub(super) fn deletion_warnings(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],

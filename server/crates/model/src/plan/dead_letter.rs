@@ -45,7 +45,7 @@ pub(super) fn dead_letter(
     }
 
     let mut draft = item.draft(target)?;
-    // The directory itself is always included, because another client may delete it in the meantime.
+    // The dead-letter directory is created even if it exists now, because another client may delete it before the execution.
     let missing = state
         .tree
         .missing_ancestors(&directory)
@@ -81,7 +81,7 @@ pub(super) fn dead_letter(
     Ok(draft)
 }
 
-/// A sibling of the queue. For a shard it is a sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
+/// Returns the default dead-letter directory, which is a sibling of the queue. For a shard it is a sibling of the parent, because Curator's `QueueSharder` treats every child as a shard.
 fn default_directory(queue: &ZnodePath) -> Option<ZnodePath> {
     let is_shard = queue.name().strip_prefix("queue-").is_some_and(is_uuid);
     let queue = if is_shard {
@@ -120,13 +120,13 @@ fn check_directory(state: &ClusterState, directory: &ZnodePath) -> Result<(), Re
     }
 }
 
-/// Items that were created in one transaction have the same czxid, but not the same path.
+/// Names the dead letter for an item. The czxid alone is not unique, because items that were created in one transaction share it, so the name also depends on the path.
 fn letter_name(target: &Target) -> String {
     let hash = hex::encode(&Sha256::digest(target.path.as_str())[..4]);
     format!("{DEAD_LETTER_PREFIX}{hash}-{:019}", target.czxid.0)
 }
 
-/// Returns a dead letter to the tail of its queue.
+/// Plans to move a dead letter back to the tail of its queue.
 pub(super) fn replay(state: &ClusterState, target: &Target) -> Result<Draft, Refusal> {
     let item = QueuedItem::of(state, target)?;
     let (origin_path, origin_znode) = origin_znode(&item)?;
@@ -218,7 +218,7 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
         Some(queue) if queue.items == directory && queue.kind != QueueKind::DeadLetter => {
             check_allowed(state, queue_path, queue)
         }
-        // The item came from this empty directory, so it is a queue, unless it is known as a lock.
+        // The item came from this empty directory, so treat the directory as a queue unless it is known to be a lock.
         None if znode.child_count() == 0 && !znode.is_ephemeral() && !is_lock => {
             check_actions_on(state, queue_path)
         }
@@ -229,7 +229,7 @@ fn check_origin(state: &ClusterState, origin: &DeadLetterOrigin) -> Result<(), R
     }
 }
 
-/// Whether a missing directory would belong to no recipe and no application.
+/// Whether a missing directory could be created without becoming part of any recipe or application.
 fn is_unused_place(state: &ClusterState, directory: &ZnodePath) -> bool {
     let missing = state.tree.missing_ancestors(directory);
     let parent = missing
@@ -243,7 +243,7 @@ fn is_unused_place(state: &ClusterState, directory: &ZnodePath) -> bool {
         && check_new_child(state, &parent, directory).is_ok_and(|warnings| warnings.is_empty())
 }
 
-/// The znode below a dead letter that stores its origin. Refuses a dead letter that has anything else below it.
+/// Returns the child of a dead letter that stores its origin. Refuses a dead letter that has any other znode below it.
 pub(super) fn origin_znode<'a>(item: &QueuedItem<'a>) -> Result<(ZnodePath, &'a Znode), Refusal> {
     let origin = item.znode.child(DeadLetterOrigin::ZNODE_NAME);
     let origin = origin.filter(|origin| origin.child_count() == 0 && item.is_dead_letter());

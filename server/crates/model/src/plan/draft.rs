@@ -1,4 +1,4 @@
-//! A plan while it is made, and its digest.
+//! A plan under construction, and the computation of its digest.
 
 use serde::Serialize;
 use sha2::{Digest, Sha256};
@@ -36,8 +36,7 @@ struct DigestInput<'a> {
     draft: &'a Draft,
 }
 
-/// The input of the digest if the action follows an item. It does not contain the item's current znode, which may change before the
-/// execution.
+/// The input of the digest for an action that follows a returning item. It omits the item's present znode, which may change before the execution.
 #[derive(Serialize)]
 struct ItemDigestInput<'a> {
     salt: &'a str,
@@ -61,7 +60,7 @@ impl Draft {
         }
     }
 
-    /// A draft that is confirmed with the name of its scope.
+    /// Creates a draft that the operator confirms by typing the name of the znode.
     pub(super) fn for_znode(path: &ZnodePath) -> Self {
         Self::new(
             path.clone(),
@@ -69,7 +68,7 @@ impl Draft {
         )
     }
 
-    /// A draft that is confirmed with the name of the queue, which stays the same while an item gets new znodes.
+    /// Creates a draft that the operator confirms by typing the name of the queue. Unlike the name of an item, that name stays the same when the item gets a new znode.
     pub(super) fn for_queue(queue: &ZnodePath) -> Self {
         let name = match queue.name() {
             "" => queue.as_str(),

@@ -58,10 +58,10 @@ pub(super) fn evict(state: &ClusterState, target: &SessionTarget) -> Result<Draf
 
 impl SessionHoldings<'_> {
     fn check(&self, session: SessionId) -> Result<(), Refusal> {
-        /// An operator cannot review more.
+        /// The maximum number of holders in one eviction. An operator cannot review more.
         const MAX_HOLDERS: usize = 1_000;
 
-        /// ZooKeeper accepts 1 MiB, including the framing.
+        /// The maximum size of the transaction. ZooKeeper accepts 1 MiB, of which some is reserved for the framing.
         const MAX_BYTES: usize = 1024 * 1024 - 16 * 1024;
 
         let Some((_, first)) = self.releasable.first() else {
@@ -162,7 +162,7 @@ impl SessionHoldings<'_> {
     }
 }
 
-/// The steps in order: first those that precede the transaction, with each parent pinned once.
+/// Orders the steps of an eviction. The steps that must run before the transaction come first, and each parent is pinned only once.
 fn transaction<'a>(steps: impl Iterator<Item = &'a Step>) -> Vec<Step> {
     let mut pinned = BTreeSet::new();
     let steps = steps

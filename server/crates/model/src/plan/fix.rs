@@ -1,4 +1,4 @@
-//! Fixes: deleting a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four:
+//! Plans a fix: the deletion of a znode that blocks a lock for a known reason, although its owner does not hold the lock. There are four cases:
 //!
 //! - A wedged Curator semaphore has several pending leases that wait for each other. After one of them is deleted, the client of the other
 //!   one acquires, and the client of the deleted one tries again at the tail (observed).
@@ -27,7 +27,7 @@ struct LockFix {
     effects: Vec<Effect>,
 }
 
-/// The znodes that block the lock at a path, and why the deletion of each fixes it.
+/// Returns the znodes whose deletion would fix a lock, each with the way in which it blocks the lock.
 pub(crate) fn fixes(state: &ClusterState, lock: &ZnodePath) -> Vec<(Target, Blockage)> {
     let with_target = |fix: LockFix| {
         Some((

@@ -1,8 +1,8 @@
-//! Returning an item that a consumer has taken: its claim is deleted, so that others can take the item.
+//! Plans to give back an item that a consumer has taken: its claim is deleted, so that other consumers can take the item.
 //!
-//! The tree does not show whether the consumer is still processing the item, so this is allowed only if the servers report that its session
-//! has no connection, or by force. Another consumer may create a claim with the same name, so the claim's own data is written back to it
-//! first to detect a change. No client watches that data.
+//! The tree does not show whether the consumer is still processing the item. So this is allowed only if the servers report that its session has no connection, or if the operator forces it.
+//!
+//! Another consumer may create a claim with the same name in the meantime. To detect that, the plan first writes the claim's own data back to it. No client watches that data.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{
@@ -101,7 +101,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
         ..Draft::for_queue(&item.queue_path)
     };
 
-    // Curator's consumers watch the items but not the claims. Raising the counter creates and deletes a child, which wakes them.
+    // Curator's consumers watch the items but not the claims. Raising the sequence counter creates and deletes a child of the queue, which wakes them.
     if action.to == ReturnPosition::Same && library(item.queue) == Some(ConsumerLibrary::Curator) {
         let path = item.queue.items.clone();
         draft.steps.push(Step::RaiseCounter { path, by: 1 });
@@ -111,7 +111,7 @@ pub(super) fn give_back(state: &ClusterState, action: &GiveBack) -> Result<Draft
     Ok(draft)
 }
 
-/// With the name of its consumer.
+/// Describes the claim that the plan expects to find, including the name of its consumer.
 fn expected_claim(state: &ClusterState, claim: &ZnodePath, znode: &Znode) -> ExpectedZnode {
     let expected = expected_znode(claim, znode);
     let consumer = state

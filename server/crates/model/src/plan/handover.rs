@@ -1,4 +1,4 @@
-//! Who gets a lock when some of its holders are deleted.
+//! Predicts which clients get a lock when some of its holders are deleted.
 
 use zooscope_protocol::action::{Effect, NamedLock};
 use zooscope_protocol::fact::RecipeText;
@@ -39,7 +39,7 @@ pub(super) fn lock_effects(
     let mut waiters = lock.rule.waiters(&directory, MAX_WAITERS);
     waiters.retain(|waiter| resources.contains(&lock.rule.resource(&waiter.path)));
 
-    // The waiters of another library still wait for its holder.
+    // Each library has its own holder, so the waiters of the other libraries keep waiting.
     if lock.rule == HolderRule::SeveralLibraries && lock.counts.held_by > 1 {
         waiters.retain(|waiter| {
             released
@@ -85,7 +85,7 @@ pub(super) fn lock_effects(
     let has_session = released
         .iter()
         .any(|holder| holder.member.session.is_some());
-    // The holder of a lease has no session, but may still run.
+    // The holder of a lease has no session, but may still be running and release the lock later.
     let may_release_later = has_session || lock.kind == LockKind::Lease;
     if may_release_later && let Some(late_release) = release.late_release {
         let description = RecipeText::new(late_release);
@@ -98,7 +98,7 @@ pub(super) fn lock_effects(
     effects
 }
 
-/// The next holders and the remaining waiters. `remaining` are the first of the other holders of a read/write lock.
+/// Describes the next holders and the remaining waiters. For a read/write lock, `remaining` lists the first few holders that are not released.
 fn next_holders(
     state: &ClusterState,
     lock: &DetectedLock,
@@ -164,7 +164,7 @@ fn next_holders(
         });
     }
 
-    // Curator's writers ignore the readers behind them.
+    // A Curator writer ignores the readers that queued after it, so it may acquire while such a reader holds.
     if let Some(reader) = bystanders
         .first()
         .filter(|_| next_count > 0 && first.mode != LockMode::Read)

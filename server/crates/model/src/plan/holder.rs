@@ -1,8 +1,6 @@
-//! Decides whether a znode of a lock may be released. Only holders may.
+//! Decides whether a znode of a lock may be released. Only holders may be.
 //!
-//! Deleting a waiter resolves no deadlock, and its client may then believe that it holds (go-zookeeper) or wait forever (Apache's
-//! WriteLock). Deleting a znode in the inner lock of a semaphore blocks Curator's semaphore forever, and lets too many clients hold
-//! kazoo's.
+//! Deleting a waiter resolves no deadlock, and its client may then believe that it holds the lock (go-zookeeper) or wait forever (Apache's WriteLock). Deleting a znode in the inner lock of a semaphore blocks Curator's semaphore forever, and lets too many clients into kazoo's.
 
 use std::collections::BTreeSet;
 
@@ -33,7 +31,7 @@ pub(super) struct LockMember<'a> {
     pub(super) lock: &'a DetectedLock,
     pub(super) member: Member,
     pub(super) znode: &'a Znode,
-    /// That of its recipe, unless a user [accepts the risk](Self::accept_uncertainty).
+    /// The rule for releasing this member. It is the recipe's rule, unless a user [accepts the risk](Self::accept_uncertainty).
     pub(super) release: ReleaseRule,
 }
 
@@ -49,7 +47,7 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// The holder with this znode. Errors: it holds nothing, or the console does not act on its lock.
+    /// Returns the holder that owns this znode. Refuses if the znode holds no lock, or if the console does not act on its lock.
     pub(super) fn holder(state: &'a ClusterState, path: &ZnodePath) -> Result<Self, Refusal> {
         let (lock_path, lock) = state
             .lock_of(path)
@@ -155,7 +153,7 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// Makes one ephemeral holder releasable although its recipe is a guess or was never tried. Errors: more is in doubt than that.
+    /// Allows the release of one ephemeral holder although its recipe is a guess or a release was never tried with it. If more than that is in doubt, a guessed recipe is still refused.
     pub(super) fn accept_uncertainty(&mut self, state: &ClusterState) -> Result<(), Refusal> {
         let is_uncertain = match self.release.pin {
             IdentityPin::Never => self.release.old_holder == OldHolder::Unknown,
@@ -196,10 +194,10 @@ impl<'a> LockMember<'a> {
 
     /// Whether a later holder can get the same path. Sequence numbers start again when an empty directory is removed.
     pub(super) fn has_reusable_name(&self) -> bool {
-        /// A session id has at least 14 hexadecimal digits, and a UUID has 32.
+        /// The minimum length of an id in a name. A session id has at least 14 hexadecimal digits, and a UUID has 32.
         const MIN_ID_DIGITS: usize = 14;
 
-        // All holders of a single znode share any id in its name. kazoo's leases have one too, but are never unlocked.
+        // If the lock is a single znode, every holder uses the same name, even if it contains an id. kazoo's leases also have a fixed name, but their holders never unlock them.
         if !self.lock.rule.shows_waiters() {
             return self.lock.kind != LockKind::Lease
                 || matches!(self.lock.rule, HolderRule::Znode { .. });
@@ -216,7 +214,7 @@ impl<'a> LockMember<'a> {
         self.release.pin != IdentityPin::UniqueName && !has_id
     }
 
-    /// The draft of an action on this znode. It is confirmed with the name of the lock.
+    /// Creates the draft of an action on this znode. The operator confirms it by typing the name of the lock.
     pub(super) fn draft(&self) -> Draft {
         let name = if self.lock_path.is_root() {
             "/"
@@ -266,7 +264,7 @@ impl<'a> LockMember<'a> {
         })
     }
 
-    /// The guards of a plan for a holder, besides those of its znode.
+    /// Returns the guards that a plan for a holder needs in addition to the guards for its znode.
     pub(super) fn holder_guards(&self) -> [Guard; 2] {
         let same_znode = match self.release.pin {
             IdentityPin::UniqueName => Guard::UniqueName {
@@ -284,7 +282,7 @@ impl<'a> LockMember<'a> {
     }
 }
 
-/// The locks of an action that need a new watch report, because the last one is inconclusive or older than `oldest`.
+/// Returns the locks of an action whose watches must be requested again, because the last report is inconclusive or older than `oldest`.
 pub fn unchecked_locks(
     state: &ClusterState,
     action: &Action,
@@ -322,7 +320,7 @@ fn no_lock(path: &ZnodePath) -> Refusal {
     LockRefusal::NotContender { path: path.into() }.into()
 }
 
-/// Why a znode that is not a contender is never deleted.
+/// Returns the refusal for a znode that is not a contender.
 fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     let is_known = |path: &ZnodePath| state.lock(path).is_some() || state.queue(path).is_some();
     if is_known(path) || outer_directory(path).is_some_and(|outer| is_known(&outer)) {
@@ -340,7 +338,7 @@ fn not_contender(state: &ClusterState, path: &ZnodePath) -> Refusal {
     no_lock(path)
 }
 
-/// Whether a znode is in the lock in which the waiters of a semaphore queue.
+/// Whether a znode belongs to the inner lock of a semaphore, in which the semaphore's waiters queue.
 pub(super) fn is_in_inner_lock(
     lock: &DetectedLock,
     lock_path: &ZnodePath,

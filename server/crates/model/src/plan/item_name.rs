@@ -1,4 +1,4 @@
-//! Names new items. The name decides their position in the queue.
+//! Names new items. The name of an item decides its position in the queue.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{Due, Put, Warning};
@@ -9,9 +9,9 @@ use crate::recognize::members::{DELAY_QUEUE_TIMES, MemberKind};
 use crate::recognize::recipes::DetectedQueue;
 
 pub(super) enum NewName {
-    /// A prefix, to which ZooKeeper appends a number.
+    /// A prefix to which ZooKeeper appends a sequence number.
     Numbered(ZnodePath),
-    /// A whole name, with a free number that is lower than all others.
+    /// A complete name, with an unused sequence number that is lower than all others.
     Free(ZnodePath),
 }
 
@@ -32,7 +32,7 @@ pub(super) fn new_item_prefix(
         (MemberKind::KazooEntry, _) => kazoo_prefix(priority.unwrap_or(100))?,
         (MemberKind::CuratorItem, QueueKind::Priority) => priority_prefix(priority.unwrap_or(0)),
         (MemberKind::CuratorItem, QueueKind::Delay) => delay_prefix(due.unwrap_or(Due::Now), now)?,
-        // Curator also replaces these characters.
+        // Curator replaces the same characters in an id.
         (MemberKind::CuratorItem, QueueKind::Id) => {
             format!(
                 "queue-|{}|",
@@ -47,7 +47,7 @@ pub(super) fn new_item_prefix(
     })
 }
 
-/// The prefix that puts an item last among those with this priority or time.
+/// Returns the name prefix that puts an item last among the items with the same priority or due time.
 pub(super) fn tail_prefix(
     item: &QueuedItem<'_>,
     priority: Option<i32>,
@@ -107,7 +107,7 @@ pub(super) fn head_name(item: &QueuedItem<'_>) -> Result<(NewName, Option<Warnin
     Ok((NewName::Numbered(item.sibling_path(&name)?), Some(warning)))
 }
 
-/// Refuses a priority or a time if the recipe has none.
+/// Refuses a priority or a due time for a queue whose recipe does not support it.
 fn check_options(queue: &DetectedQueue, has_priority: bool, has_time: bool) -> Result<(), Refusal> {
     let curator_kind = (queue.item_kind == MemberKind::CuratorItem).then_some(queue.kind);
     let allows_priority = matches!(
@@ -131,7 +131,7 @@ fn kazoo_prefix(priority: i32) -> Result<String, Refusal> {
     Err(ItemRefusal::BadKazooPriority.into())
 }
 
-/// Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7. Consumers compare the names as texts.
+/// Encodes a priority so that it sorts correctly as text, which is how consumers compare names. Source: `DistributedPriorityQueue.priorityToString` in Curator 5.7.
 fn priority_prefix(priority: i32) -> String {
     format!(
         "queue-{}{priority:08X}",
@@ -139,7 +139,7 @@ fn priority_prefix(priority: i32) -> String {
     )
 }
 
-/// Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
+/// Encodes a due time as Curator does. Source: `DistributedDelayQueue.epochToString` in Curator 5.7.
 fn delay_prefix(due: Due, now: Timestamp) -> Result<String, Refusal> {
     let time = due.time().unwrap_or(now);
     if DELAY_QUEUE_TIMES.contains(&time.0) {

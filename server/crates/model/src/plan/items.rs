@@ -14,7 +14,7 @@ use crate::recognize::recipes::DetectedQueue;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// The handling of an item that a consumer has taken.
+/// What a plan does if a consumer has taken the item.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) enum TakenPolicy {
     Refuse,
@@ -28,12 +28,12 @@ pub(super) struct QueuedItem<'a> {
     pub(super) items: QueueItems<'a>,
     pub(super) item: Item,
     pub(super) znode: &'a Znode,
-    /// The directory of the claims and its ancestors, as far as they do not exist. The server removes empty containers.
+    /// The directories on the path to the claims that do not exist now. The server removes them when they are empty containers.
     missing_directories: Vec<ZnodePath>,
 }
 
 impl<'a> QueuedItem<'a> {
-    /// The item of a target. Errors: it has changed, it is not an item, or the console does not act on its queue.
+    /// Returns the item that a target names. Refuses if the znode has changed, is not an item, or belongs to a queue on which the console does not act.
     pub(super) fn of(state: &'a ClusterState, target: &Target) -> Result<Self, Refusal> {
         let znode = current_znode(state, target)?;
         let not_item = || not_item(&target.path);
@@ -62,7 +62,7 @@ impl<'a> QueuedItem<'a> {
         })
     }
 
-    /// The draft of an action on the item. Its transaction fails if a consumer has the item.
+    /// Creates the draft of an action on the item. The planned transaction fails if a consumer has taken the item.
     pub(super) fn draft(&self, target: &Target) -> Result<Draft, Refusal> {
         let mut guards = identity_guards(target);
         if let Some(claims) = &self.queue.claims {
@@ -175,7 +175,7 @@ impl<'a> QueuedItem<'a> {
         }
     }
 
-    /// Says how little the console knows about the application.
+    /// Returns the warning that the console does not know how the application's consumers will react.
     pub(super) fn unknown_consumers(&self) -> Warning {
         match self.queue.recipe.confidence {
             Confidence::Observed => Warning::ObservedQueue {
@@ -188,7 +188,7 @@ impl<'a> QueuedItem<'a> {
 
 /// Refuses data that does not fit into one transaction.
 pub(super) fn check_size(znode: &Znode) -> Result<(), Refusal> {
-    /// ZooKeeper accepts 1 MiB, including the rest of the transaction.
+    /// The maximum size of an item's data. ZooKeeper accepts 1 MiB, of which some is reserved for the rest of the transaction.
     const MAX_DATA_BYTES: i32 = 1024 * 1024 - 4 * 1024;
     if znode.stat().data_length <= MAX_DATA_BYTES {
         return Ok(());
@@ -211,7 +211,7 @@ pub(super) fn check_allowed(
     Ok(())
 }
 
-/// The queue that has its items in a directory.
+/// Returns the queue whose items are the children of a directory.
 pub(super) fn queue_with_items<'a>(
     state: &'a ClusterState,
     directory: &ZnodePath,

@@ -1,4 +1,4 @@
-//! Warns of items whose znodes have several messages.
+//! Warns about queue items whose znode contains several messages.
 
 use std::cmp::Reverse;
 
@@ -12,7 +12,7 @@ use crate::state::ClusterState;
 
 const MAX_NAMED: usize = 5;
 
-/// One warning for all znodes that a plan changes. `None` if no item among them has several messages.
+/// Returns one warning that covers all znodes that a plan changes. `None` if none of them is an item with several messages.
 pub fn messages_warning<'a>(
     state: &ClusterState,
     paths: impl Iterator<Item = &'a ZnodePath>,

@@ -1,4 +1,4 @@
-//! The risks of creating saved or copied znodes in a directory that exists.
+//! Describes the risks of restoring or copying znodes into an existing directory.
 
 use zooscope_protocol::action::Warning;
 use zooscope_protocol::action::refusal::TreeRefusal;
@@ -11,25 +11,25 @@ use super::protection::{LockOrQueue, enclosing_lock, other_application};
 use crate::recognize::roles::ClaimNames;
 use crate::state::ClusterState;
 
-/// The use of a directory, as far as it matters for new children.
+/// How a directory is used, as far as that matters for creating children in it.
 #[derive(Debug, Clone, Default)]
 pub struct NewChildren {
     /// Set if the directory belongs to another application.
     pub protection: Option<Warning>,
-    /// Set if it only looks like a queue.
+    /// Set if the directory looks like a queue, but is not known to be one.
     pub likely_queue: Option<Warning>,
-    /// Whether consumers take its children.
+    /// Whether consumers take the children of the directory as items.
     pub is_consumed: bool,
-    /// Where consumers claim them.
+    /// The directory in which consumers create their claims.
     claims: Option<ZnodePath>,
     claim_names: ClaimNames,
     lock: Option<ZnodePath>,
     is_lock_in_use: bool,
-    /// Set if it may belong to a lock or queue of which a part is left out.
+    /// Set if the directory may belong to a partly left-out lock or queue.
     part_left_out: Option<Refusal>,
 }
 
-/// Takes a few lookups. A directory that `state` lacks has no risks.
+/// Describes the risks of creating children in a directory. This costs only a few lookups. A directory that does not exist in `state` has no risks.
 pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren {
     let lock = enclosing_lock(state, directory);
     let recipe = lock.as_ref().and_then(|lock| LockOrQueue::at(state, lock));
@@ -58,7 +58,7 @@ pub fn new_children(state: &ClusterState, directory: &ZnodePath) -> NewChildren 
     children
 }
 
-/// The znode with which a consumer claims an item. `None` for other znodes, and if the name of the item does not tell that of its claim.
+/// Returns the path at which a consumer would claim an item. `None` if the znode is not an item, or if the name of the claim cannot be derived from the item's name.
 pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
     let (_, queue) = queue_with_items(state, &item.parent()?)?;
     let has_same_names = !queue.has_claims_beside_items() && queue.item_kind.item_locks().is_none();
@@ -66,17 +66,17 @@ pub fn item_claim(state: &ClusterState, item: &ZnodePath) -> Option<ZnodePath> {
         return None;
     }
 
-    // The server removes an empty container, and a claim cannot be tried without it.
+    // The server removes the directory of the claims when it is an empty container. Without that directory, no claim can be created.
     let claims = queue.claims.as_ref();
     claims.filter(|claims| !state.tree.lacks(claims))?;
     queue.claim_path(item.name())
 }
 
 impl NewChildren {
-    /// Returns the znode with which a consumer would claim a child of this name.
+    /// Checks that a child of this name may be created. Returns the path at which a consumer would claim that child.
     ///
     /// # Errors
-    /// In a lock, if it is in use or the name ends with a sequence number. Also if a part of the lock or queue is left out.
+    /// If the directory is a lock, and the lock is in use or the name ends with a sequence number. Also if a part of the lock or queue is left out.
     pub fn check(&self, name: &str) -> Result<Option<ZnodePath>, Refusal> {
         if let Some(refusal) = &self.part_left_out {
             return Err(refusal.clone());
@@ -95,7 +95,7 @@ impl NewChildren {
             .and_then(|claims| claims.child(&self.claim_names.claim_of(name)).ok()))
     }
 
-    /// Whether its counter may be raised although it gets no children.
+    /// Whether the directory's sequence counter may be raised even if no children are created in it.
     pub fn is_idle(&self) -> bool {
         !self.is_lock_in_use && self.protection.is_none() && self.part_left_out.is_none()
     }

@@ -1,4 +1,4 @@
-//! Adding an item to a queue. It has the name and the framing that the recipe's own producers use.
+//! Plans to add an item to a queue. The item gets the same name format and framing as those from the recipe's own producers.
 
 use zooscope_protocol::action::refusal::ItemRefusal;
 use zooscope_protocol::action::{CreateMode, Effect, Guard, Put, Warning};

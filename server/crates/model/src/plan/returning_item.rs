@@ -10,13 +10,13 @@ use super::items::queue_with_items;
 use crate::state::ClusterState;
 
 pub(super) struct FollowedAction {
-    /// The same action on the current znode of the item.
+    /// The action, with the item's present znode as its target.
     pub(super) action: Action,
     /// Whether the item may have another znode when the action is executed.
     pub(super) by_data: bool,
 }
 
-/// The action for the current znode, if it is about an item that keeps coming back. Refuses it while the item has no znode.
+/// If an action is about an item that keeps coming back, retargets it at the item's present znode. Refuses while the item has no znode.
 pub(super) fn follow(
     state: &ClusterState,
     action: &Action,
@@ -34,7 +34,7 @@ pub(super) fn follow(
         }));
     };
 
-    // Modified data no longer identifies the item.
+    // If the data was changed after the item was created, it no longer identifies the item.
     if old.version != 0 {
         return Ok(None);
     }
@@ -75,7 +75,7 @@ pub fn is_item_away(state: &ClusterState, action: &Action) -> bool {
     item.is_some_and(|item| item.away_since.is_some())
 }
 
-/// Whether the action's returning item is unclaimed. `None` for other actions.
+/// Whether no consumer has claimed the returning item that an action is about. `None` if the action is not about such an item.
 pub fn is_item_free(state: &ClusterState, action: &Action) -> Option<bool> {
     let target = followed_target(action)?;
     let item = state.returning_item(&target.path, target.czxid)?;

@@ -1,7 +1,6 @@
-//! Asking the holder of a Curator lock to release it: `__REVOKE__` as the data of its znode (`Revoker.attemptRevoke`).
+//! Plans to ask the holder of a Curator lock to release it, by writing `__REVOKE__` into its znode (`Revoker.attemptRevoke`).
 //!
-//! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session watches its own znode. Any other client
-//! would only lose its data, and the candidates of a LeaderLatch would never lead again.
+//! Only a lock with a listener (`makeRevocable`) reacts: its znode has no data, and its session watches its own znode. Any other client would only lose its data, and the candidates of a LeaderLatch would never lead again.
 
 use zooscope_protocol::action::refusal::LockRefusal;
 use zooscope_protocol::action::{Effect, MissingWatches, Warning};
@@ -49,7 +48,7 @@ pub(super) fn revoke(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     Ok(draft)
 }
 
-/// The usual refusal describes the deletion of a waiter's znode, which a request does not delete.
+/// Rewords the refusal for a waiter. The usual text is about deleting the waiter's znode, but a revocation request deletes nothing.
 fn explain_for_waiter(state: &ClusterState, target: &Target, refusal: Refusal) -> Refusal {
     const REACTION: Guidance = Guidance::Tried(
         "A waiter of a revocable mutex gets the request at once, and not again when it holds the lock.",

@@ -18,9 +18,9 @@ use crate::state::ClusterState;
 
 const ADMIN: u32 = 16;
 
-/// The Base64 text of a SHA-1 hash. Servers can be configured to use longer hashes.
+/// The length of a SHA-1 hash in Base64. Servers can be configured to use longer hashes.
 const MIN_HASH_LENGTH: usize = 28;
-/// The maximum size of the ACL of a subtree as JSON. A job stores it once for each znode.
+/// The maximum size, as JSON, of an ACL that is set on a whole subtree. A job stores the ACL once for each znode.
 const MAX_TREE_ACL_BYTES: usize = 4 * 1024;
 
 pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
@@ -52,7 +52,7 @@ pub(super) fn set_acl(state: &ClusterState, action: &SetAcl) -> Result<Draft, Re
     })
 }
 
-/// The step alone, which does not depend on the data of the znode.
+/// Creates a draft with only the step that sets the ACL. That step does not depend on the data of the znode.
 fn set_acl_part(state: &ClusterState, action: &SetAcl) -> Result<Draft, Refusal> {
     let SetAcl {
         target: Target { path, czxid, .. },
@@ -92,7 +92,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     let path = &target.path;
     check_acl(acl)?;
 
-    // An ACL can always be serialised.
+    // Serialising an ACL cannot fail.
     let bytes = serde_json::to_vec(acl).unwrap_or_default().len();
     if bytes > MAX_TREE_ACL_BYTES {
         return Err(AclRefusal::SubtreeAclTooLarge {
@@ -110,7 +110,7 @@ pub fn acl_tree<'a>(state: &'a ClusterState, action: &SetAcl) -> Result<CheckedT
     }
 
     let znodes: Vec<_> = state.tree.subtree(path).collect();
-    // Unlike a deletion, this takes no lock away from its holder, so locks in use are allowed.
+    // Unlike a deletion, a new ACL takes no lock away from its holder, so locks in use are allowed.
     warnings.extend(recipe_warnings(state, &znodes, SubtreeChange::SetAcl));
 
     let unreadable = znodes.iter().filter(|(_, znode)| !znode.readable()).count();
@@ -207,7 +207,7 @@ fn effects(acl: &[AclEntry]) -> Vec<Effect> {
     vec![Effect::NewAcl { entries }]
 }
 
-/// Without the hash of a password.
+/// Returns the identity to which an ACL entry grants permissions, without any password hash.
 fn grantee(entry: &AclEntry) -> Verbatim {
     AclGrant::from(entry).grantee
 }

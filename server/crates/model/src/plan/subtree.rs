@@ -1,4 +1,4 @@
-//! Deletion of znodes that are not items of a queue: one, or a subtree.
+//! Plans the deletion of a single znode or a subtree. Items of a queue are planned elsewhere.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -20,22 +20,22 @@ use crate::saturating_u32;
 use crate::state::ClusterState;
 use crate::tree::Znode;
 
-/// A subtree that can be changed.
+/// A subtree that has passed the checks for a change.
 #[derive(Debug)]
 pub struct CheckedTree<'a> {
-    /// A znode comes before its children.
+    /// The znodes of the subtree. Each parent comes before its children.
     pub znodes: Vec<(ZnodePath, &'a Znode)>,
     pub warnings: Vec<Warning>,
     pub effects: Vec<Effect>,
 }
 
-/// How many recipes a warning names.
+/// The maximum number of locks and queues that a warning names.
 const MAX_NAMED: usize = 10;
 
 /// The maximum size of a subtree.
 #[derive(Debug, Clone, Copy)]
 pub struct TreeLimit {
-    /// Including the top znode.
+    /// The number of znodes, including the top of the subtree.
     pub znodes: usize,
 }
 
@@ -47,7 +47,7 @@ impl TreeLimit {
 }
 
 impl CheckedTree<'_> {
-    /// Joins results of [`deletable_tree`] that do not overlap. The counts in the statements are those of all subtrees.
+    /// Joins several results of [`deletable_tree`], which must not overlap. The counts in the joined warnings and effects cover all subtrees.
     pub fn join(state: &ClusterState, trees: Vec<Self>) -> Self {
         let mut znodes = Vec::new();
         let mut warnings = Vec::<Warning>::new();
@@ -154,10 +154,10 @@ pub fn deletable_tree<'a>(
     Ok(tree)
 }
 
-/// Like [`deletable_tree`], but it only warns about locks and queues in use. A move leaves their ephemeral znodes alone.
+/// Like [`deletable_tree`], but locks and queues in use cause only a warning, because a move leaves their ephemeral znodes alone.
 ///
 /// # Errors
-/// Those of [`deletable_tree`], except that about use.
+/// The same as for [`deletable_tree`], except that a subtree in use is not refused.
 pub fn movable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -194,7 +194,7 @@ pub fn movable_tree<'a>(
     Ok(tree)
 }
 
-/// The checks and statements of a deletion that do not depend on the locks and queues in the subtree.
+/// Runs the checks for a deletion that do not depend on the locks and queues in the subtree, and describes the subtree.
 fn readable_tree<'a>(
     state: &'a ClusterState,
     target: &Target,
@@ -243,7 +243,7 @@ fn readable_tree<'a>(
     })
 }
 
-/// Refuses a subtree with a lock or queue in use. Only warns if its recipe is uncertain.
+/// Refuses a subtree that contains a lock or queue in use. If the console is not sure about the recipe, this only warns.
 fn check_unused(
     state: &ClusterState,
     znodes: &[(ZnodePath, &Znode)],
@@ -291,7 +291,7 @@ pub(super) fn recipe_warnings(
         }
     }
 
-    // `check_change` has reported a declaration that covers the top.
+    // If a declaration switches actions off at the top of the subtree, `check_change` has already reported it.
     let actions_off = |path| state.declarations().actions_off(path);
     if top.and_then(actions_off).is_none() {
         protection.extend(znodes.iter().find_map(|(path, _)| actions_off(path)));
@@ -309,7 +309,7 @@ pub(super) fn recipe_warnings(
     warnings
 }
 
-/// The applications in a subtree, except the one that owns its top.
+/// Returns the protections of the applications inside a subtree, except for the application that owns the top of the subtree.
 fn contained_applications(state: &ClusterState, top: &ZnodePath) -> Vec<Protection> {
     let applications = &state.catalog.applications;
     let owner = applications.owner(top).map(|owner| owner.name);
@@ -354,7 +354,7 @@ pub(super) fn ephemerals_warning(znodes: &[(ZnodePath, &Znode)]) -> Option<Warni
     })
 }
 
-/// Returns the number of removed values.
+/// Shortens a list to `max` values, and returns the number of removed values.
 fn truncate<T>(values: &mut Vec<T>, max: usize) -> u32 {
     let removed = values.len().saturating_sub(max);
     values.truncate(max);

@@ -48,7 +48,7 @@ pub(super) fn delete(state: &ClusterState, target: &Target) -> Result<Draft, Ref
     })
 }
 
-/// Like [`check_change`], but no rule of the policy lifts a protection.
+/// Like [`check_change`], but a protected znode is always refused, whatever the policy allows.
 fn check_deletable(state: &ClusterState, path: &ZnodePath) -> Result<Vec<Warning>, Refusal> {
     check_reserved(path)?;
     if let Some(owner) = possible_owner(state, path) {
