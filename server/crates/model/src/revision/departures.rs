@@ -13,14 +13,14 @@ use crate::tree::{Znode, diff, names_by_parent};
 const MAX_CLAIMS_PER_ITEM: usize = 10;
 const MAX_RETURNED_ITEMS: usize = 10_000;
 
-/// Follows consecutive live revisions. It ignores the queues of known applications.
+/// Collects the items that leave their queues, by comparing consecutive live revisions. The queues of known applications are ignored.
 #[derive(Debug, Default)]
 pub struct Departures {
-    /// By the path of an item that is still in its queue.
+    /// The ended claims of each item that is still in its queue, keyed by the item's path.
     returned: BTreeMap<ZnodePath, EndedClaims>,
-    /// The oldest first.
+    /// The departures that have not been taken yet, the oldest first.
     pending: VecDeque<Departure>,
-    /// By the directory of the items.
+    /// The deletion counter of each queue, keyed by the directory of its items.
     counters: BTreeMap<ZnodePath, DeletionCounter>,
 }
 
@@ -32,23 +32,23 @@ pub struct Departure {
     pub czxid: Zxid,
     pub added: Timestamp,
     pub left: Timestamp,
-    /// False if it left during a gap.
+    /// False if the item left while the console was not watching.
     pub is_observed: bool,
-    /// From when it was due until its first claim, or else until it left.
+    /// The time from when the item was due until its first claim. Without a claim, the time until it left.
     pub wait_ms: u64,
-    /// The oldest first. Of more than ten, the first and the last nine.
+    /// The claims on the item, the oldest first. If there were more than ten, only the first and the last nine are kept.
     pub claims: Vec<PastClaim>,
-    /// Its returns that `claims` does not show: those under other names, and the claims beyond the limit.
+    /// The number of returns that `claims` does not show: returns under other names, and claims that were not kept.
     pub other_returns: u32,
-    /// The same for all znodes of an item that came back under new names.
+    /// An id that all znodes of one item share, if the item came back under new names.
     pub chain: Option<u64>,
 }
 
-/// A claim of an item that has left.
+/// A claim on an item that has since left its queue.
 #[derive(Debug, Clone)]
 pub struct PastClaim {
     pub consumer: Member,
-    /// `None` unless it ended before its item left.
+    /// The time at which the claim ended, if that was before the item left.
     pub ended: Option<Timestamp>,
 }
 
@@ -58,18 +58,18 @@ struct EndedClaims {
     left_out: u32,
 }
 
-/// Compares the deletions that the stat of a directory counts with those that the mirror has shown.
+/// Compares the number of deletions in the stat of a directory with the number of deletions that the mirror has seen.
 #[derive(Debug)]
 struct DeletionCounter {
     czxid: Zxid,
-    /// The value of `children_deleted` that is explained or reported.
+    /// The number of deletions that the mirror has seen, or that were already reported as missed.
     accounted: u32,
     /// The unexplained deletions at the last comparison.
     surplus: u32,
 }
 
 impl Departures {
-    /// `is_observed` is false if there is a gap between the revisions. Linear in the size of their difference.
+    /// Notes the items that left between two revisions. `is_observed` must be false if there is a gap between them. Linear in the size of their difference.
     pub fn update(
         &mut self,
         before: &Revision,
@@ -122,9 +122,9 @@ impl Departures {
         }
     }
 
-    /// The items that had left by `until`, the oldest first. `newest` shows which of them have come back since.
+    /// Removes and returns the items that had left by `until`, the oldest first. The revision `newest` shows which of them have come back since.
     pub fn take(&mut self, newest: &Revision, until: Timestamp) -> Vec<Departure> {
-        // An item leaves unnoticed while its directory is not recognised as a queue.
+        // An item can leave unnoticed while its directory is not recognised as a queue, so stale entries must be cleared now and then.
         if self.returned.len() >= MAX_RETURNED_ITEMS {
             self.returned
                 .retain(|item, _| newest.tree.get(item).is_some());
@@ -140,8 +140,9 @@ impl Departures {
         items
     }
 
-    /// By queue, the number of further items that are in no revision. Call it once a second: the mirror may show the stat of a
-    /// directory before its children, so an item counts only if the previous call has missed it too.
+    /// Returns, for each queue, how many more items came and went without appearing in any revision.
+    ///
+    /// Call this once a second. The mirror may show the stat of a directory before its children, so an item counts only if the previous call missed it too.
     pub fn take_missed(&mut self, newest: &Revision) -> Vec<(ZnodePath, u32)> {
         let mut counts = Vec::new();
         self.counters.retain(|directory, counter| {
@@ -256,7 +257,7 @@ impl DeletionCounter {
         }
     }
 
-    /// The number of unexplained deletions that have become certain.
+    /// Returns the number of deletions that the mirror has certainly missed, because they were already unexplained at the previous call.
     fn settle(&mut self, directory: &Znode) -> u32 {
         // The mirror may still have children whose deletion the stat counts.
         let deleted = directory
@@ -287,7 +288,7 @@ fn recorded_queue<'a>(
     queue.filter(|(_, queue)| queue.recipe.application.is_none())
 }
 
-/// False for a znode that the console may no longer read or list.
+/// Whether a znode was deleted between two revisions. A znode that the console merely may no longer read or list does not count.
 fn was_deleted(path: &ZnodePath, before: &Revision, after: &Revision) -> bool {
     let Some(old) = before.tree.get(path).map(Znode::stat) else {
         return false;

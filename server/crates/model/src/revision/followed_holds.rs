@@ -1,4 +1,4 @@
-//! Selects the holds whose end is worth queries to the servers: long ones, those with waiters, and the terms of leaders.
+//! Selects the holds for which it is worth asking the servers how they end: long holds, holds with waiters, and the terms of leaders.
 
 use zooscope_protocol::{MemberState, SessionId, Timestamp, ZnodePath};
 
@@ -6,10 +6,9 @@ use super::Revision;
 use crate::learn::LockRecord;
 
 impl Revision {
-    /// The session of the first holder of each followed lock, and of each long claim. Linear in the number of holding sessions and of
-    /// claims.
+    /// Returns the sessions of the first holder of each followed lock, and of each long claim. Linear in the number of holding sessions and claims.
     ///
-    /// `now` may be later than this revision, because an unchanged tree gets no new one.
+    /// `now` may be later than the time of this revision, because no new revision is made while the tree is unchanged.
     pub fn followed_sessions(&self, now: Timestamp) -> impl Iterator<Item = SessionId> {
         let holders = self.observations.locks.followed_sessions(now);
         holders.chain(self.slow_consumers(now))
@@ -25,7 +24,7 @@ impl Revision {
             })
     }
 
-    /// About how many lines the servers' answer to `dump` has.
+    /// Estimates the number of lines in a server's answer to `dump`.
     pub fn dump_lines(&self) -> usize {
         self.session_report.clients.len() + self.catalog.ephemerals.total()
     }

@@ -1,7 +1,6 @@
-//! Bounds the number of free locks and empty queues that the console follows. kazoo never deletes their directories.
+//! Bounds the number of free locks and empty queues that the console follows. This is needed because kazoo never deletes their directories.
 //!
-//! A forgotten path is what it would be after a restart: an empty directory, which its next contender or item makes known again. Its
-//! lessons and its history are stored elsewhere, and stay.
+//! A forgotten path is treated as it would be after a restart: it is just an empty directory until its next contender or item appears. Its lessons and its history are stored elsewhere, and are kept.
 
 use std::cmp::Reverse;
 use std::collections::BTreeSet;
@@ -11,21 +10,21 @@ use zooscope_protocol::{ZnodePath, Zxid};
 use super::Revision;
 use crate::recognize::family_patterns::Crowds;
 
-/// How many free locks are kept, and how many empty queues.
+/// The number of free locks that are kept. The same number of empty queues is kept.
 const KEPT: usize = 1_000;
-/// So many more may gather first. Sorting them all then costs logarithmic time for each.
+/// The number of extra paths that may accumulate before any is forgotten. Forgetting needs a sort, and batches keep its cost logarithmic for each path.
 const SLACK: usize = 250;
 
 /// A free lock or an empty queue.
 struct Unused<'a> {
     path: &'a ZnodePath,
-    /// The directory whose children show its last use.
+    /// The directory whose last created or deleted child shows when the lock or queue was last used.
     directory: &'a ZnodePath,
     has_had_private_members: bool,
 }
 
 impl Revision {
-    /// `earlier` is the previous revision. Its findings say which locks have a problem.
+    /// Forgets surplus free locks. `earlier` is the previous revision: locks that have a finding there are kept.
     pub(super) fn forget_unused_locks(&mut self, earlier: &Self) {
         let locks = &self.observations.locks;
         let count = locks.unused().len();
@@ -51,7 +50,7 @@ impl Revision {
         }
     }
 
-    /// Linear in the number of queues, like the tick that calls it.
+    /// Forgets surplus empty queues. Linear in the number of queues, like the tick that calls it.
     pub(super) fn forget_unused_queues(&mut self, earlier: &Self) {
         let queues = self.observations.queues.iter();
         let unused: Vec<Unused<'_>> = queues
@@ -71,7 +70,7 @@ impl Revision {
         }
     }
 
-    /// The paths to forget. The largest crowd loses first, and within a crowd the path that was used longest ago.
+    /// Returns the paths to forget. They are taken from the largest group of similar paths first, and within a group the least recently used path goes first.
     fn surplus<'a>(
         &self,
         unused: impl Iterator<Item = Unused<'a>>,
@@ -84,7 +83,7 @@ impl Revision {
         let mut unused: Vec<_> = unused.filter(|it| !spared.contains(it.path)).collect();
         unused.sort_by_cached_key(|it| Reverse(self.last_use(it.directory)));
 
-        // No event reports a private member, so the console is slow to find such a lock again.
+        // Locks with unreadable members are forgotten last. No event reports such a member, so the console would be slow to find the lock again.
         let mut crowds = Crowds::default();
         let mut ranked: Vec<_> = unused
             .into_iter()
@@ -96,7 +95,7 @@ impl Revision {
         surplus.map(|(.., path)| path.clone()).collect()
     }
 
-    /// The last transaction that created or deleted a member. A free lock of one znode has only its parent.
+    /// Returns the last transaction that created or deleted a member. A free single-znode lock does not exist, so its parent is used instead.
     fn last_use(&self, directory: &ZnodePath) -> Option<Zxid> {
         /// Curator's semaphore has its members in two inner directories.
         const MAX_PARTS: usize = 2;
@@ -110,7 +109,7 @@ impl Revision {
     }
 }
 
-/// The paths that were spared last time do not count, or many of them would cause a sort with each change.
+/// Whether it is time to forget some paths. The paths that had to be kept last time do not count, because many of them would otherwise cause a sort at every change.
 fn is_crowded(count: usize, spared: usize) -> bool {
     count > KEPT + SLACK + spared
 }

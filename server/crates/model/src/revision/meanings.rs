@@ -1,7 +1,6 @@
-//! Finds what watch events mean, from the two revisions between which the mirror has read their changes.
+//! Works out what watch events mean, by comparing the revisions before and after the mirror read their changes.
 //!
-//! An event has only a kind and a path, and a revision can contain many changes. So a meaning has only those facts that hold however
-//! the unread states in between have looked.
+//! An event has only a kind and a path, and one revision can contain many changes. So a meaning states only the facts that are true whatever the unread states in between looked like.
 
 mod line;
 mod value;
@@ -15,34 +14,33 @@ use self::line::Line;
 use super::Revision;
 use crate::tree::{Difference, Znode};
 
-/// More changes at once get no meanings. They would displace each other from the list, and take much memory meanwhile.
+/// If a revision has more changes than this, none gets a meaning. The changes would push each other out of the event list anyway, and would use much memory until then.
 const MAX_DIFFERENCES: usize = 10_000;
 
-/// What a revision adds to the list of events.
+/// The meanings and the extra entries that a revision adds to the list of events.
 #[derive(Debug, Default)]
 pub struct Meanings {
-    /// By event number. The events that are missing here still wait for the mirror.
+    /// The meanings of events, each with its event number. An event is missing here if the mirror has not read its change yet.
     pub of_events: Vec<(u64, Meaning)>,
-    /// The changes for which ZooKeeper sends no event: those of private znodes, and all if there is no recursive watch. Their order
-    /// is unknown, so deletions come first.
+    /// The changes for which ZooKeeper sends no event. These are the changes of unreadable znodes, or all changes if there is no recursive watch. Their real order is unknown, so deletions come first.
     pub unannounced: Vec<(EventKind, ZnodePath, Meaning)>,
-    /// Whether such changes may be missing, because there were too many.
+    /// Whether `unannounced` may be incomplete, because there were too many changes.
     pub has_skipped: bool,
 }
 
 struct Change<'a> {
-    /// `None` if there is no event.
+    /// The number of the change's event. `None` if there was no event.
     seq: Option<u64>,
     kind: EventKind,
     path: &'a ZnodePath,
     at: Timestamp,
-    /// What the change has deleted or overwritten, if the mirror had read that.
+    /// The znode that the change deleted or overwrote, if the mirror had read it.
     old: Option<&'a Znode>,
-    /// What it has created or written, if the mirror has read that.
+    /// The znode that the change created or wrote, if the mirror has read it.
     new: Option<&'a Znode>,
 }
 
-/// The znode at one path in both revisions.
+/// The znode at one path, in the old and in the new revision.
 #[derive(Clone, Copy)]
 struct Versions<'a> {
     old: Option<&'a Znode>,
@@ -50,8 +48,9 @@ struct Versions<'a> {
 }
 
 impl Meanings {
-    /// `events` are the changes of znodes from the first one without a meaning on, the oldest first. `differences` are those between
-    /// the two trees. Linear in both.
+    /// Finds the meanings of the changes between two revisions.
+    ///
+    /// `events` are the znode events in their order, starting with the oldest one that has no meaning yet. `differences` are the differences between the two trees. Linear in the length of both.
     pub fn between(
         before: &Revision,
         after: &Revision,
@@ -131,7 +130,7 @@ impl Meanings {
             if let Some(seq) = change.seq {
                 meanings.of_events.push((seq, meaning));
             } else if after.info.fallback.is_some() || change.is_private() {
-                // The events of other znodes are listed already: they could wait no longer.
+                // Changes of other znodes have events that are already listed, because those events could not wait for a meaning any longer.
                 let path = change.path.clone();
                 meanings.unannounced.push((change.kind, path, meaning));
             }
@@ -140,8 +139,9 @@ impl Meanings {
     }
 }
 
-/// The directories in which a revision shows a change, but lacks an earlier one, or in which the revision before had a later one.
-/// That is common: the mirror applies a deletion at once, but has to read a new znode.
+/// Returns the directories whose changes the mirror has applied out of order: the new revision lacks an earlier change, or the previous revision already had a later one.
+///
+/// This is common, because the mirror applies a deletion at once, but must first read a new znode.
 fn directories_out_of_turn(
     shown: &BTreeMap<ZnodePath, Vec<&Change<'_>>>,
     events: &[Event],
@@ -166,7 +166,7 @@ fn directories_out_of_turn(
 }
 
 impl Change<'_> {
-    /// `None` without an event, because the mirror may have found the change much later.
+    /// Returns the time of the change. `None` if there was no event, because the mirror may have found the change much later.
     fn time(&self) -> Option<Timestamp> {
         self.seq.map(|_| self.at)
     }
@@ -193,7 +193,7 @@ impl<'a> Versions<'a> {
         }
     }
 
-    /// Whether both are one znode. One that has become private, or readable again, has no creation to compare.
+    /// Whether the old and the new version are the same znode. If the znode has become unreadable or readable again, there is no creation zxid to compare, and it is assumed to be the same.
     fn is_same_znode(self) -> bool {
         self.old.zip(self.new).is_some_and(|(old, new)| {
             let (old, new) = (old.stat(), new.stat());
@@ -201,7 +201,7 @@ impl<'a> Versions<'a> {
         })
     }
 
-    /// The first events of the path: those whose changes the new tree includes.
+    /// Returns the changes for those events of a path that the new tree already reflects.
     fn shown_events(
         self,
         path: &'a ZnodePath,
@@ -257,7 +257,7 @@ impl<'a> Versions<'a> {
         count
     }
 
-    /// For a path without events. A znode that enters or leaves the mirror with the ACL of an ancestor has not changed.
+    /// Derives the changes of a path that has no events. A znode that enters or leaves the mirror only because the ACL of an ancestor changed has no change.
     fn changes(self, path: &'a ZnodePath, before: &Revision, after: &Revision) -> Vec<Change<'a>> {
         let change = |kind, old, new| Change {
             seq: None,

@@ -1,6 +1,6 @@
 //! Extracts records of locks and sessions from revisions, and rebuilds a revision from such records.
 //!
-//! The znodes around a lock that identified it are not recorded. So the lock is recognised again by the names of its recipe.
+//! The surrounding znodes by which a lock was first recognised are not recorded. So the names of its recipe are recorded, and the lock is recognised again from those.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -29,22 +29,22 @@ use crate::tree::session_report::SessionReport;
 use crate::tree::thresholds::Thresholds;
 use crate::tree::{Record, Tree, Znode, diff};
 
-/// The directory of a lock, a child of it, a claim, or any ephemeral znode.
+/// A znode that is recorded: the directory of a lock, a child of such a directory, a claim, or any ephemeral znode.
 #[derive(Debug, Clone, PartialEq)]
 pub struct RecordedZnode {
-    /// Only the fields that views of locks and sessions need.
+    /// The znode, reduced to the fields that views of locks and sessions need.
     pub record: Record,
     /// How the lock at this path was recognised.
     pub recipe: Option<LockRecipe>,
-    /// The lock for which it contends. `None` for a member of a group, which has nothing to hold.
+    /// The lock for which the znode contends. `None` for a member of a group, which has nothing to hold.
     pub lock: Option<ZnodePath>,
-    /// The queue whose item it claims. It then has no lock.
+    /// The queue whose item the znode claims. If this is set, `lock` is `None`.
     pub queue: Option<ZnodePath>,
-    /// When it acquired its lock, if the console saw that. For a holder out of turn: when it was created.
+    /// The time at which the znode acquired its lock, if the console saw that. For a holder that is ahead of its turn, this is its creation time.
     pub held_since: Option<Timestamp>,
-    /// For a waiter of a semaphore: since when it should have got a lease. For a holder: since when other clients try and give up.
+    /// For a waiter of a semaphore, the time at which it should have got a lease. For a holder, the time since which other clients have been trying and giving up.
     pub stalled_since: Option<Timestamp>,
-    /// For a holder: how many of those clients have waited before they gave up.
+    /// For a holder, the number of clients that waited for it and then gave up.
     pub timed_out: u32,
     pub name: Option<RecordedName>,
 }
@@ -82,12 +82,12 @@ pub struct RecordedMoment {
     /// The addresses of clients by session.
     pub clients: BTreeMap<SessionId, String>,
     pub locations: BTreeMap<SessionId, Arc<Location>>,
-    /// Not recorded for each moment. Like the thresholds, they are those of the present.
+    /// The present lessons. Like the thresholds, lessons are not recorded for each moment.
     pub lessons: Lessons,
 }
 
 impl RecordedMoment {
-    /// A moment with one znode, and with what this one knows about its client.
+    /// Returns a moment that contains only the given znode, with the address and location that this moment has for its client.
     pub fn with_only(&self, path: &ZnodePath, znode: &RecordedZnode) -> Self {
         let session = znode.record.stat.owner();
         let client = session.and_then(|id| Some((id, self.clients.get(&id)?.clone())));
@@ -104,7 +104,7 @@ impl RecordedMoment {
 }
 
 impl RecordedChanges {
-    /// All znodes of locks and sessions in a revision, as if they had just joined.
+    /// Returns all znodes of locks and sessions in a revision, as if they had just been created.
     pub fn all(revision: &Revision) -> Self {
         let ephemerals = &revision.catalog.ephemerals;
         let owned = ephemerals
@@ -136,7 +136,7 @@ impl RecordedChanges {
         for (path, records) in changed_entries(old, new) {
             let records = records.map(|record| record.filter(|record| record.exists()));
 
-            // The children of a directory that is recognised differently have changed, too.
+            // If a directory is now recognised differently, the records of its children change too.
             if recognition(before, path) != recognition(after, path) {
                 for state in [before, after] {
                     if let Some(lock) = state.lock(path) {
@@ -149,7 +149,7 @@ impl RecordedChanges {
                 paths.extend(before.holders_out_of_turn(path));
                 paths.extend(after.holders_out_of_turn(path));
 
-                // An earlier timeout counts again when a client is in line.
+                // The holder's record may change too, because an earlier timeout counts again as soon as a client is in line.
                 let observations = &after.observations;
                 let tried = observations.attempts(path).and(observations.tenure(path));
                 paths.extend(tried.map(|tenure| tenure.holder.clone()));
@@ -188,7 +188,7 @@ impl RecordedChanges {
 }
 
 impl RecordedZnode {
-    /// `None` if the znode is no claim, and belongs to neither a lock nor a session.
+    /// Returns the record for the znode at a path. `None` if the znode is not a claim, and belongs to neither a lock nor a session.
     fn at(state: &ClusterState, path: &ZnodePath) -> Option<Self> {
         let znode = state.tree.get(path)?;
         let is_directory = is_lock_directory(state, path);
@@ -201,7 +201,7 @@ impl RecordedZnode {
             return None;
         }
 
-        // The data of a claim is not recorded, so its name always is.
+        // The data of a claim is not recorded, so the name of its consumer must always be.
         let consumer_name = consumer
             .as_ref()
             .map(|consumer| written_name(state, consumer));
@@ -251,7 +251,7 @@ impl RecordedZnode {
 }
 
 impl Revision {
-    /// The revision that was recorded. It has all locks and sessions, samples instead of queues, and no other znodes.
+    /// Rebuilds a revision from a recorded moment. It contains all locks and sessions, only samples of the queues, and no other znodes.
     pub fn recorded(info: ClusterInfo, at: Timestamp, moment: RecordedMoment) -> Self {
         let RecordedMoment {
             declarations,
@@ -267,7 +267,7 @@ impl Revision {
             tree.put_with_ancestors(path, znode.record.clone());
         }
 
-        // Whether a queue is visible depends on its znode.
+        // Each queue needs a znode in the tree, because its visibility is decided by that znode.
         for queue in queues
             .iter()
             .filter(|queue| !znodes.contains_key(&queue.path))
@@ -349,7 +349,7 @@ impl Revision {
     }
 }
 
-/// `None` if the znode of the member has the name itself. Locations are recorded by session.
+/// Returns the client name to record for a member, or `None` if its own znode contains that name. Names from locations are recorded separately, by session.
 fn recorded_name(state: &ClusterState, member: &Member) -> Option<RecordedName> {
     Some(written_name(state, member)).filter(|name| name.text != member.identity)
 }
@@ -364,7 +364,7 @@ fn written_name(state: &ClusterState, member: &Member) -> RecordedName {
     }
 }
 
-/// The contenders that may get their name from a znode: the leader of an election, or the first znodes of a session that registers.
+/// Returns the contenders whose client name may come from this znode: the leader if the znode is an election, or else the first contenders of the session that owns the znode.
 fn named_by(state: &ClusterState, path: &ZnodePath) -> Vec<ZnodePath> {
     const MAX_RENAMED: usize = 8;
 

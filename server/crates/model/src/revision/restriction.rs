@@ -1,6 +1,6 @@
-//! Makes the revision that a reader with hidden or masked paths sees.
+//! Makes the revision that a reader sees if the policy hides or masks some paths.
 //!
-//! Each part of the state is taken apart field by field. So a new field does not compile until it is redacted here, or is known to be safe.
+//! Each part of the state is destructured field by field. So a new field causes a compile error until it is either redacted here or listed as safe.
 
 use std::sync::Arc;
 
@@ -23,7 +23,7 @@ type Entries<K, T> = OrdMap<K, Arc<T>>;
 struct Restriction<'a, R> {
     rules: &'a R,
     full: &'a ClusterState,
-    /// An earlier full state, and its result for the same rules.
+    /// An earlier full state, and the restricted state that the same rules made from it.
     earlier: Option<(&'a ClusterState, &'a ClusterState)>,
 }
 
@@ -42,7 +42,7 @@ impl Revision {
             earlier: earlier.map(|(full, visible)| (&full.state, &visible.state)),
         };
 
-        // The visible waits stay valid as long as all waits do.
+        // The cached visible waits stay valid as long as the full revision keeps the same wait analysis.
         let unchanged = earlier.filter(|(before, _)| before.shares_wait_analysis(full));
         let visible_waits = unchanged.map(|(_, visible)| visible.visible_waits.clone());
 
@@ -95,7 +95,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             info.has_left_out_subtrees = tree.root().is_partial();
         }
 
-        // A sample counts all items. If some of them may be hidden, nothing is known about the others.
+        // A sample counts all items of its queue. If some may be hidden, the number of visible ones is unknown, so the sample is dropped.
         let samples = queue_samples.into_iter();
         let samples = samples.filter(|(path, _)| !self.may_hide(path));
 
@@ -146,7 +146,7 @@ impl<R: TreeRules> Restriction<'_, R> {
         } = catalog;
         let Directories {
             left_over_by_family,
-            // Only the findings use these fields, and they come from the full revision.
+            // Only the findings use these fields, and findings are computed from the full revision.
             findings,
             left_over,
             sizes,
@@ -178,7 +178,7 @@ impl<R: TreeRules> Restriction<'_, R> {
         }
     }
 
-    /// Masks alone change nothing here, because no observation shows the data of a znode.
+    /// Restricts the observations. Rules that only mask data change nothing here, because no observation contains the data of a znode.
     fn observations(&self, observations: Observations) -> Observations {
         if !self.may_hide(&ZnodePath::root()) {
             return observations;
@@ -214,7 +214,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             last_change,
         } = acquisitions;
 
-        // Views show a pattern of these sets only if `by_pattern` has it, too.
+        // Views show a pattern from `empty` or `foldable` only if it is also in `by_pattern`.
         let Families {
             by_pattern: _,
             empty,
@@ -257,7 +257,7 @@ impl<R: TreeRules> Restriction<'_, R> {
         }
     }
 
-    /// A table of its own gives the reader indexes and totals without the hidden locks.
+    /// Builds a separate table for the reader, so that its indexes and totals exclude the hidden locks.
     fn locks(&self, full: LockTable) -> LockTable {
         let earlier = self.earlier.map(|(_, visible)| &visible.observations.locks);
         let mut table = earlier.cloned().unwrap_or(full);
@@ -277,7 +277,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             presence: _,
             family: _,
             status: _,
-            // Only the findings use these fields, and they come from the full revision.
+            // Only the findings use these fields, and findings are computed from the full revision.
             short_terms: _,
             vacancy: _,
         } = record.as_ref();
@@ -309,11 +309,11 @@ impl<R: TreeRules> Restriction<'_, R> {
 
     fn queue(&self, path: &ZnodePath, record: &Arc<QueueRecord>) -> Option<Arc<QueueRecord>> {
         let QueueRecord {
-            // The views of a queue leave these out, or count again, if it has hidden items or claims.
+            // If a queue has hidden items or claims, its views omit these fields or recount them.
             detected: _,
             flow: _,
             consumers: _,
-            // Only the findings use these fields, and they come from the full revision.
+            // Only the findings use these fields, and findings are computed from the full revision.
             orphans: _,
             newest_gone: _,
             returning_items: _,
@@ -365,7 +365,7 @@ impl<R: TreeRules> Restriction<'_, R> {
             return counts;
         };
 
-        // A directory may become empty without a difference of its own.
+        // Parents are checked too, because a directory can become empty without appearing among the differences itself.
         let differences = diff(&before.tree, tree);
         let mut counts = visible.catalog.directories.left_over_by_family.clone();
         for path in Difference::with_parents(&differences) {
@@ -376,7 +376,7 @@ impl<R: TreeRules> Restriction<'_, R> {
         counts
     }
 
-    /// `None` if the deleted znode is hidden. The name is left out if it comes from masked data.
+    /// Restricts a released holder. Returns `None` if its deleted znode is hidden, and removes its name if that comes from masked data.
     fn released_holder(&self, holder: &ReleasedHolder) -> Option<ReleasedHolder> {
         if self.hides(&holder.znode) {
             return None;
@@ -454,7 +454,7 @@ impl<R: TreeRules> Restriction<'_, R> {
     }
 }
 
-/// Whether the znode at a path is hidden, or its own rules pass a test.
+/// Whether the znode at a path is hidden, or the rules that apply to it satisfy `test`.
 fn hidden_or<'a, R: TreeRules>(
     rules: &R,
     mut path: impl Iterator<Item = &'a str>,
@@ -469,7 +469,7 @@ fn hidden_or<'a, R: TreeRules>(
         }
 }
 
-/// Subtracts the hidden children of visible directories. The counts below a hidden directory stay, because their families are removed.
+/// Subtracts the hidden children of visible directories from the counts. Counts below a hidden directory can stay, because their whole families are removed.
 fn subtract_hidden(counts: &mut FamilyCounts, path: &ZnodePath, full: &Znode, visible: &Znode) {
     for change in full.child_map().diff(visible.child_map()) {
         let (name, child, visible_child) = match change {

@@ -50,7 +50,7 @@ impl Revision {
                 continue;
             };
 
-            // The directory of the election may have gone with its last candidate.
+            // The directory of the election may have been deleted along with its last candidate.
             let record = known.map(|record| LockRecord::clone(record)).or_else(|| {
                 let election = Arc::new(old.lock(path)?.idle());
                 Some(LockRecord::new(path, election, Presence::Gone))
@@ -80,7 +80,7 @@ impl Revision {
         })
     }
 
-    /// The first candidate that returns may not be enough to recognise the election again.
+    /// Whether an election may have a candidate again. This also looks at the znodes, because the first returning candidate may not be enough to recognise the election.
     fn may_have_candidate(&self, election: &ZnodePath) -> bool {
         const MAX_SCANNED: usize = 64;
 

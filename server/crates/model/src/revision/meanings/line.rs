@@ -19,24 +19,24 @@ const MAX_SUCCESSORS: usize = 3;
 
 pub(super) struct Line<'a> {
     directory: &'a ZnodePath,
-    /// In their order, each with the part that its znode plays.
+    /// The changes in their order, each with the role of its znode.
     changes: Vec<(&'a Change<'a>, Part<'a>)>,
     before: &'a Revision,
     after: &'a Revision,
-    /// The number of the first pending deletion of each znode, even if no revision shows it yet.
+    /// For each znode, the event number of its first deletion that has no meaning yet, even if no revision shows that deletion.
     deleted: &'a HashMap<&'a ZnodePath, u64>,
-    /// False if a change has no event.
+    /// Whether the order of the changes is known. It is not if any change has no event.
     is_ordered: bool,
     /// Whether one of the revisions shows a state of the directory that never existed.
     is_out_of_turn: bool,
-    /// The indexes of the first and the last deletion.
+    /// The indexes of the first and the last deletion in `changes`.
     deletions: Option<(usize, usize)>,
 }
 
 enum Part<'a> {
     Contender(Contender<'a>),
     Item(ZnodePath, &'a DetectedQueue),
-    /// With the path of its queue.
+    /// A claim on an item: the path of the queue, and the consumer.
     Claim(ZnodePath, Member),
     /// The mirror has not read the znode, so it may have been a member.
     Unknown,
@@ -46,7 +46,7 @@ enum Part<'a> {
 struct Contender<'a> {
     path: ZnodePath,
     lock: &'a DetectedLock,
-    /// From the revision that has the znode.
+    /// The contender as it appears in the revision that contains its znode.
     member: Member,
 }
 
@@ -83,7 +83,7 @@ impl<'a> Line<'a> {
         }
     }
 
-    /// One for each change.
+    /// Returns one meaning for each change.
     pub(super) fn meanings(&self) -> Vec<Meaning> {
         let lengths = self.lengths().into_iter().enumerate();
         lengths
@@ -91,7 +91,7 @@ impl<'a> Line<'a> {
             .collect()
     }
 
-    /// The number of members or items after each change. It is known only if the changes explain the number in the new revision.
+    /// Returns the number of contenders or items after each change. The numbers are known only if the changes add up to the count in the new revision.
     fn lengths(&self) -> Vec<Option<u32>> {
         let mut length = i64::from(self.length_in(self.before).unwrap_or(0));
         let mut unknown = 0;
@@ -119,7 +119,7 @@ impl<'a> Line<'a> {
         lengths
     }
 
-    /// `None` unless the directory has a queue, or one line with one holder.
+    /// Returns the number of items or contenders in a revision. `None` unless the directory is a queue, or a lock with one line and one holder.
     fn length_in(&self, revision: &Revision) -> Option<u32> {
         if let Some((_, queue)) = revision.queue_of_items(self.directory) {
             return Some(queue.depth);
@@ -176,7 +176,7 @@ impl<'a> Line<'a> {
         let may_have_waited = member.state == MemberState::Holding
             && lock.rule.shows_waiters()
             && (self.is_out_of_turn || self.deletions.is_some_and(|(_, last)| last > index));
-        // Each client of a semaphore queues, even if a lease is free.
+        // Every client of a semaphore queues first, even if a lease is free, so a queued client may not have to wait.
         let may_not_wait = member.state != MemberState::Holding
             && contender.has_inner_lock()
             && !(contender.is_full_in(self.before) && contender.is_full_in(self.after));
@@ -205,7 +205,7 @@ impl<'a> Line<'a> {
         let (first, last) = self.deletions?;
         let at = self.changes[index].0.time();
 
-        // A client of a semaphore also deletes the znode with which it has waited when it gets its lease.
+        // A deletion in a semaphore's inner lock may not be a departure: a client also deletes its waiting znode when it gets its lease.
         let is_lease = self.directory == path || self.directory.name() == "leases";
         let may_have_lease = contender.has_inner_lock() && !is_lease;
 
@@ -244,7 +244,7 @@ impl<'a> Line<'a> {
         })
     }
 
-    /// The new holders that were in line at the last departure. No later change has given them the lock.
+    /// Returns the new holders that were already in line when the last contender left. They got the lock from that departure, since no later change can have given it to them.
     fn successors(
         &self,
         index: usize,
@@ -259,7 +259,7 @@ impl<'a> Line<'a> {
             directory.map(|directory| lock.rule.waiters(&directory, index + MAX_SUCCESSORS));
         let waiters = waiters.into_iter().flatten().map(|waiter| waiter.path);
 
-        // A new reader may never have waited, and an unread contender may have been ahead of a new one.
+        // A newly arrived holder counts as a successor only in a plain mutex, and only at the last deletion. A new reader may never have waited, and a contender that the mirror never read may have been ahead of it.
         let is_last_deletion = self.deletions.is_some_and(|(_, last)| last == index);
         let have_waited = is_last_deletion && matches!(lock.rule, HolderRule::First { .. });
         let arrival = |(change, part): &(&Change<'_>, Part<'_>)| {
@@ -298,7 +298,7 @@ impl<'a> Line<'a> {
         let items = self.before.items(queue);
         let claim = items.and_then(|items| items.claim(change.path.name()));
 
-        // If the claim has ended first, another consumer may have taken the item since.
+        // If the claim ended before the item left, another consumer may have taken the item in between.
         let has_lasted = |claim: &ZnodePath| {
             let claim_end = self.deleted.get(claim);
             change
@@ -355,7 +355,7 @@ impl Contender<'_> {
         )
     }
 
-    /// False if the number of leases is unknown.
+    /// Whether all leases of the semaphore are taken. False if the number of leases is unknown.
     fn is_full_in(&self, revision: &Revision) -> bool {
         let directory = revision.directory(&self.path);
         let capacity = directory.and_then(|directory| self.lock.rule.capacity(&directory));
@@ -363,7 +363,7 @@ impl Contender<'_> {
         capacity.is_some() && held_by >= capacity
     }
 
-    /// Whether its session holds a lease that it has created while it had this znode.
+    /// Whether the contender's session holds a lease that it created while this znode existed.
     fn has_lease_in(&self, revision: &Revision) -> bool {
         const MAX_SCANNED: usize = 100;
 
@@ -403,7 +403,7 @@ impl<'a> Part<'a> {
     }
 }
 
-/// `None` for a very long path, because the list of events limits only the bytes of its own paths.
+/// Returns the client of a member. `None` for a very long path, because the size limit of the event list does not count the paths inside meanings.
 fn client(revision: &Revision, member: &Member) -> Option<Client> {
     member.path.check_openable().ok()?;
     Some(revision.client(member))
@@ -429,7 +429,7 @@ fn written(change: &Change<'_>) -> Option<Step> {
     })
 }
 
-/// The data of a contender or a claim names its client, so it is not repeated.
+/// Returns the excerpt of the data to show with a change. A new contender or claim gets none, because its data is already shown as the name of its client.
 fn value(change: &Change<'_>, part: &Part<'_>) -> Option<Value> {
     let new = change.new.filter(|new| new.readable())?;
     let is_first_version = new.stat().version == 0;
@@ -437,7 +437,7 @@ fn value(change: &Change<'_>, part: &Part<'_>) -> Option<Value> {
 
     match (change.kind, part) {
         (EventKind::DataChanged, _) => match change.old.filter(|old| old.readable()) {
-            // A version that the mirror has not read may have had other data.
+            // Equal data does not mean unchanged data here: a version in between, which the mirror never read, may have differed.
             Some(old) if old.data() == new.data() && !is_previous(old) => value::start(new.data()),
             Some(old) if old.has_whole_data() && new.has_whole_data() => {
                 value::difference(old.data(), new.data())

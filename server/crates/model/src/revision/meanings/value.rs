@@ -1,4 +1,4 @@
-//! Shortens the data of a znode, or the difference between two versions of it, to a part of a line.
+//! Shortens the data of a znode, or the difference between two of its versions, so that it fits into part of a line.
 
 use zooscope_protocol::history::event::Value;
 
@@ -7,9 +7,9 @@ use crate::saturating_u32;
 const MAX_CHARS: usize = 60;
 const MAX_CONTEXT_CHARS: usize = 30;
 
-/// `None` if the data is empty or binary.
+/// Returns the beginning of the data, or `None` if the data is empty or binary.
 pub(super) fn start(data: &[u8]) -> Option<Value> {
-    // A character has at most four bytes, and the cut may fall into one.
+    // A character has at most four bytes, and the cut may fall in the middle of one.
     let head = &data[..data.len().min(8 * MAX_CHARS)];
     let text = head.utf8_chunks().next()?.valid();
     let is_text =
@@ -18,7 +18,7 @@ pub(super) fn start(data: &[u8]) -> Option<Value> {
     (is_text && !is_binary(text)).then(|| Value::Whole(shortened(text)))
 }
 
-/// `None` if either is binary.
+/// Returns the part in which two versions of the data differ, or `None` if either is binary.
 pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     if old == new {
         return Some(Value::Unchanged);
@@ -47,7 +47,7 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     let removed = removed[..removed.len() - suffix].concat();
     let added = added[..added.len() - suffix].concat();
 
-    // The start of a long word would hide the difference.
+    // If both words begin with the same long prefix, move it into the context. Otherwise shortening would cut off the difference.
     let pairs = removed.chars().zip(added.chars());
     let start: String = pairs.map_while(|(a, b)| (a == b).then_some(a)).collect();
     let is_long = start.chars().count() > MAX_CHARS / 2;
@@ -62,7 +62,7 @@ pub(super) fn difference(old: &[u8], new: &[u8]) -> Option<Value> {
     })
 }
 
-/// White space alone could not be seen, so it is quoted.
+/// Shortens a changed part. A part that is only white space would be invisible, so it is quoted.
 fn changed_part(text: &str) -> String {
     if !text.is_empty() && text.trim().is_empty() {
         return format!("\"{}\"", shortened(&text.escape_debug().to_string()));
@@ -74,7 +74,7 @@ fn is_binary(text: &str) -> bool {
     text.chars().any(|c| c.is_control() && !c.is_whitespace())
 }
 
-/// The values, and each character between them. So `10` → `100` is not shown as an added `0`. A time of day is one value.
+/// Splits a text into values and the single characters between them. Comparing whole values shows `10` → `100` rather than an added `0`. A time of day counts as one value.
 fn words(text: &str) -> Vec<&str> {
     let is_separator = |c: char| c.is_whitespace() || ",:=;{}[]<>".contains(c);
 
@@ -108,7 +108,7 @@ fn context(prefix: &str) -> String {
     }
 }
 
-/// On one line, with each run of white space as one space.
+/// Shortens a text to one line, and replaces each run of white space with one space.
 fn shortened(text: &str) -> String {
     let mut short = String::new();
     let mut length = 0;
