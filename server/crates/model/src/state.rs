@@ -52,26 +52,26 @@ pub struct ClusterState {
     pub session_report: Arc<SessionReport>,
     pub(crate) watch_analysis: Arc<WatchAnalysis>,
     pub thresholds: Arc<Thresholds>,
-    /// The configured patterns. They can name hidden znodes, so no view shows them.
+    /// The configured patterns of the subtrees to leave out. They can name hidden znodes, so no view shows them.
     pub leave_out: LeaveOut,
-    /// Those whose sessions may still exist, the oldest first. Empty in a recorded revision.
+    /// The released holders whose sessions may still exist, the oldest first. Empty in a recorded revision.
     pub released_holders: Arc<Vec<ReleasedHolder>>,
-    /// Whether it shows a moment of the recording instead of the present.
+    /// Whether this state shows a recorded moment instead of the present.
     pub(crate) is_recorded: bool,
     /// The queues of a recorded revision, whose items are unknown. Empty in a live one.
     pub(crate) queue_samples: OrdMap<ZnodePath, Arc<Queue>>,
-    /// The names of contenders in a recorded revision, which may lack their sources. Empty in a live one.
+    /// The client names of the contenders in a recorded revision, which may lack the znodes that the names came from. Empty in a live revision.
     pub(crate) recorded_names: OrdMap<ZnodePath, RecordedName>,
-    /// Not restricted.
+    /// The queue of each claim. A restricted revision does not filter this map.
     pub(crate) queue_by_claim: OrdMap<ZnodePath, ZnodePath>,
-    /// The pods and hosts of sessions. A session keeps its entry for some time after its last znode.
+    /// The pods and hosts of sessions. A session keeps its entry for some time after its last znode is gone.
     pub(crate) locations: OrdMap<SessionId, Arc<Location>>,
 }
 
-/// The name of a contender's client, if it is not simply the one in its znode.
+/// The recorded name of a contender's client. It is stored only if it differs from the name in the contender's znode.
 #[derive(Debug, Clone, PartialEq, Eq, Serialize, Deserialize)]
 pub struct RecordedName {
-    /// `None` if the text in its znode is no name.
+    /// The name. `None` if the text in the contender's znode is not a name.
     pub text: Option<String>,
     pub sources: NameSources,
 }
@@ -80,7 +80,7 @@ pub struct RecordedName {
 #[derive(Debug, Clone, Copy)]
 pub(crate) struct UsualHold {
     pub(crate) ms: u32,
-    /// Whether it is an upper bound from the counters of the lock's directory.
+    /// Whether `ms` is only an upper bound, estimated from the counters of the lock's directory.
     pub(crate) is_estimate: bool,
 }
 
@@ -121,7 +121,7 @@ impl ClusterState {
         }
     }
 
-    /// Borrows the observations for a change, beside the rest of the state.
+    /// Splits the state into the observations, borrowed mutably, and the other parts that an update needs to read.
     pub(crate) fn observations_in_scene(&mut self) -> (&mut Observations, Scene<'_>) {
         let scene = Scene {
             tree: &self.tree,
@@ -133,7 +133,7 @@ impl ClusterState {
         (&mut self.observations, scene)
     }
 
-    /// Follows a change of the thresholds or the settings. Linear in the number of locks.
+    /// Recomputes the status of every lock after the thresholds or the settings have changed. Linear in the number of locks.
     pub(crate) fn renew_all_statuses(&mut self) {
         let (observations, scene) = self.observations_in_scene();
         for path in observations.locks.records().clone().keys() {
@@ -141,7 +141,7 @@ impl ClusterState {
         }
     }
 
-    /// The locks at which clients have kept timing out for a minute, each with the start of that. They may soon have a finding.
+    /// Returns the locks at which clients have kept timing out for at least a minute, each with the time at which the timeouts began. These locks may soon get a finding.
     pub fn overloaded_locks(&self) -> impl Iterator<Item = (&ZnodePath, Timestamp)> {
         let locks = self.observations.locks.checked();
         locks
@@ -149,7 +149,7 @@ impl ClusterState {
             .filter(|(_, since)| self.seconds_since(*since) >= 60)
     }
 
-    /// Those of the last `Input::WaitCauses`.
+    /// Returns the causes that the last `Input::WaitCauses` has set.
     pub fn wait_causes(&self) -> &BTreeMap<ZnodePath, WaitCause> {
         &self.observations.wait_causes
     }
@@ -159,13 +159,13 @@ impl ClusterState {
         self.observations.acquisitions.rate(meter, self.at)
     }
 
-    /// The znodes in which applications keep keys or passwords: the recognised ones, and those that left-out subtrees may conceal.
+    /// Returns patterns for the znodes in which applications keep keys or passwords. This covers the recognised applications, and any that a left-out subtree may conceal.
     pub fn application_secrets(&self) -> impl Iterator<Item = PathPattern> {
         let recognised = self.catalog.applications.secrets();
         recognised.chain(ApplicationRoots::left_out_secrets(&self.leave_out))
     }
 
-    /// The root of the known application that owns or may own a path. At `/`, it is the child of `/` that leads to the path.
+    /// Returns the root of the known application that owns or may own a path. If the application's root is `/`, returns the child of `/` that contains the path.
     pub fn application_top(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let applications = &self.catalog.applications;
         match applications.owner_with_top(path) {
@@ -174,7 +174,7 @@ impl ClusterState {
         }
     }
 
-    /// The protection of a path that has no known owner, but may belong to an application whose marks are left out.
+    /// Returns the protection for a path that has no known owner, but may belong to an application whose identifying znodes are left out.
     pub(crate) fn possible_protection(&self, path: &ZnodePath) -> Option<Protection> {
         let applications = &self.catalog.applications;
         let possible = applications.possible_owner(&self.tree, path)?;
@@ -184,12 +184,12 @@ impl ClusterState {
             .then(|| possible.protection())
     }
 
-    /// Those that any known application would have at any root, for the time before the tree is known.
+    /// Returns patterns for the secrets of every known application at any root. They apply until the tree has been read.
     pub fn possible_secrets() -> impl Iterator<Item = PathPattern> {
         ApplicationRoots::possible_secrets()
     }
 
-    /// The kind of a lock by all the evidence, including its recent holds and its counters.
+    /// Returns the kind of a lock according to all evidence, including its recent holds and its counters.
     pub(crate) fn kind_of(
         &self,
         path: &ZnodePath,
@@ -201,8 +201,7 @@ impl ClusterState {
         }
     }
 
-    /// The clients that have waited for the present holder and given up, while attempts recur or a client is in line again. In a
-    /// possible election they may be standbys, and do not count.
+    /// Returns the clients that waited for the present holder and gave up. They count only while such attempts recur or a client is in line again. They never count in a possible election, where they may be standbys, or in a lock that may be shared.
     pub(crate) fn timeouts(&self, lock: &ZnodePath) -> Option<&Timeouts> {
         let attempts = self.observations.attempts(lock)?;
         let timeouts = match self.lock(lock)?.counts.waiter_count > 0 {
@@ -212,7 +211,7 @@ impl ClusterState {
         timeouts.filter(|_| !self.may_be_election(lock) && !self.observations.may_be_shared(lock))
     }
 
-    /// The sessions that wait for a lock of one znode: they have held it before, and watch it now. Empty without a report of watches.
+    /// Returns the sessions that wait for a single-znode lock, which are those that have held it before and watch it now. Empty if the servers have not reported watches.
     pub(crate) fn lock_watchers(&self, lock: &ZnodePath) -> Vec<SessionId> {
         let track = self.observations.locks.track(lock);
         let found = track.and_then(|track| track.watchers.as_ref().zip(track.tenures.first()));
@@ -221,8 +220,7 @@ impl ClusterState {
         })
     }
 
-    /// The contenders that have stayed in line beyond the lowest limit, and watch one ahead of them. They are blocked even if the lock
-    /// is shared. Each has the watched znode in `waits_for`.
+    /// Returns the contenders that are certainly blocked, even if the lock is shared: each watches a contender ahead of it, and has waited beyond the lowest warning time. `waits_for` is set to the watched znode.
     pub(crate) fn proven_waiters(&self, lock: &ZnodePath) -> Vec<Member> {
         let track = self.observations.locks.track(lock);
         let sharing = track.and_then(|track| track.sharing.as_ref());
@@ -270,7 +268,7 @@ impl ClusterState {
         })
     }
 
-    /// Whether there is a lock at a path, and nothing tells it from an election.
+    /// Whether there is a lock at a path that cannot be told apart from an election.
     pub(crate) fn may_be_election(&self, path: &ZnodePath) -> bool {
         let record = self.observations.locks.get(path);
         record.is_some_and(LockRecord::may_be_election)
@@ -288,7 +286,7 @@ impl ClusterState {
         Some(record.may_be_election() || record.status.kind == LockKind::Election)
     }
 
-    /// Whether a waiter of this lock is blocked, unlike a candidate in an election.
+    /// Whether the holders of this lock are expected to release it, so that its waiters are blocked. That is not so in an election.
     pub(crate) fn changes_hands(&self, path: &ZnodePath, lock: &DetectedLock) -> bool {
         match lock.kind {
             LockKind::Mutex | LockKind::ReadWrite | LockKind::Semaphore => true,
@@ -331,9 +329,9 @@ impl ClusterState {
             .map(|(path, _)| path)
     }
 
-    /// The locks at which a reader may have held behind a writer for some seconds. Only the servers' watches show whether it does.
+    /// Returns the locks at which a reader has been queued behind a writer for some seconds, and may in fact hold the lock after a downgrade. Only the servers' watches can tell.
     pub fn locks_with_possible_downgrade(&self) -> impl Iterator<Item = &ZnodePath> {
-        /// Most such readers wait, and not for long.
+        /// Most readers behind a writer are ordinary waiters, and leave sooner than this.
         const MIN_AGE_S: u64 = 3;
 
         let locks = self.checked_locks().map(|(path, _)| path);
@@ -343,7 +341,7 @@ impl ClusterState {
         })
     }
 
-    /// The readers of a lock that may hold it behind a writer.
+    /// Returns the readers that may hold a lock although they are queued behind a writer.
     pub(crate) fn possible_downgrades(&self, lock: &ZnodePath) -> impl Iterator<Item = Member> {
         let names = self
             .observations
@@ -353,7 +351,7 @@ impl ClusterState {
         names.filter_map(|name| Some(self.contender(&lock.child(name).ok()?)?.2))
     }
 
-    /// The znodes that the watches have shown to hold a lock although an earlier contender should block them.
+    /// Returns the contenders that, according to the watches, hold a lock although an earlier contender should block them.
     pub(crate) fn holders_out_of_turn(&self, lock: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
         let index = self.catalog.member_indexes.get(lock);
         let names = index
@@ -362,16 +360,14 @@ impl ClusterState {
         names.filter_map(|name| lock.child(name).ok())
     }
 
-    /// The znodes whose stat changes when a known lock or queue does, also an idle one: mostly their directories. Linear in the number of
-    /// locks and queues.
+    /// Returns the znodes whose stat changes whenever a known lock or queue changes. These are mostly the directories, including idle ones. Linear in the number of locks and queues.
     pub fn coordination_paths(&self) -> BTreeSet<ZnodePath> {
         let locks = self.locks().flat_map(|(path, lock)| lock_paths(path, lock));
         let queues = self.queues().flat_map(|(_, queue)| queue_paths(queue));
         locks.chain(queues).collect()
     }
 
-    /// For each of the [coordination paths](Self::coordination_paths), how many more locks and queues depend on it than in an earlier
-    /// state. No number is 0. Linear in the size of the difference.
+    /// Returns, for each [coordination path](Self::coordination_paths), the change in the number of locks and queues that depend on it since an earlier state. Unchanged paths are omitted. Linear in the size of the difference.
     pub fn coordination_changes(&self, earlier: &Self) -> BTreeMap<ZnodePath, i32> {
         let (old, new) = (&earlier.observations, &self.observations);
         let mut changes = BTreeMap::new();
@@ -411,7 +407,7 @@ impl ClusterState {
         records.map(|(path, record)| (path, record.detected.as_ref()))
     }
 
-    /// The locks in the tree at which a check may find something, by path. They include all that have waiters.
+    /// Returns the locks in the tree that may have a finding, sorted by path. This includes every lock with waiters.
     pub(crate) fn checked_locks(&self) -> impl Iterator<Item = (&ZnodePath, &DetectedLock)> {
         let records = self.observations.locks.checked();
         records
@@ -471,14 +467,14 @@ impl ClusterState {
             .or_else(|| self.lock_around(path))
     }
 
-    /// The lock for which a znode contends, and the znode as its member.
+    /// Returns the lock for which a znode contends, and describes the znode as a member of that lock.
     pub(crate) fn contender(&self, path: &ZnodePath) -> Option<(ZnodePath, &DetectedLock, Member)> {
         let (lock_path, lock) = self.lock_of(path)?;
         let member = lock.rule.member(&self.directory(&lock_path)?, path)?;
         Some((lock_path, lock, member))
     }
 
-    /// `None` if the queue is empty.
+    /// Returns the items of a queue, or `None` if the queue is empty.
     pub(crate) fn items<'a>(&'a self, queue: &'a DetectedQueue) -> Option<QueueItems<'a>> {
         QueueItems::of(&self.tree, &self.catalog.member_indexes, queue)
     }
@@ -487,13 +483,13 @@ impl ClusterState {
         time.millis_until(self.at) / 1_000
     }
 
-    /// Whether a znode is a known lock, idle or not, or a member of one. It need not exist.
+    /// Whether a path is a known lock, idle or not, or a member of one. The znode need not exist.
     pub fn is_part_of_lock(&self, path: &ZnodePath) -> bool {
         surrounding_directories(path).any(|directory| self.lock(&directory).is_some())
             || self.lock(path).is_some()
     }
 
-    /// Whether a znode is in a known queue, empty or not. It need not exist.
+    /// Whether a path is inside a known queue, empty or not. The znode need not exist.
     pub fn is_part_of_queue(&self, path: &ZnodePath) -> bool {
         surrounding_directories(path).any(|directory| self.queue(&directory).is_some())
     }
@@ -560,8 +556,7 @@ impl ClusterState {
             .filter(move |(_, stalled)| is_old(stalled.since))
     }
 
-    /// The client of a znode's owner, if the report is recent and newer than the znode. An older report says nothing about the present:
-    /// the client was connected when it created the znode.
+    /// Returns what the servers have reported about the client that owns a znode, provided that the report is recent and newer than the znode. An older report is out of date, because the client was connected when it created the znode.
     pub(crate) fn current_client(
         &self,
         owner: Option<SessionId>,
@@ -594,7 +589,7 @@ impl ClusterState {
     }
 }
 
-/// The parent, and the directory whose inner one it is.
+/// Returns the parent of a path. If the parent may be an inner directory of a recipe, such as `leases`, also returns the recipe's outer directory.
 fn surrounding_directories(path: &ZnodePath) -> impl Iterator<Item = ZnodePath> {
     let parent = path.parent();
     let outer = parent.as_ref().and_then(outer_directory);

@@ -1,5 +1,4 @@
-//! Divides the tree among the applications that use it. Each znode belongs to the nearest subtree of a known application, or else to its
-//! ancestor below `/`.
+//! Divides the tree among the applications that use it. Each znode belongs to the nearest enclosing subtree of a known application. Any other znode is grouped under its top-level ancestor.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::iter::successors;
@@ -16,29 +15,29 @@ const RESERVED: [&str; 2] = ["zookeeper", "zooscope"];
 
 #[derive(Default)]
 pub(crate) struct Applications {
-    /// By key.
+    /// The applications, by their keys.
     pub(crate) all: BTreeMap<String, DetectedApplication>,
-    /// The key of the owner of each subtree.
+    /// For each subtree, the key of the application that owns it.
     subtrees: BTreeMap<ZnodePath, String>,
 }
 
 #[derive(Default)]
 pub(crate) struct DetectedApplication {
-    /// `None` for a subtree that belongs to no known application.
+    /// The name of the known application. `None` for a subtree that belongs to no known application.
     pub(crate) name: Option<&'static str>,
     pub(crate) known: Option<&'static KnownApplication>,
     pub(crate) roots: BTreeSet<ZnodePath>,
     pub(crate) znodes: u64,
     pub(crate) bytes: u64,
-    /// The number of its subtrees that are left out.
+    /// The number of left-out subtrees within the application.
     pub(crate) left_out: u64,
     subtrees: Vec<ZnodePath>,
-    /// The subtrees that lie directly within its own ones.
+    /// The subtrees that are nested directly inside this application's subtrees.
     inner_subtrees: Vec<ZnodePath>,
 }
 
 impl Applications {
-    /// Linear in the number of roots, and of the children of `/`.
+    /// Divides the tree of a state. Linear in the number of application roots and children of `/`.
     pub(crate) fn of(state: &ClusterState) -> Self {
         let mut applications = Self::default();
         applications.add_known(state);
@@ -48,7 +47,7 @@ impl Applications {
         applications
     }
 
-    /// The key of the application that has a path, which need not exist.
+    /// Returns the key of the application that owns a path. The znode need not exist.
     pub(crate) fn owner(&self, path: &ZnodePath) -> Option<&str> {
         let mut ancestors = successors(Some(path.clone()), ZnodePath::parent);
         ancestors.find_map(|top| self.subtrees.get(&top).map(String::as_str))
@@ -66,7 +65,7 @@ impl Applications {
         count(&application.subtrees).saturating_sub(count(&application.inner_subtrees))
     }
 
-    /// Up to `limit` locks of one class from each subtree of an application, by path within the subtree.
+    /// Returns up to `limit` locks of one class from each subtree of an application. Within each subtree they are sorted by path.
     pub(crate) fn first_locks<'a>(
         &self,
         state: &'a ClusterState,
@@ -86,7 +85,7 @@ impl Applications {
 
     fn add_known(&mut self, state: &ClusterState) {
         for (root, known) in state.catalog.applications.outermost() {
-            // It may be hidden.
+            // The root may be hidden from the reader.
             if state.tree.get(&root).is_none() {
                 continue;
             }
@@ -115,7 +114,7 @@ impl Applications {
     }
 
     fn add_others(&mut self, tree: &Tree) {
-        // The znodes that only lead to known applications are no application.
+        // A top-level znode that contains nothing but known applications is not an application itself.
         let ancestors = self
             .subtrees
             .keys()
@@ -160,7 +159,7 @@ impl Applications {
         application
     }
 
-    /// A subtree comes after the one around it, from which it takes its znodes.
+    /// Adds up the size of each application. An inner subtree is visited after the one around it, and its znodes are subtracted from that outer one.
     fn measure(&mut self, tree: &Tree) {
         for (top, key) in &self.subtrees {
             let Some((znode, application)) = tree.get(top).zip(self.all.get_mut(key)) else {
@@ -186,7 +185,7 @@ impl Applications {
 }
 
 impl DetectedApplication {
-    /// The lowest common ancestor of its roots.
+    /// Returns the lowest common ancestor of the application's roots.
     pub(crate) fn root(&self) -> ZnodePath {
         let mut ancestors = successors(self.roots.first().cloned(), ZnodePath::parent);
         let common = ancestors.find(|top| self.roots.iter().all(|root| root.is_within(top)));

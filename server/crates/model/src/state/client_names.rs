@@ -1,8 +1,6 @@
 //! Gives each client the name that all views, findings, plans and records use.
 //!
-//! A contender often has only an IP address, while another znode of its session has a name, or host and port. So a name belongs to the
-//! session. Only a client that gives its contenders different names, as threads may, has several. A client that has written no name, or
-//! only its address, is called by its pod or host.
+//! A contender often contains only an IP address, while another znode of the same session has a name, or a host and port. So a name belongs to the session. A session has several names only if its client gives its contenders different ones, as threads may. A client that has written no name, or only its address, is named after its pod or host.
 
 use std::net::{IpAddr, SocketAddr};
 use std::sync::Arc;
@@ -21,13 +19,13 @@ use crate::tree::{Tree, Znode};
 
 mod own_name;
 
-/// A process registers soon after it connects, so its oldest znodes are enough. Lists read them for each member in each update.
+/// The number of a session's oldest znodes that are searched for a name. A process registers soon after it connects, so a few are enough. The number must be small, because lists repeat the search for each member in each update.
 const MAX_SCANNED: usize = 4;
 
 /// Names the clients from the znodes that a reader may see.
 #[derive(Clone, Copy)]
 pub(crate) struct ClientNames<'a> {
-    /// Not restricted.
+    /// The full state, including hidden znodes.
     state: &'a ClusterState,
     visible: &'a Tree,
     recorded: &'a OrdMap<ZnodePath, RecordedName>,
@@ -37,18 +35,18 @@ pub(crate) struct ClientNames<'a> {
 #[derive(Debug, Clone)]
 pub(crate) struct ClientName {
     pub(crate) text: String,
-    /// The znodes that it is taken from, the main one first.
+    /// The znodes from which the name is taken, the main one first.
     sources: Vec<ZnodePath>,
 }
 
 /// What the znodes of a session say about its process.
 #[derive(Default)]
 struct SessionNames {
-    /// The names of its members, the oldest first.
+    /// The names in the session's lock and group members, the oldest first.
     names: Vec<ClientName>,
-    /// The name in a claim, or in a member that may as well be one. It may be a key or the data of a job.
+    /// A name from a claim, or from a member that could be a claim. It is doubtful, because the text may be a key or the data of a job.
     doubtful: Option<ClientName>,
-    /// The host and port under which it has registered.
+    /// The host and port under which the process has registered.
     address: Option<ClientName>,
 }
 
@@ -63,7 +61,7 @@ impl ClusterState {
         self.named_client(&member.path, name.as_ref(), member.session)
     }
 
-    /// The client of a session, which owns `znode`.
+    /// Returns the client of a session. `znode` must be a znode that the session owns.
     pub(crate) fn session_client(&self, session: SessionId, znode: &ZnodePath) -> Client {
         let name = self.client_names().of_session(session);
         let main = name.as_ref().and_then(|name| name.sources.first());
@@ -86,7 +84,7 @@ impl ClusterState {
 }
 
 impl<'a> ClientNames<'a> {
-    /// `visible` is `full`, or its restricted state.
+    /// `visible` is the state that the reader sees: either `full` itself, or a restriction of it.
     pub(crate) fn new(full: &'a ClusterState, visible: &'a ClusterState) -> Self {
         Self {
             state: full,
@@ -96,7 +94,7 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// The member with the name and the location of its client. A masked member has neither.
+    /// Adds the name and the location of its client to a member. A masked member gets neither.
     pub(crate) fn named(self, member: Member) -> Member {
         let (name, location) = self.of_member(&member);
         let sources = name.as_ref().map(|name| name.sources_beside(&member.path));
@@ -115,7 +113,7 @@ impl<'a> ClientNames<'a> {
         name
     }
 
-    /// A waiter of a lock of one znode owns nothing there, so it keeps the name of its last hold.
+    /// Returns the name of a session that waits for a single-znode lock. Such a waiter has no znode in the lock, so it falls back to the name that it used in its last hold.
     pub(crate) fn of_watcher(self, lock: &ZnodePath, session: SessionId) -> Option<ClientName> {
         self.of_session(session).or_else(|| {
             let hold = self.state.observations.clients.last_hold(lock, session)?;
@@ -129,13 +127,13 @@ impl<'a> ClientNames<'a> {
         })
     }
 
-    /// `None` unless it has a name.
+    /// Returns the location of a session, if that location provides a name.
     pub(crate) fn location(self, session: SessionId) -> Option<&'a Location> {
         let location = self.locations.get(&session)?;
         location.name().map(|_| location.as_ref())
     }
 
-    /// The location of a session whose name was contradicted later.
+    /// Returns the location of a session if its name was withdrawn, because later evidence contradicted it.
     pub(crate) fn withdrawn_location(self, session: SessionId) -> Option<&'a Location> {
         let location = self.locations.get(&session)?;
         location.name().is_none().then_some(location.as_ref())
@@ -149,7 +147,7 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// Puts the name of the session's location in the place of a missing name, or of its address.
+    /// Uses the name of the session's pod or host where the client has written no name, or only its address.
     fn locate(
         self,
         session: SessionId,
@@ -163,7 +161,7 @@ impl<'a> ClientNames<'a> {
             return (Some(ClientName::new(name, &location.znode)), Some(location));
         };
 
-        // It has named another machine than the one that was looked up.
+        // The client has written the address of a different machine, so the location that was looked up does not apply.
         if routable_address(&written.text).is_some_and(|own| own != location.address) {
             return (Some(written), None);
         }
@@ -179,7 +177,7 @@ impl<'a> ClientNames<'a> {
         (Some(written), Some(location))
     }
 
-    /// The name of a member from znodes alone.
+    /// Returns the name of a member as the znodes give it, without using locations.
     pub(crate) fn written_for_member(self, member: &Member) -> Option<ClientName> {
         if self.is_masked(&member.path) {
             return None;
@@ -203,7 +201,7 @@ impl<'a> ClientNames<'a> {
             return own;
         };
 
-        // A known application describes the same process in each of its elections and groups.
+        // In a known application, all election and group members of a session describe the same process.
         let known = self.scan(session);
         let is_process = lock.recipe.application.is_some()
             && matches!(lock.kind, LockKind::Election | LockKind::Group)
@@ -231,7 +229,7 @@ impl<'a> ClientNames<'a> {
         }
     }
 
-    /// The queue counts as a source, so that its rules also apply to claims outside of it.
+    /// Returns the name that a consumer wrote into its claim. The queue counts as a source of the name, so that masking the queue also covers claims that are stored outside it.
     fn claim_name(self, consumer: &Member) -> Option<ClientName> {
         if let Some(name) = self.recorded.get(&consumer.path) {
             return ClientName::recorded(name, &consumer.path);
@@ -245,8 +243,9 @@ impl<'a> ClientNames<'a> {
         })
     }
 
-    /// Whether the name of a member is simply that in its data, because its session only contends for locks of a library and no other
-    /// znode has a better one. This is the usual case, and thousands of findings may need a name each second, so it decodes nothing.
+    /// Whether a member's name is simply the text in its data. That is so if its session only contends for library locks, and none of its other znodes has a better name.
+    ///
+    /// This is the usual case, and thousands of findings may need a name each second, so the check decodes no data.
     fn is_plain_contender(self, member: &Member) -> bool {
         let Some(session) = member.session.filter(|_| self.recorded.is_empty()) else {
             return false;
@@ -343,14 +342,14 @@ impl<'a> ClientNames<'a> {
         known
     }
 
-    /// The address that a znode publishes for its owner. `hosts` are known to be the owner's.
+    /// Returns the address that a znode publishes for its owner. `hosts` lists the hosts on which the owner is known to run.
     fn published_address(
         self,
         path: &ZnodePath,
         znode: &Znode,
         hosts: &[&str],
     ) -> Option<ClientName> {
-        // In an unknown application, it may be the address of any server that the owner uses, or a key such as `order:12345`.
+        // In an unknown application, the text may instead be the address of any server that the owner uses, or a key such as `order:12345`.
         let is_of_application = self.state.catalog.applications.owner(path).is_some();
         let is_own = |address: &str| is_registration(path) || hosts.contains(&host_of(address));
 
@@ -385,7 +384,7 @@ impl ClientName {
         Some(name)
     }
 
-    /// Its sources, without the znode at which it is shown.
+    /// Returns the znodes from which the name is taken, except `znode`, at which the name is shown.
     pub(crate) fn sources_beside(&self, znode: &ZnodePath) -> NameSources {
         let others = self.sources.iter().filter(|source| *source != znode);
         others.cloned().collect()
@@ -449,7 +448,7 @@ impl SessionNames {
     }
 }
 
-/// Whether its contenders can be any threads of any process, so that their names are no registrations.
+/// Whether this is an ordinary lock, for which any thread of any process may contend. The names in its contenders then do not register a process.
 fn is_plain_lock(lock: &DetectedLock) -> bool {
     lock.kind != LockKind::Group && lock.recipe.application.is_none()
 }

@@ -1,4 +1,4 @@
-//! Finds the name that one member gives itself. Where no library says what the data is, it may be any payload.
+//! Finds the name that a member gives itself. Unless a library defines the format of the data, the data may be any payload rather than a name.
 
 use std::cell::LazyCell;
 
@@ -43,10 +43,9 @@ pub(super) fn find(
     Some(ClientName::new(text, &member.path))
 }
 
-/// What tells a member from another one that has written the same name. `None` if there is no such member.
+/// Returns an id that distinguishes a member from another member with the same name. `None` if there is no such member.
 ///
-/// The contenders of a lock get an id only if all its clients share their name. Otherwise a name would change whenever a namesake comes
-/// or goes.
+/// The contenders of a lock get an id only if all clients of the lock use the same name. Otherwise a client's name would change whenever a namesake comes or goes.
 fn id_among_namesakes(
     names: ClientNames<'_>,
     lock_path: &ZnodePath,
@@ -127,14 +126,14 @@ fn may_name_directory(lock: &DetectedLock) -> bool {
     lock.kind == LockKind::Election && lock.rule.member_kind() == Some(MemberKind::GoLock)
 }
 
-/// The name in the data, unless it is payload or all members have it. Then an id in the data or in the name of the znode is better.
+/// Returns the name in a member's data. If the data is payload, or all members have the same text, an id from the data or from the znode's name is preferred.
 fn name_or_id(
     names: ClientNames<'_>,
     directory: &Directory<'_>,
     lock: &DetectedLock,
     member: &Member,
 ) -> Option<String> {
-    // Each member costs a decoding of its data, and usually the first one already differs.
+    // Decoding the data of each member is costly, and usually the first member already differs. So the others are read only when needed.
     let first = LazyCell::new(|| other_members(names, directory, lock, member, 1));
     let others = LazyCell::new(|| other_members(names, directory, lock, member, MAX_COMPARED));
     let distinct = |read: &dyn Fn(&Member) -> Option<String>| {
@@ -160,14 +159,14 @@ fn name_or_id(
 
     let in_data = |member: &Member| id_in_data(directory.znode.child(&member.name)?.data());
     let in_name = |member: &Member| {
-        // The only contender of a lock is named after the lock as often as after its process.
+        // A lock's only contender is named after the lock as often as after its process. So outside groups, only an address counts as an id.
         let is_id =
             |id: &String| lock.kind == LockKind::Group || address_in(id.as_bytes()).is_some();
         id_in_name(&member.name, directory.znode).filter(is_id)
     };
     let id = distinct(&in_data).or_else(|| distinct(&in_name));
 
-    // Several processes on one host may all write its name.
+    // Several processes on one host may all write the name of that host.
     let is_host = |text: &String| lock.kind != LockKind::Group || is_ip_address(text);
     id.or(own)
         .or_else(|| is_known.then(|| displayable(&member.name))?)
@@ -191,7 +190,7 @@ fn other_members(
     others
 }
 
-/// The leader of valkeyrie writes its value into the directory. That of Vault writes only a random id.
+/// Returns the name that the leader of an election has written into the election's directory. valkeyrie's leader writes its value there, while Vault's writes only a random id.
 fn name_in_directory(
     names: ClientNames<'_>,
     lock_path: &ZnodePath,
