@@ -13,7 +13,7 @@ use imbl::ordmap::DiffItem;
 
 const MAX_SMALL: usize = 16;
 
-/// A clone costs a pointer, and a change takes logarithmic time.
+/// An ordered map. Cloning it copies only a pointer, and a change takes logarithmic time.
 #[derive(Debug, Clone)]
 pub(crate) enum SmallMap<K: Ord, V> {
     /// The entries are sorted by key.
@@ -21,7 +21,7 @@ pub(crate) enum SmallMap<K: Ord, V> {
     Large(OrdMap<K, V>),
 }
 
-/// The keys of a [`SmallMap`].
+/// An ordered set, stored as the keys of a [`SmallMap`].
 #[derive(Debug, Clone)]
 pub(crate) struct SmallSet<T: Ord>(SmallMap<T, ()>);
 
@@ -76,7 +76,7 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         }
     }
 
-    /// Also replaces an equal key. Returns the earlier value.
+    /// Inserts an entry, and returns the earlier value. If an equal key exists, the key is replaced too.
     pub(crate) fn insert(&mut self, key: K, value: V) -> Option<V> {
         let entries = match self {
             Self::Small(entries) => entries,
@@ -115,7 +115,7 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
             Self::Large(map) => {
                 let removed = map.remove(key);
 
-                // The lower limit keeps a map of about 16 entries from switching with each change.
+                // Switch back only at half the size, so that a map of about 16 entries does not switch with each change.
                 if map.len() <= MAX_SMALL / 2 {
                     *self = Self::Small(std::mem::take(map).into_iter().collect());
                 }
@@ -161,7 +161,7 @@ impl<K: Ord + Clone, V: Clone> SmallMap<K, V> {
         Left(within.iter().map(|(key, value)| (key, value)))
     }
 
-    /// The changes that lead to `other`, by key. Parts that both maps share are skipped.
+    /// Returns the changes that turn this map into `other`, sorted by key. Parts that both maps share are skipped.
     pub(crate) fn diff<'a>(
         &'a self,
         other: &'a Self,
@@ -271,7 +271,7 @@ impl<T: Ord + Clone> SmallSet<T> {
 }
 
 impl<K: Ord + Clone> SmallMap<K, u32> {
-    /// Moves one unit from the count of `old` to that of `new`. Keys with the count 0 are not stored.
+    /// Decrements the count of `old` and increments the count of `new`. A key whose count is 0 is not stored.
     pub(crate) fn recount(&mut self, old: Option<K>, new: Option<K>) {
         if old == new {
             return;

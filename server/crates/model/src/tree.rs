@@ -27,7 +27,7 @@ pub(crate) use packed::Name;
 use packed::{NameKey, Packed};
 pub use restricted::TreeRules;
 
-/// A tree with at least a root. A change copies the znodes from the root to the changed one, unless no other tree shares them.
+/// A tree of znodes, which always has a root. A change copies the znodes on the path from the root to the changed one, unless no other tree shares them.
 #[derive(Debug, Clone, Default)]
 pub struct Tree {
     root: Child,
@@ -37,11 +37,11 @@ pub struct Tree {
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct Record {
     pub stat: Stat,
-    /// The first [`Tree::DATA_BYTES`] bytes. `stat.data_length` is the whole size.
+    /// The first [`Tree::DATA_BYTES`] bytes of the data. `stat.data_length` is the full size.
     pub data: Arc<[u8]>,
-    /// Whether its data is `null`, which clients distinguish from empty data. `data` is empty then.
+    /// Whether the znode's data is `null`, which clients distinguish from empty data. If so, `data` is empty.
     pub is_null: bool,
-    /// Whether the console may read it. If not, its data is unknown, and it may have more children than the tree shows.
+    /// Whether the console may read the znode. If not, its data is unknown, and it may have more children than the tree shows.
     pub readable: bool,
     pub coverage: Coverage,
 }
@@ -49,7 +49,7 @@ pub struct Record {
 #[derive(Debug, Clone, Default)]
 pub struct Znode {
     packed: Packed,
-    /// `None` without children. Most znodes have none, and need only one allocation.
+    /// The children and their totals. `None` for a leaf: most znodes are leaves, which then need only one allocation.
     below: Option<Arc<Descendants>>,
 }
 
@@ -60,16 +60,16 @@ struct Descendants {
     size: Size,
 }
 
-/// The totals of some znodes, or a change of them. The arithmetic wraps, so that a change can be negative.
+/// The totals of a set of znodes, or a change of those totals. The arithmetic wraps, so that a change can be negative.
 #[derive(Debug, Clone, Copy, Default)]
 struct Size {
     znodes: u64,
     bytes: u64,
-    /// The number of tops of left-out subtrees.
+    /// The number of left-out subtrees.
     left_out: u64,
 }
 
-/// Compares by pointer, which makes diffing two trees cheap.
+/// A child znode that is compared by pointer, which makes diffing two trees cheap.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Child(Znode);
 
@@ -162,12 +162,12 @@ impl Znode {
         self.stat().owner().is_some()
     }
 
-    /// A znode without a stat and without a known owner is neither ephemeral nor persistent.
+    /// Whether the znode is known to be persistent. Without a stat or a known owner, a znode counts as neither ephemeral nor persistent.
     pub(crate) fn is_persistent(&self) -> bool {
         self.stat().is_known() && !self.is_ephemeral()
     }
 
-    /// Whether [`Self::data`] is not truncated.
+    /// Whether [`Self::data`] is complete rather than truncated.
     pub(crate) fn has_whole_data(&self) -> bool {
         usize::try_from(self.stat().data_length) == Ok(self.data().len())
     }
@@ -178,7 +178,7 @@ impl Znode {
             .any(|part| part == text.as_bytes())
     }
 
-    /// Copies the data. The other accessors do not allocate.
+    /// Returns the znode as a [`Record`]. This copies the data, while the other accessors do not allocate.
     pub fn record(&self) -> Record {
         self.packed.record()
     }
@@ -202,7 +202,7 @@ impl Znode {
         self.named_child(name).map(|(_, child)| child)
     }
 
-    /// Also returns the name that indexes can share with the tree.
+    /// Returns a child together with its stored name, which indexes can share with the tree.
     pub(crate) fn named_child(&self, name: &str) -> Option<(&Name, &Self)> {
         let children = &self.below.as_ref()?.children;
         let (name, child) = children.get_key_value(&NameKey(name))?;
@@ -213,17 +213,17 @@ impl Znode {
         self.child_map().len()
     }
 
-    /// The number of znodes below it, at any depth. Constant time.
+    /// Returns the number of znodes below this one, at any depth. Takes constant time.
     pub fn descendants(&self) -> u64 {
         self.below.as_ref().map_or(0, |below| below.size.znodes)
     }
 
-    /// The size of its data and of everything below it.
+    /// Returns the total data size of this znode and of all znodes below it.
     pub fn subtree_bytes(&self) -> u64 {
         self.size().bytes
     }
 
-    /// Includes itself.
+    /// Returns the totals of the subtree, including this znode.
     fn size(&self) -> Size {
         let below = self.below.as_ref().map(|below| below.size);
         Size::of(&self.packed).plus(below.unwrap_or_default())
@@ -257,7 +257,7 @@ impl Znode {
         self.below.as_ref().map_or(&*NONE, |below| &below.children)
     }
 
-    /// Recurses at most [`Tree::MAX_DEPTH`] deep.
+    /// Copies the subtree into new memory. The recursion is at most [`Tree::MAX_DEPTH`] levels deep.
     fn repacked(&self) -> Self {
         let below = self.below.as_ref().map(|below| {
             let children = below.children.iter();
@@ -271,7 +271,7 @@ impl Znode {
 }
 
 impl Descendants {
-    /// `children` are sorted by name.
+    /// `children` must be sorted by name.
     fn of(children: impl Iterator<Item = Child>) -> Self {
         let entries: Vec<_> = children
             .map(|child| (child.0.packed.to_name(), child))
@@ -284,7 +284,7 @@ impl Descendants {
         }
     }
 
-    /// Replaces a child of the same name.
+    /// Adds a child, and replaces any child of the same name.
     fn insert(&mut self, child: Child) {
         self.size = self.size.plus(child.0.size());
         if let Some(old) = self.children.insert(child.0.packed.to_name(), child) {
@@ -344,7 +344,7 @@ impl Tree {
         self.put(path, record);
     }
 
-    /// Whether a znode is known not to exist. Below a private or left-out znode, that is unknown.
+    /// Whether a znode is known not to exist. That cannot be known below an unreadable or left-out znode.
     pub(crate) fn lacks(&self, path: &ZnodePath) -> bool {
         let mut ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
         self.get(path).is_none()
@@ -353,7 +353,7 @@ impl Tree {
                 .is_some_and(Znode::shows_children)
     }
 
-    /// Sorted from the root down.
+    /// Returns the ancestors of a path that do not exist, from the root down.
     pub fn missing_ancestors(&self, path: &ZnodePath) -> Vec<ZnodePath> {
         let ancestors = std::iter::successors(path.parent(), ZnodePath::parent);
         let mut missing: Vec<_> = ancestors
@@ -414,7 +414,7 @@ impl Tree {
         })
     }
 
-    /// A znode at or below `top` whose children are deeper than [`Self::MAX_DEPTH`], so that the tree lacks them.
+    /// Returns a znode at or below `top` whose children are missing from the tree because they are deeper than [`Self::MAX_DEPTH`].
     pub fn cut_off(&self, top: &ZnodePath) -> Option<ZnodePath> {
         let mut open = vec![(top.clone(), self.get(top)?)];
 
@@ -470,7 +470,7 @@ impl Tree {
             return result;
         };
 
-        // `get_mut` changes the totals on its way down, so it must not fail halfway.
+        // Check the parent first: `get_mut` changes the totals on its way down, so it must not fail halfway.
         if result == PutResult::Created && self.get(&parent).is_none() {
             return PutResult::Orphan;
         }
@@ -499,7 +499,7 @@ pub struct Difference {
 }
 
 impl Difference {
-    /// The paths of some differences, and their parents.
+    /// Returns the paths of the differences, together with their parents.
     pub(crate) fn with_parents(differences: &[Self]) -> BTreeSet<ZnodePath> {
         let paths = differences.iter().map(|difference| &difference.path);
         let both = paths.flat_map(|path| [Some(path.clone()), path.parent()]);
@@ -511,7 +511,7 @@ impl Difference {
 pub enum DifferenceKind {
     Created,
     Deleted,
-    /// The stat, the data or the readability differs. Also for a znode that was deleted and recreated: its `czxid` differs.
+    /// The stat, the data or the readability has changed. This includes a znode that was deleted and recreated, because its `czxid` differs.
     Changed,
 }
 

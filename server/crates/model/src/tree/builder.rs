@@ -1,6 +1,6 @@
-//! Builds a tree while it is read, directory by directory, with the znodes of a directory in any order.
+//! Builds a tree while a scan reads it, directory by directory. The znodes of a directory may arrive in any order.
 //!
-//! It needs no path lookups. Unchanged znodes are shared with the previous tree, which keeps the diff cheap.
+//! The builder needs no path lookups. Unchanged znodes are shared with the previous tree, which keeps the diff cheap.
 
 use std::ops::Range;
 
@@ -25,7 +25,7 @@ pub struct TreeBuilder {
 /// The place of a znode that has not been read yet.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct TreeSlot {
-    /// `None` for the root.
+    /// The directory that contains the slot. `None` for the root.
     directory: Option<OpenDirectory>,
     index: u32,
 }
@@ -40,8 +40,7 @@ struct PartialDirectory {
     slot: TreeSlot,
     packed: Packed,
     previous: Option<Child>,
-    /// The names of all children are one allocation. Many small ones would stay resident after
-    /// the scan, because the allocator cannot return pages that another thread owns.
+    /// The names of all children, concatenated into one allocation. Many small allocations would stay resident after the scan, because the allocator cannot return pages that another thread owns.
     names: String,
     children: Vec<ChildSlot>,
     /// The number of children that have not been read.
@@ -50,7 +49,7 @@ struct PartialDirectory {
 
 #[derive(Debug)]
 struct ChildSlot {
-    /// The place of its name in [`PartialDirectory::names`].
+    /// The position of the child's name in [`PartialDirectory::names`].
     name: Range<usize>,
     previous: Option<Child>,
     current: Option<Child>,
@@ -97,14 +96,14 @@ impl TreeBuilder {
         self.count
     }
 
-    /// Sets a znode without children, or whose children cannot be read.
+    /// Fills a slot with a znode that has no children, or whose children cannot be read.
     pub fn leaf(&mut self, slot: TreeSlot, record: &Record) {
         self.count += 1;
         let leaf = Znode::leaf(self.pack(slot, record));
         self.set_child(slot, Some(Child(leaf)));
     }
 
-    /// The znode was deleted in the meantime.
+    /// Fills a slot whose znode was deleted before it could be read.
     pub fn missing(&mut self, slot: TreeSlot) {
         self.set_child(slot, None);
     }
@@ -130,14 +129,13 @@ impl TreeBuilder {
             }
             None => {
                 self.directories.push(Some(directory));
-                // A scan never has so many open directories.
+                // The index always fits, because a scan never has `u32::MAX` open directories.
                 OpenDirectory(saturating_u32(self.directories.len() - 1))
             }
         }
     }
 
-    /// Sets the names of a directory's children. Returns their slots, which must all be filled. There are none below [`Tree::MAX_DEPTH`],
-    /// and invalid names are skipped.
+    /// Sets the names of a directory's children, and returns their slots, which the caller must all fill. Invalid names get no slot, and neither do children deeper than [`Tree::MAX_DEPTH`].
     pub fn list(
         &mut self,
         open: OpenDirectory,

@@ -1,4 +1,4 @@
-//! When the znodes last changed, by their stats. ZooKeeper keeps no time for a deletion, but any later write dates its zxid.
+//! Finds out from their stats when znodes last changed. ZooKeeper keeps no time for a deletion, but any write with a later zxid gives an upper bound.
 
 use std::collections::BTreeMap;
 
@@ -13,7 +13,7 @@ impl Znode {
         (stat.is_known() && stat.mzxid > Zxid(0)).then_some(stat.mzxid)
     }
 
-    /// The transaction that last created or deleted a child. `None` without a stat, and while the stat does not fit the children.
+    /// Returns the transaction that last created or deleted a child. `None` if there is no stat, or if its child count does not match the mirrored children.
     pub(crate) fn last_child_change(&self) -> Option<Zxid> {
         let stat = self.stat();
         let is_current = usize::try_from(stat.num_children) == Ok(self.child_count());
@@ -30,7 +30,7 @@ impl Znode {
         })
     }
 
-    /// In no particular order. Faster than [`Tree::subtree`], because it builds no paths.
+    /// Iterates over this znode and all znodes below it, in no particular order. This is faster than [`Tree::subtree`], because it builds no paths.
     fn with_descendants(&self) -> impl Iterator<Item = &Self> {
         let mut pending = vec![self];
         std::iter::from_fn(move || {
@@ -54,8 +54,7 @@ impl Tree {
         })
     }
 
-    /// For each transaction, a time by which it had happened: that of the next write that is still in the tree, or else `now`. Linear in
-    /// the size of the tree, unless there are no transactions.
+    /// Returns, for each transaction, a time by which it must have happened. That is the time of the next write that is still in the tree, or else `now`. Linear in the size of the tree, unless no transactions are given.
     pub(crate) fn dates(
         &self,
         zxids: impl Iterator<Item = Zxid>,
@@ -75,7 +74,7 @@ impl Tree {
             }
         }
 
-        // A write also dates all earlier transactions.
+        // The time of a write is also an upper bound for all earlier transactions.
         let mut earliest = now;
         for date in dates.values_mut().rev() {
             earliest = earliest.min(*date);

@@ -1,4 +1,4 @@
-//! The subtrees that the mirror leaves out. The top of such a subtree is in the tree, and nothing below it.
+//! The subtrees that the mirror leaves out. The tree contains the *top* znode of such a subtree, but nothing below it.
 
 use std::sync::Arc;
 
@@ -7,7 +7,7 @@ use zooscope_protocol::{LeftOut, PathPattern, ZnodePath};
 
 use super::{Record, Tree, Znode};
 
-/// The console needs their znodes: the members and quotas of the ensemble, and the markers of its own actions.
+/// The children of `/` that are never left out. The console needs their znodes: the members and quotas of the ensemble, and the markers of its own actions.
 pub(crate) const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
 
 /// The patterns of `leave_out`. A clone is cheap.
@@ -17,7 +17,7 @@ pub(crate) const ALWAYS_MIRRORED: [&str; 2] = ["zookeeper", "zooscope"];
 pub struct LeaveOut {
     texts: Arc<[String]>,
     tops: Arc<[PathPattern]>,
-    /// If set, each znode that branches off the way to this one is a top, too.
+    /// A path to concentrate on. If it is set, every subtree that branches off the way from the root to this path is left out too.
     focus: Option<ZnodePath>,
 }
 
@@ -43,9 +43,9 @@ pub enum LeaveOutError {
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub enum Place {
     Mirrored,
-    /// It is mirrored, but its children are not.
+    /// The top of a left-out subtree: the znode is mirrored, but its children are not.
     Top,
-    /// A child of a top. Its creation and deletion change the stat of the top.
+    /// A direct child of a top. It is not mirrored, but creating or deleting it changes the stat of the top.
     Child,
     Deeper,
 }
@@ -55,18 +55,20 @@ pub enum Place {
 pub enum Coverage {
     #[default]
     Full,
-    /// The stat has their number.
+    /// The children are left out, but the stat gives their number.
     LeftOut,
-    /// Their number is withheld too, because it may include hidden znodes.
+    /// The children are left out, and their number is withheld too, because it may include hidden znodes.
     LeftOutUncounted,
 }
 
 impl LeaveOut {
-    /// Each watch event is matched against all patterns.
+    /// The maximum number of patterns. Each watch event is matched against all of them.
     pub const MAX_PATTERNS: usize = 100;
 
+    /// Parses the configured patterns.
+    ///
     /// # Errors
-    /// Those of [`LeaveOutError`], for the first wrong pattern.
+    /// A [`LeaveOutError`] for the first invalid pattern.
     pub fn parse(patterns: &[impl AsRef<str>]) -> Result<Self, LeaveOutError> {
         if patterns.len() > Self::MAX_PATTERNS {
             return Err(LeaveOutError::TooMany);
@@ -80,7 +82,7 @@ impl LeaveOut {
         })
     }
 
-    /// Also leaves out all subtrees that neither contain `path` nor lie within it. No pattern shows that, so it is not for a recording.
+    /// Also leaves out all subtrees that neither contain `path` nor lie within it. The patterns do not reflect this, so the result must not be used for a recording.
     pub fn with_focus(self, path: &ZnodePath) -> Self {
         let focus = Some(path.clone()).filter(|path| !path.is_root());
         Self { focus, ..self }
@@ -104,7 +106,7 @@ impl LeaveOut {
         }
     }
 
-    /// The top at or above a path. Of nested ones, only the outermost counts.
+    /// Returns the top of the left-out subtree that contains a path, which may be the path itself. If such subtrees are nested, the outermost counts.
     pub fn top_of(&self, path: &ZnodePath) -> Option<ZnodePath> {
         let levels = self.levels_below_top(path)?;
         std::iter::successors(Some(path.clone()), ZnodePath::parent).nth(levels)
@@ -115,7 +117,7 @@ impl LeaveOut {
         self.top_of(path).filter(|top| top != path)
     }
 
-    /// The patterns that match the tops. One that ends with `**` also matches the paths below them.
+    /// Returns the patterns that match the tops of the left-out subtrees. A pattern that ends with `**` also matches the paths below a top.
     pub(crate) fn tops(&self) -> &[PathPattern] {
         &self.tops
     }
@@ -190,27 +192,27 @@ fn first_match(pattern: &PathPattern, path: &ZnodePath) -> Option<usize> {
 }
 
 impl Znode {
-    /// Whether it is the top of a left-out subtree. The tree then has none of its children.
+    /// Whether this znode is the top of a left-out subtree. If so, the tree has none of its children.
     pub fn is_left_out(&self) -> bool {
         self.coverage() != Coverage::Full
     }
 
-    /// Whether the tree has all its children. If not, a missing child is unknown, not absent.
+    /// Whether the tree contains all children of this znode. If not, a child that is missing from the tree may still exist.
     pub fn shows_children(&self) -> bool {
         self.readable() && !self.is_left_out()
     }
 
-    /// Whether it or a znode below it is left out, so that its totals are lower bounds. Constant time.
+    /// Whether there is a left-out subtree at or below this znode, which makes its totals lower bounds. Takes constant time.
     pub fn is_partial(&self) -> bool {
         self.left_out_count() > 0
     }
 
-    /// The number of left-out subtrees at or below it. Constant time.
+    /// Returns the number of left-out subtrees at or below this znode. Takes constant time.
     pub fn left_out_count(&self) -> u64 {
         self.size().left_out
     }
 
-    /// `None` unless it is the top of a left-out subtree. `path` is its own.
+    /// Describes the left-out subtree whose top is this znode, if it is one. `path` must be the path of this znode.
     pub fn left_out(&self, path: &ZnodePath) -> Option<LeftOut> {
         let stat = self.stat();
         let children = match self.coverage() {
@@ -251,7 +253,7 @@ impl Tree {
         self.left_out_at(path).filter(|top| top.path != *path)
     }
 
-    /// The left-out subtrees at or below `top`, in the order of [`Self::walk`]. It enters only directories that have one.
+    /// Returns the left-out subtrees at or below `top`, in the order of [`Self::walk`]. The search enters only directories that contain such a subtree.
     pub fn left_out_in(&self, top: &ZnodePath) -> impl Iterator<Item = LeftOut> + use<'_> {
         let start = self.get(top).filter(|znode| znode.is_partial());
         let own = start.and_then(|znode| znode.left_out(top));

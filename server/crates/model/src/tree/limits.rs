@@ -7,17 +7,17 @@ use zooscope_protocol::{AclEntry, ZnodePath};
 /// (ZOOKEEPER-3593).
 pub(crate) const DEFAULT_PACKET_BYTES: usize = 1024 * 1024 - 1;
 
-/// The xid and the operation.
+/// The size of a request header: the xid and the operation code.
 const REQUEST_HEADER_BYTES: usize = 8;
-/// It precedes each part of a transaction, and ends the transaction.
+/// The size of the header that precedes each operation of a `multi`. One more such header ends the request.
 const MULTI_HEADER_BYTES: usize = 9;
-/// A length, a version, flags or permissions.
+/// The size of an integer field, such as a length, a version, flags or permissions.
 const INT_BYTES: usize = 4;
 
 /// How much fits into one transaction of a session. ZooKeeper closes the connection if a request is too large.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct RequestLimit {
-    /// The largest sum of the sizes of a transaction's writes: the limit of a request, less the frame of a transaction.
+    /// The maximum total size of the writes in one transaction. This is the request limit minus the framing of the transaction.
     pub max_bytes: usize,
     /// Like `max_bytes`, for a server with the default `jute.maxbuffer`.
     pub default_bytes: usize,
@@ -27,7 +27,7 @@ pub struct RequestLimit {
 /// A limit above which ZooKeeper refuses writes, if its servers have `enforceQuota`. Clients cannot see that setting.
 #[derive(Debug, Clone, PartialEq, Eq)]
 pub struct HardQuota {
-    /// The top of the subtree that it counts, or the requested scope if it begins above that.
+    /// The top of the subtree to which the quota applies. If that subtree begins above the requested scope, this is the scope instead.
     pub path: ZnodePath,
     pub unit: QuotaUnit,
     pub limit: u64,
@@ -52,7 +52,7 @@ impl RequestLimit {
         }
     }
 
-    /// The exact size of creating a znode without a TTL. Checking, deleting or changing it takes 4 to 8 bytes less, without the ACL.
+    /// Returns the exact size of an operation that creates a znode without a TTL. Checking, deleting or changing the znode needs no ACL, and another 4 to 8 bytes less.
     pub fn write_bytes(&self, path: &ZnodePath, data_len: usize, acl: &[AclEntry]) -> usize {
         let entry_bytes = |entry: &AclEntry| 3 * INT_BYTES + entry.scheme.len() + entry.id.len();
         let acl_bytes: usize = acl.iter().map(entry_bytes).sum();
@@ -64,7 +64,7 @@ impl RequestLimit {
         self.path_bytes(path) + INT_BYTES + data_len
     }
 
-    /// The size of a part that has only a path and a number. A read takes 3 bytes less.
+    /// Returns the size of an operation that has only a path and one integer. A read takes 3 bytes less.
     pub fn path_bytes(&self, path: &ZnodePath) -> usize {
         MULTI_HEADER_BYTES + INT_BYTES + self.chroot_bytes + path.as_str().len() + INT_BYTES
     }

@@ -18,10 +18,9 @@ use super::{Coverage, Record, Tree};
 const OWNER_BYTES: usize = 8;
 const FULL_STAT_BYTES: usize = 52;
 
-/// A znode without its children. The bytes are its name, its data, and the rest of its stat.
+/// A znode without its children. The bytes hold its name, its data, and the stat fields that the header does not imply.
 ///
-/// Most znodes never change, so their stat follows from the header. The rest of the stat is then
-/// empty, or has only the owner.
+/// Most znodes never change, so their whole stat follows from the header. The bytes then contain no stat fields, or only the owner.
 #[derive(Clone)]
 pub(super) struct Packed(ThinArc<Header, u8>);
 
@@ -42,11 +41,11 @@ struct Header {
 #[derive(Clone, Default)]
 pub(crate) struct Name(Packed);
 
-/// Finds a [`Name`] in a map. Unlike a `str`, it compares without decoding the names.
+/// A key for looking up a [`Name`] in a map. Unlike a `str`, it is compared without decoding the names.
 pub(super) struct NameKey<'a>(pub(super) &'a str);
 
 impl Packed {
-    /// Keeps the first [`Tree::DATA_BYTES`] bytes of the data.
+    /// Packs a record. Only the first [`Tree::DATA_BYTES`] bytes of the data are kept.
     pub(super) fn new(name: &str, record: &Record) -> Self {
         const _: () = assert!(Tree::DATA_BYTES <= u16::MAX as usize);
 
@@ -104,7 +103,7 @@ impl Packed {
     }
 
     pub(super) fn name(&self) -> &str {
-        // The bytes were a `str`, so the default is never used.
+        // The bytes came from a `str`, so they are valid UTF-8 and the default is never used.
         str::from_utf8(self.name_bytes()).unwrap_or_default()
     }
 
@@ -305,7 +304,7 @@ mod tests {
 
     use super::*;
 
-    /// Each field has either its value in a new znode, or any other.
+    /// Generates records in which each stat field has either the value of a new znode or an arbitrary one.
     fn record() -> impl Strategy<Value = Record> {
         let longs = prop::array::uniform4(prop::option::weighted(0.2, any::<i64>()));
         let ints = prop::array::uniform5(prop::option::weighted(0.1, any::<i32>()));

@@ -22,7 +22,7 @@ pub trait TreeRules: Sized {
 impl Tree {
     /// Removes hidden znodes and masked data. The result shares all other subtrees with this tree.
     ///
-    /// `earlier` is an earlier tree and its result for the same rules. With it, only the changes since then are visited.
+    /// `earlier` is an earlier tree, paired with its restriction by the same rules. If it is given, only the changes since then are visited.
     pub fn restricted(&self, rules: &impl TreeRules, earlier: Option<(&Self, &Self)>) -> Self {
         let earlier = earlier.map(|(full, restricted)| (&full.root, &restricted.root));
         Self {
@@ -50,7 +50,7 @@ fn restrict(
         return Some(full.clone());
     }
 
-    // Start with the earlier result, or with all children if nothing below was restricted.
+    // Start from the earlier restricted znode. If nothing below it was restricted then, start from the full znode.
     let base = earlier
         .filter(|(before, restricted)| before != restricted)
         .map(|(_, restricted)| restricted);
@@ -102,7 +102,7 @@ fn restrict(
         record.coverage = Coverage::LeftOutUncounted;
     }
     if hides_count || below.children.len() != znode.child_count() {
-        // These would reveal that there are other children.
+        // The real values of these stat fields would reveal that there are hidden children.
         record.stat.num_children = i32::try_from(below.children.len()).unwrap_or(i32::MAX);
         (record.stat.cversion, record.stat.pzxid) = (record.stat.num_children, record.stat.czxid);
     }

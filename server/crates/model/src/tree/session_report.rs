@@ -1,5 +1,4 @@
-//! The servers' report about sessions: their clients and watches. The servers are asked on demand and rarely, so a report is
-//! older than the tree beside it.
+//! The servers' report about sessions, with their clients and watches. The servers are asked rarely and on demand, so a report is always older than the tree.
 
 use std::collections::{BTreeMap, BTreeSet};
 use std::sync::Arc;
@@ -15,21 +14,21 @@ pub struct SessionReport {
     /// When the servers were asked.
     pub at: Timestamp,
     pub clients: BTreeMap<SessionId, ClientInfo>,
-    /// Whether `clients` has every session of the ensemble that can own a znode, also those without a connection.
+    /// Whether `clients` lists every session of the ensemble that can own a znode, including sessions without a connection.
     pub lists_all_sessions: bool,
     /// The sessions whose client has missed a ping: the leader has not extended them for too long.
     pub silent: BTreeSet<SessionId>,
-    /// Each server and how it answered, those of the connect string first.
+    /// Each server and how it answered. The servers of the connect string come first.
     pub sources: Vec<SessionSource>,
     /// The watches at the requested locks.
     pub watches: BTreeMap<ZnodePath, LockWatches>,
-    /// The servers that `watches` lacks.
+    /// The servers whose watches are missing from `watches`.
     pub unknown_watches: Vec<UnknownWatches>,
-    /// The watches on the requested single znodes. They are only shown, and are no evidence for a lock or a finding.
+    /// The watches on individually requested znodes. They are only displayed, and are never used as evidence for a lock or a finding.
     pub znode_watches: ZnodeWatches,
     /// The owners of the ephemeral znodes that the console may not read, from `dump`. Empty if no server answers it.
     pub owners: BTreeMap<ZnodePath, SessionId>,
-    /// When the owners were asked for.
+    /// The time at which `owners` was requested.
     pub owners_at: Timestamp,
     /// Up to 1,000 ephemeral znodes that `dump` lists and the mirror lacked, with their owners. `None` if no server answers it.
     pub unmirrored: Option<BTreeMap<ZnodePath, SessionId>>,
@@ -40,8 +39,7 @@ pub struct SessionReport {
 pub struct LockWatches {
     /// When the servers were asked.
     pub at: Timestamp,
-    /// The sessions whose watches are known: their own server listed its watches while they stayed connected. Each has the last
-    /// transaction that this server had applied before. Any other session may have more watches.
+    /// The sessions whose watches are completely known, because their server listed its watches while they stayed connected. Each maps to the last transaction that its server had applied before the listing. Any other session may have unreported watches.
     pub reported: Arc<BTreeMap<SessionId, Zxid>>,
     /// The sessions that watch each znode at or below the lock, or in the directories of its recipe.
     pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
@@ -52,11 +50,11 @@ pub struct LockWatches {
 pub struct ZnodeWatches {
     /// When the servers were asked.
     pub at: Timestamp,
-    /// Has an entry for each requested znode, also if no session watches it.
+    /// The sessions that watch each requested znode. A znode without watchers has an empty entry.
     pub by_path: BTreeMap<ZnodePath, BTreeSet<SessionId>>,
     /// Whether every server of the ensemble has listed its watches.
     pub is_complete: bool,
-    /// The known servers that have not, each with the reason.
+    /// The known servers that have not listed their watches, each with the reason.
     pub missing: Vec<SessionSource>,
 }
 
@@ -72,14 +70,14 @@ impl SessionReport {
         problems.any(|problem| problem.code() == SourceProblemCode::QueriesPaused)
     }
 
-    /// The same for watches.
+    /// Whether watches are missing, because their query is too costly for a server.
     pub fn are_watches_paused(&self) -> bool {
         self.unknown_watches
             .iter()
             .any(|unknown| unknown.error.is_too_costly())
     }
 
-    /// Whether no server has listed its watches, or one has refused. `None` if they were not requested.
+    /// Whether the watches are unavailable: no server has listed them, or a server has refused to. `None` if no watches were requested.
     pub fn are_watches_hidden(&self) -> Option<bool> {
         let watches = self.watches.values().next()?;
         let mut problems = self.sources.iter().flat_map(|source| &source.problems);
@@ -101,7 +99,7 @@ impl SessionReport {
 }
 
 impl LockWatches {
-    /// Whether all watches of a session are known, as they were after a transaction. Only then does a missing watch mean anything.
+    /// Whether all watches of a session are known, as of transaction `since` or later. Only then is the absence of a watch meaningful.
     pub(crate) fn covers(&self, session: SessionId, since: Zxid) -> bool {
         self.reported
             .get(&session)

@@ -7,11 +7,11 @@ use zooscope_protocol::ZnodePath;
 
 use super::{Child, Descendants, Packed, PutResult, Record, Tree, Znode};
 
-/// The children of each directory, all as leaves so far. The key of the root is empty.
+/// The children of each directory, before their own children are attached. The key of the root is the empty string.
 type Listings = HashMap<String, Vec<Child>>;
 
 impl Tree {
-    /// The znodes may come in any order, but siblings in a row are fastest. Those without a parent are skipped.
+    /// Builds a tree from records, and shares equal znodes with `similar`. The records may come in any order, but it is fastest if siblings are adjacent. A record without a parent is skipped.
     pub fn from_records(
         records: impl Iterator<Item = (ZnodePath, Record)>,
         similar: &Self,
@@ -57,13 +57,13 @@ impl Tree {
         Self { root }
     }
 
-    /// Like [`Self::put`]. It takes no new memory for a record that `similar` has.
+    /// Like [`Self::put`], but if `similar` has an equal record, shares it instead of allocating.
     pub fn put_like(&mut self, path: &ZnodePath, record: &Record, similar: &Self) -> PutResult {
         self.put_packed(path, packed_like(path.name(), record, similar.get(path)))
     }
 }
 
-/// Packs a record, unless the `similar` znode of that name has it already.
+/// Packs a record, or reuses `similar` if that znode already has the same record.
 pub(super) fn packed_like(name: &str, record: &Record, similar: Option<&Znode>) -> Packed {
     match similar {
         Some(similar) if similar.packed.has_record(record) => similar.packed.clone(),
@@ -71,7 +71,7 @@ pub(super) fn packed_like(name: &str, record: &Record, similar: Option<&Znode>) 
     }
 }
 
-/// Recurses at most [`Tree::MAX_DEPTH`] deep.
+/// Attaches the listed children to a znode, recursively. The recursion is at most [`Tree::MAX_DEPTH`] levels deep.
 fn add_children(
     znode: &mut Child,
     path: &mut String,

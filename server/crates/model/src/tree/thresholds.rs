@@ -1,4 +1,4 @@
-//! When a wait, a hold or a fault becomes a finding.
+//! The thresholds at which a wait, a hold or a fault becomes a finding.
 
 use std::time::Duration;
 
@@ -7,41 +7,41 @@ use zooscope_protocol::finding::Threshold;
 
 use crate::tree::limits::DEFAULT_PACKET_BYTES;
 
-/// The threshold for returns applies within this window.
+/// The window in which an item's returns are counted towards [`Thresholds::returns`].
 pub(crate) const RETURN_WINDOW_MS: u64 = 600_000;
 
 /// A leader that stays for less than this counts towards the threshold for leader changes.
 pub(crate) const SHORT_TERM_MS: u64 = 60_000;
 
-/// Shorter than the threshold for a long hold, because the evidence for an expiry must be collected before it happens.
+/// The length from which the console follows how a hold or claim ends. It is shorter than the threshold for a finding, because the evidence for a session expiry must be collected before the expiry happens.
 pub(crate) const LONG_HOLD_MS: u64 = 10_000;
 
 /// The thresholds of findings, in seconds unless stated otherwise.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct Thresholds {
-    /// How long a lock is held while others wait for it.
+    /// How long a lock may be held while others wait for it.
     pub held: SeverityLevels,
-    /// How long a contender waits.
+    /// How long a contender may wait.
     pub waiting: SeverityLevels,
-    /// How long an application or an election has no leader or lacks a member, until that is a warning and until it is critical.
+    /// How long an application or an election may lack a leader or a member. The first value is for a warning, and the second for critical.
     pub outage: [u64; 2],
-    /// How long no item leaves a queue, or its first item stays while others leave.
+    /// How long a queue may go without any item leaving, or its first item may stay while others leave.
     pub queue: u64,
-    /// How long a queue grows steadily although items leave it.
+    /// How long a queue may grow steadily although items leave it.
     pub growing: u64,
-    /// How long a consumer has an item.
+    /// How long a consumer may keep an item.
     pub taken: u64,
-    /// How many times an item comes back within ten minutes.
+    /// The number of returns within ten minutes at which an item is reported.
     pub returns: u32,
-    /// How many leaders in a row each stay for less than a minute.
+    /// The number of consecutive leaders, each staying for less than a minute, at which an election is reported.
     pub leader_changes: u32,
-    /// How long the first waiter of a semaphore gets no lease although it is its turn.
+    /// How long the first waiter of a semaphore may go without a lease although it is its turn.
     pub wedged: u64,
-    /// The age of an empty directory that is considered left over.
+    /// The age at which an empty directory counts as left over.
     pub left_over: u64,
-    /// The age of a persistent lease whose client may be gone.
+    /// The age at which a persistent lease counts as possibly abandoned by its client.
     pub abandoned: u64,
-    /// How long the files of a server grow without a purge.
+    /// How long the files of a server may grow without a purge.
     pub unpurged: u64,
     /// The cluster's limit on requests and replies, in bytes. `None` if ZooKeeper's default is assumed.
     pub jute_maxbuffer: Option<u32>,
@@ -50,7 +50,7 @@ pub struct Thresholds {
 /// The number of seconds after which a finding has each severity.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub struct SeverityLevels {
-    /// [`Severity::Info`].
+    /// The seconds until a finding is a [`Severity::Info`].
     pub info: u64,
     pub warn: u64,
     pub critical: u64,
@@ -88,15 +88,15 @@ impl Thresholds {
     /// The lowest value of `jute_maxbuffer`.
     pub const MIN_JUTE_MAXBUFFER: u32 = 100_000;
 
-    /// How long a console that has just started may need to warn about a fault that goes on.
+    /// Returns how long a newly started console may need before it warns about an ongoing fault.
     pub fn time_to_detect(&self, threshold: Threshold) -> Duration {
-        /// Covers the wait for a first failed attempt, and for Solr's own recovery of a leader.
+        /// Extra time that covers the wait for a first failed attempt, and for Solr to recover a leader by itself.
         const LEAD_IN_S: u64 = 180;
         const MAX_S: u64 = 7 * 24 * 3_600;
 
         let seconds = match threshold {
             Threshold::Abandoned => self.abandoned,
-            // The first period only gives the low to compare with, and some others may show no rise.
+            // Allow twice the threshold: the first period only provides the low point to compare with, and some later periods may show no rise.
             Threshold::Growing => self.growing.saturating_mul(2),
             Threshold::Held => self.held.warn.saturating_add(LEAD_IN_S),
             Threshold::LeaderChanges => {
@@ -111,7 +111,7 @@ impl Thresholds {
         Duration::from_secs(seconds.min(MAX_S))
     }
 
-    /// `None` while a failover or a restart may explain it.
+    /// Returns the severity of an outage of this length, or `None` while a failover or a restart may still explain it.
     pub(crate) fn outage_severity(&self, seconds: u64) -> Option<Severity> {
         let [warn, critical] = self.outage;
         SeverityLevels {
@@ -129,23 +129,23 @@ impl Thresholds {
         configured.map_or(DEFAULT_PACKET_BYTES, |bytes| bytes as usize)
     }
 
-    /// No shorter hold has a finding. `stated_s` is the limit that a setting gives the lock.
+    /// Returns the length below which a hold never has a finding. `stated_s` is the limit that a setting gives the lock.
     pub(crate) fn min_judged_hold_s(&self, stated_s: Option<u32>) -> u64 {
         let stated_s = stated_s.map_or(u64::MAX, u64::from);
         self.held.info.min(self.waiting.warn).min(stated_s)
     }
 
-    /// Nothing is overdue sooner, however quick it usually is.
+    /// Returns the lowest warning time. No hold, claim or pause is overdue sooner, however short it usually is.
     pub(crate) fn min_overdue_ms(&self) -> u64 {
         self.waiting.warn.saturating_mul(1_000)
     }
 
-    /// A shorter pause of a queue is only the time between two items. No shorter duration raises a limit.
+    /// Returns the length from which a gap between two items counts as a pause of the queue. A shorter duration also never raises a limit.
     pub(crate) fn long_pause_ms(&self) -> u64 {
         self.min_overdue_ms() / 3
     }
 
-    /// A hold is short if it ends before it is worth an info.
+    /// Returns the length below which a hold counts as short: such a hold ends before it would get an info.
     pub(crate) fn short_hold_ms(&self) -> u64 {
         self.held.info.saturating_mul(1_000)
     }
