@@ -83,10 +83,9 @@ pub use znodes::{children, children_after, node, part_of};
 pub trait Query {
     type Answer: Redact;
 
-    /// The answer before its redaction. `revision` must be [restricted](Revision::restricted) by the rules of `reader`.
+    /// Computes the answer, before it is redacted. `revision` must be [restricted](Revision::restricted) by the rules of `reader`.
     ///
-    /// Findings, remedies and the wait graph come from the full revision, because hidden znodes decide who holds a lock. So the caller
-    /// must redact the answer. A query uses `reader` only to leave hidden rows out before it counts them.
+    /// Findings, remedies and the wait graph come from the full revision, because hidden znodes decide who holds a lock. So the caller must redact the answer. A query uses `reader` only to leave out hidden rows before it counts them.
     fn answer(&self, revision: &Revision, reader: &dyn Reader) -> Self::Answer;
 }
 
@@ -118,7 +117,7 @@ pub fn deadlocks(revision: &Revision) -> Vec<Deadlock> {
         .deadlocks(revision, revision.waits())
 }
 
-/// Excludes elections.
+/// Returns the locks that have waiters. Elections are excluded.
 pub fn contended_locks(revision: &Revision) -> impl Iterator<Item = &ZnodePath> {
     crate::judge::findings::contended_locks(revision).map(|(path, _)| path)
 }

@@ -1,4 +1,4 @@
-//! The holds, claims, pauses and depths at the locks and queues of a setting, from which a user chooses its limits.
+//! Measures the holds, claims, pauses and depths at the locks and queues that a setting matches, so that a user can choose limits for them.
 
 use zooscope_protocol::access::redact::Reader;
 use zooscope_protocol::api::settings::{ActivityQuery, PathActivity, SeenValue};
@@ -14,17 +14,17 @@ use crate::recognize::family_patterns::family_pattern;
 use crate::recognize::recipes::{DetectedLock, DetectedQueue, within};
 use crate::revision::Revision;
 
-/// Further matches are only counted.
+/// The maximum number of matches that are measured. Further matches are only counted.
 const MAX_MEASURED: u32 = 1_000;
 
 struct Survey<'a> {
-    /// Not restricted.
+    /// The full revision, including hidden znodes.
     revision: &'a Revision,
     now: Timestamp,
     activity: PathActivity,
 }
 
-/// Earlier values include those of hidden siblings and items, which may be gone. The caller must remove them if there can be any.
+/// The past values in the answer also cover hidden siblings and items, which may be gone by now. The caller must remove those values if anything can be hidden there.
 impl Query for ActivityQuery<'_> {
     type Answer = PathActivity;
 
@@ -66,7 +66,7 @@ impl Query for ActivityQuery<'_> {
 }
 
 impl Survey<'_> {
-    /// Returns whether the match is still measured.
+    /// Counts a match, and returns whether it is within the number of matches that are measured.
     fn count(&mut self, kind: DeclaredKind) -> bool {
         self.activity.kind.get_or_insert(kind);
         self.activity.matches += 1;
@@ -148,7 +148,7 @@ impl Survey<'_> {
         );
     }
 
-    /// The directory of many locks exists only while they are held, and an empty queue is not recognised after a restart.
+    /// Adds what the lessons remember about a path that is not a lock or queue right now. Many locks have a directory only while they are held, and an empty queue is not recognised after a restart.
     fn add_remembered(&mut self, named: &ZnodePath) {
         let has_pattern_above = named
             .parent()

@@ -23,13 +23,13 @@ use crate::revision::Revision;
 use crate::saturating_u32;
 use crate::state::applications::{Applications, DetectedApplication};
 
-/// What a revision has in one application.
+/// The parts of a revision that belong to one application.
 #[derive(Default)]
 struct Contents<'a> {
-    /// Each with the creation of its oldest znode here.
+    /// The application's sessions, each with the creation time of its oldest znode in the application.
     sessions: BTreeMap<SessionId, Timestamp>,
     queues: Vec<&'a ZnodePath>,
-    /// Sorted from worst to mildest.
+    /// The application's problems, sorted from worst to mildest.
     problems: Vec<Finding>,
     changes_per_second: f64,
 }
@@ -123,7 +123,7 @@ impl Query for ApplicationQuery<'_> {
     }
 }
 
-/// By the key of each application that has any.
+/// Returns the contents of each application that has any, by the application's key.
 fn contents<'a>(
     revision: &'a Revision,
     applications: &'a Applications,
@@ -152,7 +152,7 @@ fn contents<'a>(
     for group in &revision.causes().groups {
         let cause = &revision.findings().all[group.cause];
 
-        // A root may be shared by several applications, so the evidence decides first.
+        // Several applications may share a root, so the znodes of the evidence are checked before the path of the finding.
         let mut paths = cause.members.iter().chain(cause.paths());
         if let Some(path) = paths.find(|path| applications.owner(path).is_some()) {
             add(path, &|contents| {
@@ -211,8 +211,7 @@ fn summary(
     }
 }
 
-/// A process of a known application may have several sessions. A provider of Dubbo has one for each registry, and a Nimbus of Storm has
-/// one that tells only its host name.
+/// Returns the processes of an application. One process of a known application may have several sessions: a Dubbo provider has one for each registry, and Storm's Nimbus has an extra one that reveals only its host name.
 fn members(
     revision: &Revision,
     application: &DetectedApplication,
@@ -235,7 +234,7 @@ fn members(
         address.is_none_or(|address| addresses.insert(address.to_owned()))
     });
 
-    // Applications without a name write their IP address, so that one may stand for several processes.
+    // IP addresses are not used here: any application without a name writes its IP address, so one address may stand for several processes.
     let hosts = addresses.iter().map(|address| host_of(address));
     let hosts: BTreeSet<&str> = hosts
         .filter(|host| host.parse::<IpAddr>().is_err())
@@ -249,7 +248,7 @@ fn members(
     members
 }
 
-/// `elections` are the first ones of the application.
+/// Returns the leader of an application. `elections` lists the application's first few elections.
 fn leader(
     revision: &Revision,
     application: &DetectedApplication,
@@ -329,7 +328,7 @@ fn first_rows<'a>(
     paths.into_iter().take(ApplicationDetail::MAX_ROWS)
 }
 
-/// `text` is in lower case.
+/// Whether an application matches a text filter. `text` must be in lower case.
 fn mentions(application: &Application, text: &str) -> bool {
     let leader = application.leader.as_ref().map(Process::label);
     let texts = [application.title(), application.root.as_str()];

@@ -1,4 +1,4 @@
-//! The causes of a revision with their clients and their fixes.
+//! The views of a revision's problems: each cause with its clients and its fixes.
 
 use zooscope_protocol::Severity;
 use zooscope_protocol::access::redact::Reader;
@@ -26,7 +26,7 @@ impl Query for CausesQuery {
     type Answer = Vec<Cause>;
 
     fn answer(&self, revision: &Revision, _: &dyn Reader) -> Self::Answer {
-        /// Each fix is planned.
+        /// The maximum number of fixes that are offered. Each one costs a complete plan.
         const MAX_FIXES: usize = 200;
 
         let mut causes = causes(revision);
@@ -97,7 +97,7 @@ pub fn causes(revision: &Revision) -> Vec<Cause> {
     causes
 }
 
-/// An incident keeps a name that is merely unknown now, so it must learn when one was wrong.
+/// Adds a location that has turned out to be wrong. An incident keeps a client's name when it merely becomes unknown, so it must be told explicitly that the name was wrong.
 fn add_withdrawn_location(revision: &Revision, client: &mut ProblemClient) {
     let names = revision.visible_names();
     let session = client.session;
@@ -121,7 +121,7 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
             None => Vec::new(),
         };
 
-        // The clients of other resources in the directory are bystanders.
+        // If the directory contains several resources, the clients of the other resources are not involved.
         if let Some(((lock, _), holder)) =
             found.zip(cause.finding.long_hold().and(cause.finding.members.first()))
             && holder.is_within(path)
@@ -162,7 +162,7 @@ fn clients(revision: &Revision, cause: &Cause) -> Vec<ProblemClient> {
     clients
 }
 
-/// The holders in a deadlock, or the holder of a lock that does not move. A lock that changes hands has no blocker.
+/// Returns the blockers of a problem: the holders in a deadlock, or the holder of a stuck lock. A lock that keeps changing hands has no blocker.
 fn blockers(revision: &Revision, cause: &Cause) -> Vec<Blocker> {
     let is_deadlock = !cause.finding.deadlocked_locks().is_empty();
 
@@ -250,7 +250,7 @@ fn poison_item(revision: &Revision, cause: &Cause) -> Option<ProblemItem> {
         (item.data.as_deref()?, true)
     };
 
-    // Only the first of several messages is shown.
+    // If the item contains several messages, only the first is shown.
     let is_whole = is_whole && MessageCount::of(data, data.len()).is_none();
     let data = item_data(state.queue(queue)?.item_kind, data);
 
@@ -275,7 +275,7 @@ fn contender(member: Member, is_waiter: bool) -> ProblemClient {
     }
 }
 
-/// The waiters of a lock of one znode.
+/// Returns the clients that wait for a single-znode lock.
 fn watchers<'a>(
     revision: &'a Revision,
     lock: &'a ZnodePath,
@@ -299,7 +299,7 @@ fn watchers<'a>(
 }
 
 fn released_client(revision: &Revision, holder: &ReleasedHolder) -> ProblemClient {
-    // A holder whose znode is masked has lost its name.
+    // If the holder's znode is masked, its name has been removed, and its location must not be shown either.
     let location = revision.visible_names().location(holder.session);
     let location = location.filter(|_| holder.name.is_some());
 
@@ -336,7 +336,7 @@ fn owner(revision: &Revision, path: &ZnodePath) -> Option<ProblemClient> {
     })
 }
 
-/// The locks of a finding that would have none if they were elections.
+/// Returns the locks of a finding that may really be elections, in which case the finding would not apply.
 fn possible_elections(revision: &Revision, finding: &Finding) -> Vec<ZnodePath> {
     const MAX_LOCKS: usize = 8;
 
@@ -381,7 +381,7 @@ fn lock_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option<
     }
 }
 
-/// Not for an ordinary hold, a possible leader or a guess.
+/// Whether to recommend a release. It is not recommended if the hold is ordinary, the holder may be a leader, or the lock is only a guess.
 fn is_release_advisable(state: &Revision, path: &ZnodePath, finding: &Finding) -> bool {
     let is_within_limit = finding.severity == Severity::Info
         && state.declarations().limit(path, Limit::Hold).is_some();
@@ -432,7 +432,7 @@ fn queue_fix(revision: &Revision, path: &ZnodePath, finding: &Finding) -> Option
     std::iter::once(plain).chain(forced).find(is_possible)
 }
 
-/// While a returning item has no znode, an action finds it by its last one.
+/// Returns the target for an action on a returning item. While the item has no znode, the action identifies it by its last znode.
 fn returning_target(state: &Revision, queue: &ZnodePath, item: &ZnodePath) -> Option<Target> {
     if let Some(znode) = state.tree.get(item) {
         return Some(target(item.clone(), znode));

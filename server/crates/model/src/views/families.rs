@@ -1,4 +1,4 @@
-//! The rows of families, and the list of locks that has them.
+//! Builds the rows for families of locks, and the list of locks that contains those rows.
 
 use std::collections::BTreeMap;
 
@@ -85,7 +85,7 @@ fn listed_lock(revision: &Revision, path: &ZnodePath) -> Option<Lock> {
     Some(lock)
 }
 
-/// A family that is asked for by its pattern need not be folded.
+/// Returns the families that match a query. A family that is requested by its pattern is returned even if lists do not show it as one row.
 fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> Vec<LockFamily> {
     let patterns = match scope {
         LockScope::Family(pattern) => std::slice::from_ref(pattern),
@@ -104,19 +104,19 @@ fn matching_families(revision: &Revision, text: &str, scope: LockScope<'_>) -> V
     let families = patterns.iter().filter_map(|pattern| {
         let family = observations.families.by_pattern.get(pattern)?;
 
-        // All its locks may be hidden.
+        // All locks of the family may be hidden.
         let has_members = observations.family_size(pattern, &revision.catalog) > 0;
         (has_members || !family.removed.is_empty()).then_some((pattern, family.as_ref()))
     });
     rows(revision, families)
 }
 
-/// By pattern. Their contended members still lack [the details](with_member_details).
+/// Returns the families that lists show as one row, sorted by pattern. Their contended locks still lack [the details](with_member_details).
 pub(super) fn folded_families(revision: &Revision) -> Vec<LockFamily> {
     rows(revision, revision.folded_families())
 }
 
-/// Adds the holders and waiters of the contended members, once it is known which rows are shown.
+/// Adds the holders and waiters of a family's contended locks. Call this once it is known which rows are shown.
 pub(super) fn with_member_details(
     revision: &Revision,
     mut rows: Vec<LockFamily>,
@@ -130,7 +130,7 @@ pub(super) fn with_member_details(
     rows
 }
 
-/// Visits only the members that have waiters or are part of a problem. The others are in the totals of their family.
+/// Builds the rows of families. Only the locks that have waiters or a problem are visited. The other locks are covered by the totals of their family.
 fn rows<'a>(
     revision: &Revision,
     families: impl Iterator<Item = (&'a ZnodePath, &'a Family)>,

@@ -1,4 +1,4 @@
-//! Names the clients and applications of each host, and the sessions with the most watches, from their ephemeral znodes.
+//! Uses ephemeral znodes to name the clients and applications on each host, and the sessions with the most watches.
 
 use std::collections::{BTreeMap, BTreeSet};
 
@@ -19,7 +19,7 @@ const MAX_ZNODES_PER_SESSION: usize = 20;
 #[derive(Debug, Clone, Copy)]
 pub struct NamedHostsQuery<'a> {
     pub clients: &'a ClientHosts,
-    /// By host.
+    /// The sessions on each host.
     pub sessions: &'a BTreeMap<String, Vec<SessionId>>,
 }
 

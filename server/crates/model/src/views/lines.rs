@@ -1,4 +1,4 @@
-//! The children of a directory as members of a lock or queue: their order, and their marks.
+//! Presents the children of a directory as members of a lock or queue: in their order in line, and marked with their roles.
 
 use zooscope_protocol::tree::znode::{ChildMark, ChildRole};
 use zooscope_protocol::{LockKind, Member, MemberState, QueueKind, ZnodePath};
@@ -13,7 +13,7 @@ use crate::tree::Znode;
 
 /// The order of a directory that has contenders or items. It comes from the member index, so nothing has to be sorted.
 pub(super) struct Line<'a> {
-    /// Not restricted.
+    /// The directory in the full revision, including hidden children.
     directory: Directory<'a>,
     visible: &'a Znode,
     index: &'a MemberIndex,
@@ -22,11 +22,11 @@ pub(super) struct Line<'a> {
     is_by_number: bool,
 }
 
-/// Returns the mark of a child.
+/// A function that returns the mark of a child, which describes its role in a lock or queue.
 pub(super) type Marks<'a> = Box<dyn Fn(&ZnodePath) -> Option<ChildMark> + 'a>;
 
 impl<'a> Line<'a> {
-    /// `None` if the directory has no contenders and no items.
+    /// Returns the line at a path, or `None` if the directory has no contenders and no items.
     pub(super) fn at(revision: &'a Revision, path: &'a ZnodePath) -> Option<Self> {
         let directory = revision.full().directory(path)?;
         let index = directory.member_index?;
@@ -86,7 +86,7 @@ impl<'a> Line<'a> {
         match members[..] {
             [only] if self.is_by_number => Box::new(only.in_creation_order().map(|name| &**name)),
             [only] => Box::new(only.ordered.iter().map(|position| &*position.name)),
-            // Several libraries share the lock.
+            // Several libraries share the lock, so their contenders must be merged into one order.
             _ => {
                 let positions = members
                     .into_iter()
@@ -105,7 +105,7 @@ impl<'a> Line<'a> {
     }
 }
 
-/// `None` unless the directory belongs to a lock whose contenders stand in line.
+/// Returns the kinds of contenders in a directory. `None` unless the directory belongs to a lock whose contenders stand in line.
 fn contender_kinds(revision: &Revision, directory: &Directory<'_>) -> Option<Vec<MemberKind>> {
     let (path, lock) = lock_with_contenders_in(revision, directory.path)?;
     if lock.kind == LockKind::Group {
@@ -117,7 +117,7 @@ fn contender_kinds(revision: &Revision, directory: &Directory<'_>) -> Option<Vec
         return Some(own);
     }
 
-    // The directory is a part of a semaphore.
+    // The directory is an inner directory of a semaphore.
     let kinds = directory.member_index?.members.iter();
     let kinds = kinds.map(|(kind, _)| *kind);
     Some(
@@ -151,7 +151,7 @@ fn single_holder_mark(revision: &Revision, path: &ZnodePath) -> Option<ChildMark
     contender_marks(revision, path, lock)?(path)
 }
 
-/// `None` unless the holders of the lock are known.
+/// Returns the marks for the contenders of a lock, or `None` if its holders are unknown.
 fn contender_marks<'a>(
     revision: &'a Revision,
     path: &'a ZnodePath,
@@ -184,11 +184,11 @@ fn contender_marks<'a>(
     }))
 }
 
-/// `None` if the queue is empty.
+/// Returns the marks for the items of a queue, or `None` if the queue is empty.
 fn item_marks<'a>(revision: &'a Revision, queue: &'a DetectedQueue) -> Option<Marks<'a>> {
     let items = revision.full().items(queue)?;
 
-    // The next item would reveal where the hidden items stand, or which items have hidden claims.
+    // Marking the next item would reveal where the hidden items stand, or which items have hidden claims.
     let mut directories = std::iter::once(&queue.items).chain(&queue.claims);
     let has_hidden = directories.any(|directory| revision.hides_znodes_below(directory));
     let has_next = !has_hidden && queue.kind != QueueKind::DeadLetter;
@@ -215,7 +215,7 @@ fn mark(role: ChildRole, member: Option<Member>) -> ChildMark {
     }
 }
 
-/// The lock that has contenders in a directory, which is its own or one of its parts.
+/// Returns the lock whose contenders are in a directory. That is the lock's own directory or one of its inner directories.
 fn lock_with_contenders_in<'a>(
     revision: &'a Revision,
     directory: &ZnodePath,

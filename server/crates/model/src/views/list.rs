@@ -8,7 +8,7 @@ use crate::saturating_u32;
 /// The place of a lock or queue in a sorted list: its sort key, then its path.
 pub(super) type ListPosition = ([i64; 3], ZnodePath);
 
-/// `positions` are sorted, and match the text of the query. `row` is called only for the paths on the page.
+/// Returns one page of a list. `positions` must be sorted, and already filtered by the text of the query. `row` is called only for the paths on the page.
 pub(super) fn page<T, S>(
     query: &ListQuery<'_, S>,
     mut positions: Vec<ListPosition>,
@@ -50,7 +50,7 @@ fn index_after(positions: &[ListPosition], cursor: &ListCursor) -> usize {
 mod tests {
     use super::*;
 
-    /// Two rows and the next cursor, both as text.
+    /// Returns the page of two rows after a cursor, and the next cursor, both as text.
     fn two_after(rows: &[(i64, &str)], cursor: Option<&str>) -> (Vec<String>, Option<String>) {
         let position = |(key, path): &(i64, &str)| ([*key, 0, 0], ZnodePath::parse(path).unwrap());
         let cursor = cursor.map(|text| text.parse().unwrap());

@@ -131,14 +131,14 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     let record = revision.observations.locks.get(path)?;
     let lock = &record.detected;
 
-    // A free lock of one znode is not in the tree.
+    // A single-znode lock is not in the tree while it is free.
     let directory = revision.full().directory(path);
     let holders = directory.map(|directory| lock.rule.holders(&directory, max_members));
     let waiters = directory.map(|directory| lock.rule.waiters(&directory, max_members));
 
     let mut holders = revision.visible_members(holders.unwrap_or_default());
     if record.status.has_lease_ended {
-        // The last holder is worth showing only by its name.
+        // The last holder is worth showing only if it has a name.
         holders.retain(|holder| holder.identity.is_some());
         holders
             .iter_mut()
@@ -186,7 +186,7 @@ pub fn lock(revision: &Revision, path: &ZnodePath, max_members: usize) -> Option
     })
 }
 
-/// Says when a lease ends or has ended.
+/// Returns the finding that says when a lease ends or has ended.
 fn lease_finding(
     revision: &Revision,
     lock: &DetectedLock,
@@ -224,7 +224,7 @@ pub fn lock_member(revision: &Revision, lock: &ZnodePath, path: &ZnodePath) -> O
     revision.visible_member(revision.lock(lock)?.rule.member(&directory, path)?)
 }
 
-/// The lock that is this one znode, or whose directory or inner directory contains it.
+/// Returns the lock to which a znode belongs: the znode itself if it is a single-znode lock, or else the lock whose directory or inner directory contains it.
 pub fn lock_of(revision: &Revision, path: &ZnodePath) -> Option<ZnodePath> {
     revision.lock_of(path).map(|(lock, _)| lock)
 }
@@ -241,7 +241,7 @@ pub fn lock_paths(revision: &Revision, query: &str, sort: LockSort) -> Vec<Znode
     paths
 }
 
-/// The locks in a scope whose path, or an identity or a session in them, contains the query, ignoring case.
+/// Returns the locks in a scope that match a query, ignoring case. The query may occur in the lock's path, or in the identity or session of a contender.
 pub(super) fn matching_locks(revision: &Revision, query: &str, scope: LockScope<'_>) -> LockIndex {
     let index = in_scope(revision, scope);
     if query.is_empty() {
@@ -254,7 +254,7 @@ pub(super) fn matching_locks(revision: &Revision, query: &str, scope: LockScope<
     })
 }
 
-/// Whether the row of its family stands for a lock.
+/// Whether lists show a lock as part of its family's row instead of in a row of its own.
 pub(super) fn is_folded(revision: &Revision, path: &ZnodePath) -> bool {
     revision.family_of(path).is_some() && !has_problem(revision, path)
 }
@@ -264,7 +264,7 @@ pub(super) fn has_problem(revision: &Revision, path: &ZnodePath) -> bool {
     revision.causes().level(path).is_problem()
 }
 
-/// `query` must be in lower case.
+/// Whether a lock matches a text filter. `query` must be in lower case.
 pub(super) fn matches(
     revision: &Revision,
     path: &ZnodePath,

@@ -25,7 +25,7 @@ use crate::saturating_u32;
 const MAX_FINDINGS: usize = 20;
 const MAX_ROWS: usize = 10;
 const MAX_FAMILIES: usize = 5;
-/// Shorter waits come and go too fast to decide which families are listed.
+/// The minimum wait that affects which families are listed. Shorter waits come and go too fast.
 const MIN_LASTING_WAIT_S: u64 = 5;
 
 impl Query for StatusQuery {
@@ -48,10 +48,10 @@ impl Query for OverviewQuery<'_> {
     }
 }
 
-/// Keeps what the lists of locks and queues show for a text.
+/// The overview's text filter. It keeps the same rows that the lists of locks and queues show for that text.
 struct Filter<'a> {
     revision: &'a Revision,
-    /// In lower case.
+    /// The text to search for, in lower case.
     text: String,
 }
 
@@ -116,7 +116,7 @@ fn overview(revision: &Revision, filter: &Filter<'_>, reader: &dyn Reader) -> Ov
     let has_own_locks = locks.count(|it| it.class() != LockClass::Group && !it.has_application) > 0
         || queue_recipes.any(|recipe| recipe.application.is_none());
 
-    // Zero would be wrong if there are only locks that cannot be counted.
+    // If the acquisitions of no lock can be counted, a rate of zero would be misleading.
     let acquisitions = &revision.observations.acquisitions;
     let is_countable = others == 0 || all.count(|lock| lock.has_meter) > 0;
     let rate = revision.rate(acquisitions.total.as_ref());
@@ -164,7 +164,7 @@ fn sum_of_waiters(locks: &[(&ZnodePath, u32)]) -> u32 {
     counts.fold(0, u32::saturating_add)
 }
 
-/// Locks with problems, then those that block the most, then others that are held.
+/// Selects the locks for the overview: first those with problems, then those that block the most clients, then other held locks.
 fn top_locks(
     revision: &Revision,
     filter: &Filter<'_>,
@@ -206,7 +206,7 @@ fn top_locks(
     top
 }
 
-/// Families with problems, then those with a lasting wait. The others are chosen by their rate, which changes more slowly than their waiters.
+/// Selects the families for the overview: first those with problems, then those with a lasting wait. The rest are chosen by their rate, which changes more slowly than their number of waiters.
 fn top_families(revision: &Revision, filter: &Filter<'_>) -> Vec<LockFamily> {
     let rate = |family: &LockFamily| family.rate.unwrap_or_default();
     let urgency = |family: &LockFamily| {
@@ -244,7 +244,7 @@ fn worst_first(revision: &Revision, filter: &Filter<'_>) -> Vec<Queue> {
     queues
 }
 
-/// `queues` has the worst first.
+/// Adds up the queues. `queues` must be sorted with the worst first.
 fn queue_totals(mut queues: Vec<Queue>, reader: &dyn Reader) -> QueueTotals {
     // A hidden finding must not be counted.
     queues.redact(reader);

@@ -1,4 +1,4 @@
-//! The one state of a queue: from its findings, or else from the way its items have moved.
+//! Derives the single state that is shown for a queue: from its findings, or else from the way its items have moved.
 
 use zooscope_protocol::fact::limit::LimitBasis;
 use zooscope_protocol::{
@@ -11,7 +11,7 @@ use crate::recognize::members::MemberKind;
 use crate::recognize::recipes::DetectedQueue;
 use crate::revision::Revision;
 
-/// The findings that decide a state, each from a severity on. The first that applies wins.
+/// The findings that decide the state of a queue, each with the minimum severity at which it does. The first entry that applies wins.
 const FAULTS: [(FindingCode, Severity, QueueState); 9] = [
     (FindingCode::TakenLong, Severity::Info, QueueState::Stuck),
     (FindingCode::BlockedQueue, Severity::Info, QueueState::Stuck),
@@ -57,7 +57,7 @@ impl From<QueueState> for QueueVerdict {
     }
 }
 
-/// `None` if no finding decides the state. A hidden one is not revealed, but the queue is not called healthy either.
+/// Returns the state that the findings of a queue imply, if any. A hidden finding is not revealed, but the queue is not called healthy either.
 pub(super) fn fault_state(revision: &Revision, findings: &[Finding]) -> Option<QueueState> {
     // A returning item has no znode while a consumer has it.
     let is_visible =
@@ -98,7 +98,7 @@ pub(super) fn verdict(
         return QueueState::Scheduled.into();
     }
 
-    // ClickHouse clears its log of DDL long after the hosts have read it.
+    // ClickHouse clears its DDL log long after the hosts have read it.
     let flow = revision
         .observations
         .flow(path)
@@ -123,7 +123,7 @@ fn is_blocking_child(finding: &Finding) -> bool {
     )
 }
 
-/// `None` if the queue is idle, or has not shown that its consumers work.
+/// Derives the state from how the items have moved. `None` if the queue is idle, or has not shown that its consumers work.
 fn movement(
     revision: &Revision,
     path: &ZnodePath,
@@ -142,7 +142,7 @@ fn movement(
         return Some(QueueState::FallingBehind.into());
     }
 
-    // Slow consumers that finish together are no batch.
+    // Slow consumers that happen to finish together do not count as a batch.
     let usual_claim_ms = revision.lessons().usual_claim_ms(path).map(u64::from);
     let batch_interval_ms = rhythm.batch_interval_ms(revision.at);
     if batch_interval_ms.is_some() && usual_claim_ms < Some(thresholds.long_pause_ms()) {
@@ -160,7 +160,7 @@ fn movement(
     match flow.recent_trend(thresholds) {
         BacklogTrend::Rising => Some(QueueState::FallingBehind.into()),
         BacklogTrend::Falling { empty_in_ms } => {
-            // A delay queue keeps the items that are not due.
+            // A delay queue does not drain completely, because it keeps the items that are not due yet.
             let empty_in_ms = empty_in_ms.filter(|_| queue.kind != QueueKind::Delay);
             Some(QueueVerdict {
                 empty_in_minutes: empty_in_ms.map(|ms| ms.saturating_add(30_000) / 60_000),

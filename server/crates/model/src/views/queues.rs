@@ -73,7 +73,7 @@ pub fn queue(revision: &Revision, path: &ZnodePath) -> Option<Queue> {
     let Some(queue) = revision.queue(path) else {
         return backlog_queue(revision, path);
     };
-    // These would reveal how many items are hidden, and when they came.
+    // The flow and the oldest item would reveal how many items are hidden, and when they arrived.
     let has_hidden = revision.hidden_children(&queue.items) > 0;
     let (flow, oldest) = if has_hidden {
         (None, None)
@@ -230,14 +230,14 @@ pub fn items_after(
     limit: usize,
 ) -> Option<Vec<Item>> {
     queue_items(revision, path, |items| items.after(after, limit)).or_else(|| {
-        // If that item is gone, so are most of those before it.
+        // If the item `after` is gone, most of the items before it are gone too, so start from the beginning.
         let start = after
             .and_then(|name| backlog_items(revision, path)?.position(|item| item.name == name));
         items(revision, path, start.map_or(0, |index| index + 1), limit)
     })
 }
 
-/// `None` if there is no queue at the path.
+/// Returns a page of items, or `None` if there is no queue at the path.
 fn queue_items(
     revision: &Revision,
     path: &ZnodePath,
@@ -261,7 +261,7 @@ fn queue_items(
     Some(items)
 }
 
-/// Linear in the number of claims, whatever the number of items.
+/// Returns the oldest claims of a queue. Linear in the number of claims, whatever the number of items.
 fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
     const MAX_CLAIMS: usize = 500;
 
@@ -292,7 +292,7 @@ fn oldest_claims(revision: &Revision, path: &ZnodePath) -> Vec<Claim> {
     claims.take(MAX_CLAIMS).collect()
 }
 
-/// A hidden claim does not show who has taken the item.
+/// Adds the consumer that has taken an item. If the claim is hidden, the item does not reveal who has taken it.
 fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
     item.taken_by.take_if(|_| !revision.shows(claim));
     if let Some(consumer) = visible_claimant(revision, claim) {
@@ -302,7 +302,7 @@ fn add_consumer(revision: &Revision, item: &mut Item, claim: &ZnodePath) {
     }
 }
 
-/// The consumer that has taken an item with a claim, or with the contender of a whole lock. `None` if that znode is hidden.
+/// Returns the consumer that has taken an item. `claim` is its claim, or its contender if items are claimed with complete locks. `None` if that znode is hidden.
 pub(super) fn visible_claimant(revision: &Revision, claim: &ZnodePath) -> Option<Member> {
     let full = revision.full();
     let holder = full

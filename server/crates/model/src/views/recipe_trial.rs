@@ -36,16 +36,15 @@ impl Query for TrialQuery {
     }
 }
 
-/// It quotes only the declaration.
+/// The error quotes only the declaration, so it has nothing to redact.
 impl Redact for DeclarationError {
     fn redact(&mut self, _: &dyn Reader) {}
 }
 
-/// Tries a declaration on its own. Visits only subtrees that its path can match. `toml` is the declaration as it is written in the
-/// configuration.
+/// Tries one declaration by itself, and visits only the subtrees that its path can match. `toml` is the declaration as it is written in the configuration.
 ///
 /// # Errors
-/// Those of [`Declarations::with`].
+/// The same as for [`Declarations::with`].
 pub fn trial(
     revision: &Revision,
     declared: DeclaredRecipe,
@@ -69,7 +68,7 @@ pub fn trial(
             continue;
         }
 
-        // Its members are unknown, so no recipe is recognised there.
+        // The children of a left-out directory are unknown, so no recipe can be recognised there.
         if znode.is_left_out() {
             continue;
         }
@@ -129,7 +128,7 @@ fn annotation_trial(revision: &Revision, declared: &DeclaredRecipe, toml: String
     }
 }
 
-/// Why the console never acts on the lock or queue that is recognised here without the declaration.
+/// Returns the reason why the console never acts on the lock or queue that it already recognises at this path, without the declaration.
 fn protection(revision: &Revision, path: &ZnodePath) -> Option<Protection> {
     let znode = revision.tree.get(path)?;
     let mut indexes = revision.catalog.member_indexes.clone();

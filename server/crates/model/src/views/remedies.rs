@@ -35,7 +35,7 @@ pub fn remedies(revision: &Revision, path: &ZnodePath) -> (Vec<HolderRemedies>, 
         .map(|holder| holder_remedies(revision, holder))
         .collect();
     remedies.sort_by(|a, b| a.path.cmp(&b.path));
-    // Holders that are listed in one znode share its path.
+    // If one znode lists several holders, they all have the same path.
     remedies.dedup_by(|a, b| a.path == b.path);
 
     let fix = |(target, blockage)| {
@@ -52,7 +52,7 @@ fn holder_remedies(revision: &Revision, holder: &Member) -> HolderRemedies {
     let revoke = assess(revision.full(), &Action::Revoke(holder.into()))
         .map(|warnings| Advice::AskToRelease { warnings });
     let release = assess(revision.full(), &Action::Release(holder.into())).map(|mut warnings| {
-        // The first warning is about the old holder.
+        // Keep only the first warning, which describes how the old holder reacts.
         warnings.truncate(1);
         Advice::ForceRelease { warnings }
     });
@@ -104,7 +104,7 @@ fn remedy(kind: RemedyKind, advice: Result<Advice, Refusal>, target: Target) -> 
     }
 }
 
-/// Includes the client's address, its pod, and the number of its ephemeral znodes.
+/// Builds the remedy of stopping the client. It includes the client's address, its pod, and the number of its ephemeral znodes.
 fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let Some(session) = holder.session else {
         let refusal = if holder.has_stat() {
@@ -136,7 +136,7 @@ fn stop_client(revision: &Revision, holder: &Member) -> Remedy {
     let is_consumer = revision.queue_by_claim.contains_key(&holder.path);
     let may_own_more = revision.info.has_left_out_subtrees;
 
-    // The name of a pod from the past may belong to its successor by now.
+    // If the pod is only known from the past, its name may belong to a successor by now.
     let can_stop_pod = !is_disconnected && !revision.is_recorded;
     let pod = client_pod(holder, client.as_deref()).filter(|_| can_stop_pod);
     let why = if is_disconnected {
@@ -178,7 +178,7 @@ fn client_pod(holder: &Member, connection: Option<&str>) -> Option<ClientPod> {
     let location = holder.location.as_deref()?;
     let pod = location.pod.clone()?;
 
-    // A client without a name is called by its pod. Any other name may be that of a host.
+    // A client without a name of its own is named after its pod. Any other name may be the name of a different host.
     let name = holder.identity.as_deref().unwrap_or(&pod.name);
     let is_named_after_pod =
         contains_word(name, &pod.name) || contains_word(name, &location.address.to_string());
@@ -200,7 +200,7 @@ fn client_pod(holder: &Member, connection: Option<&str>) -> Option<ClientPod> {
     })
 }
 
-/// `7@web-1` contains `web-1`, and `web-12` does not.
+/// Whether a text contains a whole word: `7@web-1` contains `web-1`, but `web-12` does not.
 fn contains_word(text: &str, word: &str) -> bool {
     text.split_once(word).is_some_and(|(before, after)| {
         !before.ends_with(char::is_alphanumeric) && !after.starts_with(char::is_alphanumeric)

@@ -22,14 +22,14 @@ pub struct SearchQuery {
     paths: Vec<PathPattern>,
     conditions: Vec<Condition>,
     texts: Vec<TextTerm>,
-    /// The paths without `path:` and without a star. Each is a filter if its znode exists, and otherwise a pasted part of a path.
+    /// The terms that look like a path but have no `path:` and no star. If such a znode exists, the term is a path filter. Otherwise it is searched for as part of a path.
     bare_paths: Vec<(PathPattern, TextTerm)>,
 }
 
 #[derive(Debug, Clone, PartialEq, Eq, thiserror::Error)]
 #[error("character {position}: {reason}")]
 pub struct SearchQueryError {
-    /// Where the invalid term starts, from 1.
+    /// The position at which the invalid term starts, counted from 1.
     pub position: usize,
     reason: String,
 }
@@ -49,18 +49,18 @@ struct TextTerm {
     pattern: Regex,
     in_names: bool,
     in_data: bool,
-    /// Whether the name of an ancestor may match in place of the znode's own. That is so for plain words.
+    /// Whether the term may match the name of an ancestor instead of the znode itself. This is true for plain words.
     in_ancestors: bool,
-    /// Only for a word with a slash.
+    /// The term as a part of a path. Set only for a word that contains a slash.
     path_part: Option<PathPart>,
 }
 
 /// Successive segments of a path, such as `gateway/datasource/max`.
 #[derive(Debug, Clone)]
 struct PathPart {
-    /// Matches a name that begins with the last segment. Paths are built only for those.
+    /// Matches a name that begins with the last segment. The full path is built only for such names.
     last: Regex,
-    /// Matches a path in whose last name the part ends.
+    /// Matches a path that contains the segments, with the last segment in the path's final name.
     whole: Regex,
 }
 
@@ -75,13 +75,14 @@ struct Search<'a, T, R> {
     read_data: R,
     /// The path of the current znode.
     names: Vec<&'a str>,
-    /// The terms that the names of its ancestors match.
+    /// The terms that the names of the current znode's ancestors match.
     inherited: TermSet,
     page: SearchPage,
 }
 
-/// Finds up to `limit` znodes that follow the path `after`, whether or not it still exists. `is_time_up` is called after each znode, and ends
-/// the page. `read_data` is called for large znodes whose beginning does not match, and returns all their data, or `None` to skip them.
+/// Finds up to `limit` znodes that follow the path `after`, whether or not that path still exists.
+///
+/// `is_time_up` is called after each znode, and ends the page by returning true. `read_data` is called for a large znode whose mirrored beginning does not match. It returns the complete data, or `None` to skip the znode.
 pub fn search<'a>(
     tree: &'a Tree,
     query: &'a SearchQuery,
@@ -116,7 +117,7 @@ pub fn search<'a>(
     };
 
     if root.is_break() || search.visit_below(tree.root(), &progress, &last).is_break() {
-        // The last znode has no next page.
+        // If the search stopped at the last znode of the tree, there is no next page.
         search.page.next = search
             .path()
             .filter(|path| tree.next_path(&ZnodePath::root(), path).is_some());
@@ -141,7 +142,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
                 .collect()
         };
 
-        // A single term must match the znode itself, so its ancestors do not matter.
+        // If the query has only one term, it must match the znode itself, so the ancestors do not matter.
         let outer = self.inherited;
         let texts = &self.query.texts;
         for (bit, text) in texts.iter().enumerate().filter(|_| texts.len() > 1) {
@@ -158,7 +159,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
             self.names.pop();
         }
 
-        // No name is empty.
+        // No name is empty, so the empty default starts at the first child.
         for (name, child) in parent.children_after(last.first().copied().unwrap_or_default()) {
             let progress = step(name);
             if progress.iter().any(|progress| progress.is_dead_end()) {
@@ -243,8 +244,7 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         }
     }
 
-    /// Whether each text occurs in the current znode or in the name of an ancestor, and at least one in the znode itself. `data` is
-    /// `None` if it may not be read.
+    /// Whether every text term occurs in the current znode or in the name of an ancestor, and at least one occurs in the znode itself. `data` is `None` if the data may not be read.
     fn matches(&self, data: Option<&[u8]>) -> bool {
         let is_own = |text: &TextTerm| {
             text.is_in_name(&self.names) || data.is_some_and(|data| text.is_in_data(data))
@@ -257,13 +257,13 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
         }
     }
 
-    /// Whether the current znode matches if it has the right data.
+    /// Whether the current znode could match, depending on its data.
     fn may_match(&self) -> bool {
         let mut open = self.open_texts();
         open.all(|text| text.in_data || text.is_in_name(&self.names))
     }
 
-    /// The texts that no ancestor of the current znode has in its name.
+    /// Returns the text terms that no ancestor's name matches, and that the current znode must therefore match itself.
     fn open_texts(&self) -> impl Iterator<Item = &TextTerm> {
         let texts = self.query.texts.iter().enumerate();
         let open = texts.filter(|(bit, _)| self.inherited & (1 << bit) == 0);
@@ -276,10 +276,12 @@ impl<'a, T: FnMut() -> bool, R: FnMut(&ZnodePath) -> Option<Vec<u8>>> Search<'a,
 }
 
 impl SearchQuery {
-    /// Each text is a regular expression, which may use a few MiB while it runs.
+    /// The maximum number of text terms. Each is a regular expression, which may use a few MiB while it runs.
     const MAX_TEXTS: usize = 10;
     const MAX_REGEX_BYTES: usize = 1024 * 1024;
 
+    /// Parses a query.
+    ///
     /// # Errors
     /// At the first invalid term, with its position in characters.
     pub fn parse(text: &str) -> Result<Self, SearchQueryError> {
@@ -334,7 +336,7 @@ impl SearchQuery {
         Ok(rest)
     }
 
-    /// Decides what the bare paths mean in this tree.
+    /// Decides for each bare path whether it is a path filter or a text term, depending on whether its znode exists in this tree.
     fn resolved(&self, tree: &Tree) -> Self {
         let mut query = self.clone();
         for (pattern, part) in std::mem::take(&mut query.bare_paths) {
@@ -419,7 +421,7 @@ impl SearchQuery {
 }
 
 impl TextTerm {
-    /// Whether the term occurs in the last name of a path, or is a part of the path that ends in that name.
+    /// Whether the term occurs in the last name of a path, or matches several segments that end in that name.
     fn is_in_name(&self, names: &[&str]) -> bool {
         let name = names.last().copied().unwrap_or_default();
         let matches = |name: &str| self.pattern.is_match(name.as_bytes());
@@ -442,7 +444,7 @@ impl TextTerm {
 }
 
 impl PathPart {
-    /// Returns `None` if the word has no slash, or nothing else.
+    /// Parses a word as a part of a path. Returns `None` if the word has no slash, or consists only of slashes.
     fn parse(word: &str) -> Option<Self> {
         let part = word.trim_end_matches('/');
         if !word.contains('/') || part.is_empty() {
@@ -525,7 +527,7 @@ impl Condition {
     }
 }
 
-/// A session id also matches in the other base: Solr writes it as a decimal number into the names of its candidates.
+/// Returns the regular expression for a word. A session id matches in both hexadecimal and decimal, because Solr writes it in decimal into the names of its candidates.
 fn word_pattern(word: &str) -> String {
     const MIN_SESSION_CHARS: usize = 16;
 
@@ -536,7 +538,7 @@ fn word_pattern(word: &str) -> String {
     }
 }
 
-/// Includes the children that are left out, as far as their number is known.
+/// Returns the number of children, including left-out children as far as their number is known.
 fn children(znode: &Znode) -> u64 {
     match znode.coverage() {
         Coverage::LeftOut => u64::try_from(znode.stat().num_children).unwrap_or_default(),
@@ -549,7 +551,7 @@ fn has_uncounted_children(znode: &Znode) -> bool {
     znode.is_left_out() && !is_counted
 }
 
-/// 0 if the znode is not ephemeral.
+/// Returns the session that owns a znode, or 0 if the znode is not ephemeral.
 fn owner(znode: &Znode, _: Timestamp) -> u64 {
     znode.stat().ephemeral_owner as u64
 }

@@ -61,8 +61,7 @@ impl<'a> Suspects<'a> {
     }
 }
 
-/// The sessions with ephemeral znodes and the released holders that may still be running, the holders of stuck locks first. The query
-/// matches the id, client, identity or a lock path, ignoring case.
+/// Lists the sessions that have ephemeral znodes, and the released holders that may still be running. The holders of stuck locks come first. The query matches the id, the client, the identity or a lock path, ignoring case.
 pub fn sessions(revision: &Revision, query: &str, limit: usize) -> SessionList {
     let query = query.to_lowercase();
     let suspects = Suspects::of(revision);
@@ -137,7 +136,7 @@ pub fn session(revision: &Revision, id: SessionId) -> SessionDetail {
     }
 }
 
-/// Leaves out the held locks, and the identity unless it is known from a release.
+/// Returns the row of a session without its held locks. The identity is also left out, unless it is known from a release.
 fn summary(revision: &Revision, id: SessionId, suspects: &Suspects<'_>) -> Session {
     let waits = revision.waits();
     let released = suspects.released.get(&id);
@@ -221,7 +220,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
         });
     }
 
-    // The first waiter of a semaphore and its pending lease are one waiter.
+    // The first waiter of a semaphore has two znodes, its request and its pending lease, but is listed once.
     memberships.retain(
         |LockMembership {
              member: Member {
@@ -245,7 +244,7 @@ fn memberships(revision: &Revision, id: SessionId) -> Vec<LockMembership> {
     memberships.into_iter().filter_map(visible).collect()
 }
 
-/// Only the first holder has a tenure. The others count from their request.
+/// Returns how long a member has held its lock. The time of acquisition is used only for the first holder. For other holders, the time counts from their request.
 fn time_held(revision: &Revision, lock: &ZnodePath, member: &Member) -> Option<Elapsed> {
     if member.state != MemberState::Holding {
         return None;

@@ -17,7 +17,7 @@ pub struct Statistics {
     pub locks: BTreeMap<(LockKind, &'static str), u32>,
     /// The number of contenders that wait for a lock, without the candidates of elections.
     pub waiters: u32,
-    /// When the first of them queued.
+    /// The time at which the longest-waiting contender queued.
     pub waiting_since: Option<Timestamp>,
     pub queues: u32,
     pub items: u64,
@@ -36,7 +36,7 @@ impl Query for StatisticsQuery {
     }
 }
 
-/// It has no paths and no data.
+/// The statistics contain no paths and no data, so there is nothing to redact.
 impl Redact for Statistics {
     fn redact(&mut self, _: &dyn Reader) {}
 }

@@ -1,4 +1,4 @@
-//! Stuck locks: those that have a problem and do not change hands. Their holders and waiters come first in lists.
+//! A stuck lock is one that has a problem and does not change hands. Its holders and waiters come first in lists.
 
 use std::collections::BTreeMap;
 
@@ -8,7 +8,7 @@ use zooscope_protocol::{SessionId, ZnodePath};
 
 use crate::revision::Revision;
 
-/// The level of its problem, if that has a blocker at this lock.
+/// Returns the harm level of a lock's problem, if one of the lock's own holders is to blame.
 fn level(revision: &Revision, lock: &ZnodePath) -> HarmLevel {
     let level = revision.causes().level(lock);
     if level.is_problem() && !revision.blockers(lock).is_empty() {
@@ -18,7 +18,7 @@ fn level(revision: &Revision, lock: &ZnodePath) -> HarmLevel {
     }
 }
 
-/// The sessions that block a lock, each with the worst level.
+/// Returns the sessions that block a lock, each with the worst harm level among its locks.
 pub(super) fn holders(revision: &Revision) -> BTreeMap<SessionId, HarmLevel> {
     let causes = revision.causes();
 

@@ -9,7 +9,7 @@ use crate::revision::Revision;
 use crate::tree::{Record, Tree};
 use crate::views::search::{SearchQuery, search};
 
-/// All znodes, shared with the revision.
+/// Requests the whole tree, which is shared with the revision rather than copied.
 #[derive(Debug, Clone, Copy)]
 pub struct TreeQuery;
 
@@ -39,19 +39,19 @@ pub struct SearchPageQuery<'a> {
     pub query: &'a SearchQuery,
     pub after: Option<&'a ZnodePath>,
     pub limit: usize,
-    /// For conditions on the age of znodes.
+    /// The present time, for conditions on the age of znodes.
     pub now: Timestamp,
     pub is_time_up: &'a dyn Fn() -> bool,
     /// Reads the whole data of a large znode. It must return `None` for a masked one.
     pub read_data: &'a dyn Fn(&ZnodePath) -> Option<Vec<u8>>,
 }
 
-/// It is made from the restricted revision alone.
+/// A stored znode comes from the restricted revision alone, so there is nothing to redact.
 impl Redact for StoredZnode {
     fn redact(&mut self, _: &dyn Reader) {}
 }
 
-/// It is that of the restricted revision.
+/// The tree comes from the restricted revision, so there is nothing to redact.
 impl Redact for Tree {
     fn redact(&mut self, _: &dyn Reader) {}
 }

@@ -86,7 +86,7 @@ pub fn node(revision: &Revision, path: &ZnodePath) -> Option<Node> {
     let znode = revision.tree.get(path)?;
     let data = znode.data();
 
-    // Masked data is not truncated.
+    // Take the length from the full tree, so that masked data is not reported as truncated.
     let mirrored_length = revision
         .full()
         .tree
@@ -137,7 +137,7 @@ fn recipe_state(revision: &Revision, path: &ZnodePath) -> Option<RecipeState> {
 
     let (kind, _) = revision.kind_of(path, lock);
     let has_ended = revision.has_lease_ended(path);
-    // Counting without the hidden waiters would take the wait graph of the whole cluster.
+    // Omit the waiters if some may be hidden, because counting only the visible ones would need the wait graph of the whole cluster.
     let shows_waiters = lock.rule.shows_waiters() && !revision.hides_znodes_below(path);
 
     Some(RecipeState::Lock {
@@ -179,10 +179,9 @@ pub fn children(revision: &Revision, range: &ChildRange) -> ChildList {
     }
 }
 
-/// The children that follow a cursor, instead of `range.start`. `None` if the parent does not exist.
+/// Returns the children that follow a cursor, ignoring `range.start`. `None` if the parent does not exist.
 ///
-/// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if that child is deleted. Lists sorted by
-/// name have no key.
+/// A cursor is the sort key and name of the previous child, such as `-3/name`. It stays valid if that child is deleted. A list that is sorted by name has no key.
 pub fn children_after(
     revision: &Revision,
     range: &ChildRange,
@@ -216,7 +215,7 @@ struct Listing<'a> {
     range: &'a ChildRange,
     parent: &'a Znode,
     total: usize,
-    /// It is by name if the requested order does not apply.
+    /// The order of the children. It falls back to names if the requested order does not apply.
     sort: ChildSort,
     /// Set if the order is [`ChildSort::Line`].
     line: Option<Line<'a>>,
@@ -261,12 +260,12 @@ impl<'a> Listing<'a> {
 
         let children = self.parent.children();
         let mut children: Vec<_> = children.filter(|(name, _)| is_match(name)).collect();
-        // Stable, so that children with equal keys stay sorted by name.
+        // The sort is stable, so children with equal keys stay sorted by name.
         children.sort_by_cached_key(|(name, child)| sort_key(self.sort, name, child));
         Box::new(children.into_iter().map(|(name, _)| name))
     }
 
-    /// The index of the first child of the range. `None` if no name has its prefix.
+    /// Returns the index of the first child of the range. `None` if no name has the requested prefix.
     fn start(&self) -> Option<usize> {
         let range = self.range;
         if let Some(prefix) = &range.prefix {
@@ -274,7 +273,7 @@ impl<'a> Listing<'a> {
         }
 
         let middle = range.around.as_deref().and_then(|around| match self.sort {
-            // The next child takes the place of a missing one.
+            // If the requested child does not exist, the next child by name takes its place.
             ChildSort::Name => self.names().position(|name| name >= around),
             _ if self.parent.child(around).is_none() => None,
             _ => self.names().position(|name| name == around),
@@ -305,7 +304,7 @@ impl<'a> Listing<'a> {
                 let rank = Some(key).filter(|key| !key.is_empty());
                 let names: Vec<&str> = self.names().collect();
 
-                // A rank costs far more than a name.
+                // Use a binary search, because computing a rank costs far more than reading a name.
                 let listed = names.partition_point(|name| {
                     line_key(self.rank(name).as_deref(), name) <= line_key(rank, last)
                 });
