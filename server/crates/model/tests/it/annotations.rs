@@ -1,4 +1,4 @@
-//! What the console does not know about an application, and the declarations that tell it: notes, `actions = false` and marks.
+//! Tests the declarations that tell the console what it cannot know about an application: notes, `actions = false` and marks.
 
 use std::sync::Arc;
 
@@ -32,7 +32,7 @@ fn with_note(path: &str) -> Declaration {
     }
 }
 
-/// The revision with a declaration, when every wait has passed all thresholds.
+/// Returns the revision with a declaration, at a time when every wait has passed all thresholds.
 fn declare(zk: &TestTree, declaration: Declaration) -> Revision {
     let later = Timestamp(zk.now().0 + 700_000);
     zk.revision()
@@ -306,7 +306,7 @@ fn stated(path: &str, kind: DeclaredKind) -> Declaration {
     }
 }
 
-/// Also checks that a restart finds the same, and that a removal of the setting leaves no trace.
+/// Declares the kind of a path. Also checks that a restart gives the same result, and that removing the setting leaves no trace.
 fn state_kind(zk: &TestTree, path: &str, kind: DeclaredKind) -> Revision {
     let now = declare(zk, stated(path, kind));
     assert_eq!(

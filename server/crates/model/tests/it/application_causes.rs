@@ -98,7 +98,7 @@ fn problem_keeps_its_key_when_another_table_joins() {
 
 #[test]
 fn faults_of_one_process_are_one_problem() {
-    // `PART` is a job, a service or a shard. `PROCESS` is a number.
+    // In these templates, `PART` stands for a job, a service or a shard, and `PROCESS` for a number.
     let templates = [
         (
             FindingCode::JobBlocked,

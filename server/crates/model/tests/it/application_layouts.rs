@@ -1,4 +1,4 @@
-//! The applications without a recording in `tests/applications`, below a root with an unrelated name: recognition, protection and findings.
+//! Tests recognition, protection and findings for the applications that have no recording in `tests/applications`. Each is placed below a root with an unrelated name.
 
 use zooscope_model::views::Query as _;
 use zooscope_model::{Revision, check_change, new_children, views};
@@ -20,11 +20,11 @@ const NO_ADVICE: &str = "We do not know this mode of the application, so we have
 /// A healthy application. The paths are relative to its root.
 struct Specimen {
     name: &'static str,
-    /// In the format of [`LayoutTree`]. The first znode is an ordinary one that the application owns.
+    /// The znodes, in the format of [`LayoutTree`]. The first is an ordinary znode that the application owns.
     znodes: &'static str,
     /// The number of its locks and queues.
     recipes: usize,
-    /// The znodes without which it has no leader, one for each role. The main role first.
+    /// The znodes whose deletion leaves the application without a leader, one for each role. The main role comes first.
     leaders: &'static [&'static str],
 }
 
@@ -113,7 +113,7 @@ fn specimen(name: &str) -> &'static Specimen {
         .unwrap()
 }
 
-/// The revision after a tick now and one some seconds later.
+/// Returns the revision after two ticks: one now, and one `seconds` later.
 pub(crate) fn later(revision: &Revision, seconds: i64) -> Revision {
     let times = [revision.at, Timestamp(revision.at.0 + seconds * 1_000)];
     times
@@ -242,7 +242,7 @@ fn missing_leader_can_be_normal() {
         "initialize\nmembers",
         "initialize\nmembers/db0 @1\nconfig = {\"pause\":true}",
         "leader/election\ninstances/a @1\nservers/192.0.2.1 = DISABLED",
-        // Solr waits for votes.
+        // A Solr shard has no leader yet while its candidate waits for votes.
         "collections/c/leader_elect/s1/election/1-core_node1-n_0000000000 @1",
     ] {
         assert_eq!(findings(&later(&below(ROOT, znodes), 170)), [], "{znodes}");

@@ -1,5 +1,4 @@
-//! Single trees that real applications have left, in `fixtures/applications`, with the default thresholds. Each file has its scenario, and
-//! what the application said of itself. Whole runs are in `tests/applications` at the top of the repository.
+//! Tests with single trees that were captured from real applications, in `fixtures/applications`, with the default thresholds. Each file describes its scenario, and what the application reported about itself. Whole runs are in `tests/applications` at the top of the repository.
 
 use std::path::PathBuf;
 
@@ -27,7 +26,7 @@ struct Recording {
 
 impl Recording {
     fn load(name: &str) -> Self {
-        // Shown if the test fails.
+        // This output is shown only if the test fails.
         println!("recording {name}");
         let file = PathBuf::from(env!("CARGO_MANIFEST_DIR"))
             .join(format!("tests/fixtures/applications/{name}.json"));
@@ -76,7 +75,7 @@ pub(crate) fn revision(name: &str) -> Revision {
     Recording::load(name).revision()
 }
 
-/// A console that has seen this tree appear.
+/// Returns the revision of a console that has just seen this tree appear.
 fn just_begun(name: &str) -> Revision {
     let first = revision(name);
     with_tree(
@@ -104,7 +103,7 @@ fn lock_ending_with(revision: &Revision, end: &str) -> Lock {
         .unwrap_or_else(|| panic!("no lock at {end}"))
 }
 
-/// The codes and sentences of the findings that are more than information.
+/// Returns the codes and sentences of the findings that are warnings or critical.
 fn alarms(revision: &Revision) -> Vec<String> {
     let alarms = findings(revision)
         .into_iter()
@@ -159,7 +158,7 @@ fn all_children_are_protected_at_the_top_and_after_a_stop() {
 
 #[test]
 fn unknown_znode_beside_an_application_gets_a_warning() {
-    // Storm repeats the name of its root for one child, so no list can have it.
+    // Storm names one child after its root, so that child cannot be in a fixed list of known children.
     let storm = Recording::load("storm").moved("/streams", "").revision();
     let [warning] = check_change(&storm, &at("/streams/leader-info"))
         .unwrap()
@@ -332,7 +331,7 @@ fn shedlock_shows_its_end_and_can_be_released() {
     assert!(codes(&release("report").unwrap().effects).contains(&"late_release"));
     assert!(release("mail").is_err());
 
-    // No znode changes when it ends.
+    // The lease ends without any change to a znode.
     assert_eq!(
         lock_at(&later(&revision, 3_600), "/shedlock/report").held_by,
         0
@@ -430,7 +429,7 @@ fn old_backlog_is_reported_at_first_look_unless_it_moves() {
     let [alarm] = alarms(&bookkeeper.revision()).try_into().unwrap();
     assert_contains(&alarm, "backlog of 3 ledgers");
 
-    // A worker has deleted a mark, and nothing tells when.
+    // A worker has deleted a mark, and the stats do not show when.
     let mut paths = bookkeeper.nodes.iter().map(|(path, _)| path.clone());
     let directory = paths.find(|path| path.ends_with("/underreplication/ledgers/0000"));
     bookkeeper.stat(&directory.unwrap()).pzxid = Zxid(1_000_000);
@@ -441,7 +440,7 @@ fn old_backlog_is_reported_at_first_look_unless_it_moves() {
 fn later_write_dates_the_loss_of_a_leader() {
     const DELETION: i64 = 1_000_000;
 
-    // The write is of another application, or the registration of the only broker.
+    // The write that dates the fault comes from another application, or is the registration of the only broker.
     let first_look = |written: &str, zxid: i64, seconds_ago: i64| {
         let mut kafka = Recording::load("kafka");
         kafka.at.0 += 3_600_000;

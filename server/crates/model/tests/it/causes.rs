@@ -155,7 +155,7 @@ fn locks_of_a_family_that_a_session_leaks_are_one_problem() {
     zk.go("/l/order-3", &[1, 12]);
     zk.go("/l/order-5", &[1, 13]);
     zk.go("/l/behind", &[13, 14]);
-    // Another holder, and another family.
+    // One lock has another holder, and one belongs to another family.
     zk.go("/l/order-9", &[2, 15]);
     zk.go("/l/stock-1", &[1, 16]);
 
@@ -297,7 +297,7 @@ fn lock_that_changes_hands_has_no_blocker() {
         .collect();
     assert_eq!(blockers, [(1, 19)]);
 
-    // The others still wait too long, but not because of the new holder.
+    // The other clients have still waited for too long, but the new holder is not to blame.
     zk.delete(&zk.nth_child("/l", 0));
     assert_eq!(causes(&zk.after(&stuck)), []);
 }

@@ -13,7 +13,7 @@ use crate::support::{
 };
 use crate::test_tree::TestTree;
 
-/// A tree whose every change the console sees. Items with the prefix `queue-` are Curator's.
+/// A tree in which the console sees every change. Items with the prefix `queue-` are Curator's.
 struct Scene {
     zk: TestTree,
     now: Revision,
@@ -47,7 +47,7 @@ impl Scene {
         self.now = self.zk.after(&self.now);
     }
 
-    /// Two sessions take turns. Each item is claimed in `places`, and then its namesakes are deleted in this order.
+    /// Two sessions process the items in turn. Each item is claimed in the directories `places`. Then the znodes with its number are deleted from the directories `deletions`, in that order.
     fn work(&mut self, numbers: Range<i64>, places: &[&str], deletions: &[&str]) {
         for number in numbers {
             for place in places {

@@ -66,7 +66,7 @@ fn problem_plan_and_event_use_the_name_of_the_lock_page() {
     assert_same_views_of_lock(&revision);
 }
 
-/// The history of one lock has no other znodes.
+/// Returns a recorded revision with only the znodes of `/l`, as in the history of one lock.
 fn recorded_lock(live: &Revision) -> Revision {
     let mut znodes = recorded_znodes(live);
     znodes.retain(|path, _| path.is_within(&at("/l")));
@@ -88,7 +88,7 @@ fn deadlock_uses_the_registered_names() {
     let mut zk = registered_contenders();
     zk.curator("/m", &[2, 1]);
 
-    // A session that had waited before it took its lock might be a standby.
+    // Recreate the waiter, because a session that began to wait before it took its own lock could be a standby.
     let waiter = zk.nth_child("/l", 1);
     zk.delete(&waiter);
     zk.create(&waiter, 2, b"10.0.0.7");
@@ -205,7 +205,7 @@ fn name_from_a_masked_or_hidden_znode_is_not_shown() {
     }
 }
 
-/// Session 1 runs in a pod, as a look-up for its contender at `lock` has shown.
+/// Returns a revision in which a look-up for the contender at `lock` has shown that session 1 runs in a pod.
 fn with_pod(zk: &TestTree, lock: &str) -> Revision {
     let location = Location {
         address: [10, 0, 0, 7].into(),

@@ -9,24 +9,23 @@ use zooscope_protocol::{Declaration, FindingCode, LockKind, Severity};
 use crate::support::{all_locks, at, declaration, declarations, find};
 use crate::test_tree::{TestTree, guid, hex};
 
-/// The failed attempts that are reported.
+/// Which failed attempts the console reports.
 #[derive(Debug, Clone, Copy, PartialEq)]
 enum Reported {
     All,
-    /// Those that the console sees as waiters.
+    /// Only the attempts that the console has seen as waiters are reported.
     Seen,
     Never,
 }
 
-/// Znodes are `PATH` or `PATH = DATA`. `{n}` is the sequence number, `{h}` and `{g}` are UUIDs, `{s}` and `{x}` the session. A path that
-/// starts with `+` is persistent.
+/// The znodes of one recipe. Each is written as `PATH` or `PATH = DATA`, and a path that starts with `+` is persistent. `{n}` is the sequence number, `{h}` and `{g}` are UUIDs, and `{s}` and `{x}` are the session.
 #[derive(Debug, Clone, Copy)]
 struct Case {
     recipe: &'static str,
     reported: Reported,
     setup: &'static [&'static str],
     holder: &'static str,
-    /// Empty if it looks like the holder.
+    /// The znodes of a contender. Empty if a contender looks like the holder.
     contender: &'static [&'static str],
 }
 
@@ -55,7 +54,7 @@ const OOZIE: &[&str] = &["+/o/job_id_sequence", "+/o/locks"];
 const KAZOO_SEMAPHORE: &[&str] = &["+/s = 1", "+/s-__lock__"];
 const CURATOR_ATTEMPT: &[&str] = &["/s/locks/_c_{g}-lock-{n}", "/s/leases/_c_{g}-lease-{n}"];
 
-// A table with one line for each case.
+// Each case of this table stays on one line.
 #[rustfmt::skip]
 const CASES: &[Case] = {
     use Reported::{All, Never, Seen};
@@ -107,7 +106,7 @@ const CASES: &[Case] = {
     ]
 };
 
-/// These have no znode for each contender. Or, in `mixed.Lock`, each library has a holder of its own.
+/// The recipes without a case. Their contenders have no znodes of their own, except in `mixed.Lock`, where each library has its own holder.
 const WITHOUT_CASE: [&str; 11] = [
     "helix.ZKDistributedNonblockingLock",
     "shedlock.ZookeeperCuratorLockProvider",
@@ -206,7 +205,7 @@ impl Scene {
     }
 }
 
-/// Each number has a session of its own. Returns the path.
+/// Creates a znode and returns its path. Each `number` gets a session of its own.
 fn create(zk: &mut TestTree, znode: &str, number: u32) -> String {
     let session = i64::from(number) + 1;
     let znode = znode
@@ -257,7 +256,7 @@ fn every_lock_recipe_has_a_case() {
 
 #[test]
 fn attempts_are_reported_without_empty_directories() {
-    // Without its inner lock, Salt's semaphore could be anything. kazoo creates no containers.
+    // Salt's semaphore is skipped: it cannot be recognised without its inner lock, but it uses kazoo, which creates no containers.
     let cases = CASES
         .iter()
         .filter(|case| case.recipe != "salt.zk_concurrency");

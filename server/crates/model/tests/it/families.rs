@@ -38,7 +38,7 @@ impl Run {
         self.zk.delete(&self.zk.nth_child(lock, 0));
     }
 
-    /// A contender that comes and goes between two revisions.
+    /// Lets a contender come and go between two revisions.
     fn pass(&mut self, lock: &str, number: u32) {
         let contender = format!("{lock}/{}__lock__{number:010}", hex(number));
         self.zk.ephemeral(&contender, 99);
@@ -50,7 +50,7 @@ fn order(number: i64) -> String {
     format!("/locks/order-{number}")
 }
 
-/// Each is held by a session of its own.
+/// Creates `count` locks of one family, each held by a different session.
 fn orders(count: i64) -> TestTree {
     let mut zk = TestTree::default();
     (1..=count).for_each(|number| zk.go(&order(number), &[number]));

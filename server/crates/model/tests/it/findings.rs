@@ -19,7 +19,7 @@ use crate::test_tree::{TestTree, guid, hex};
 
 #[test]
 fn recorded_trees_have_no_false_findings() {
-    // A recorded cycle or self-wait is too young to be a problem.
+    // The cycles and self-waits in the recordings are too young to be problems.
     let expected = [(
         "kazoo-2.11-lock-nonephemeral",
         FindingCode::PersistentContender,
@@ -29,7 +29,7 @@ fn recorded_trees_have_no_false_findings() {
         let revision = one_second_later(fixture(&file));
         let codes: Vec<FindingCode> = findings(&revision)
             .into_iter()
-            // The clients waited until the tree was recorded.
+            // Long waits are ignored, because the clients had to wait until the tree was recorded.
             .filter(|finding| {
                 finding.severity > Severity::Info && finding.code() != FindingCode::WaitingLong
             })
@@ -63,7 +63,7 @@ fn one_second_later(revision: Revision) -> Revision {
 fn long_held_lock_is_reported_by_thresholds() {
     let mut zk = TestTree::default();
     zk.kazoo("/l", &[1]);
-    // The first minute measures its rate.
+    // The console needs the first minute to measure the rate.
     let alone = tick_after(&zk.revision(), 60);
     assert_eq!(
         alone
@@ -94,7 +94,7 @@ fn long_held_lock_is_reported_by_thresholds() {
         sentences[0], sentences[1],
         "the sentence does not change every second"
     );
-    // The console did not see it acquire.
+    // The console did not see the holder acquire the lock.
     assert_contains(
         &sentences[0],
         "is blocking 1 client on /m. It requested the lock at ",
@@ -193,7 +193,7 @@ fn long_leadership_is_not_critical() {
     assert_eq!(findings(&tick_after(&zk.revision(), 700)), []);
     for contend in [TestTree::kazoo, TestTree::curator] {
         let mut zk = TestTree::default();
-        // Elections are below `/locks`, too.
+        // A path below `/locks` may still be an election.
         contend(&mut zk, "/locks/scheduler", &[1, 2]);
         let found = findings(&tick_after(&zk.revision(), 700));
         assert_eq!(
@@ -249,7 +249,7 @@ fn old_persistent_lease_is_possibly_abandoned() {
     let revision = zk.revision();
     assert_eq!(find(&revision, FindingCode::PossiblyAbandoned), None);
 
-    // Only the time changes, and nobody waits.
+    // Only the time changes, and no client waits.
     let later = revision.tick(Timestamp(zk.now().0 + 60_000)).unwrap();
     let finding = expect_finding(&later, FindingCode::PossiblyAbandoned);
     let lease = lock_at(&later, "/s").holders.remove(0);

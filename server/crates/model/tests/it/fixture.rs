@@ -41,7 +41,7 @@ impl Fixture {
     }
 
     pub(crate) fn load(name: &str) -> Self {
-        // Shown if the test fails.
+        // This output is shown only if the test fails.
         println!("fixture {name}");
         let read =
             |folder: &PathBuf| std::fs::read_to_string(folder.join(format!("{name}.json"))).ok();
@@ -60,7 +60,7 @@ impl Fixture {
         }
     }
 
-    /// After a report of the recorded watches at a lock.
+    /// Applies a report with the watches that were recorded at a lock.
     pub(crate) fn with_watches(self, lock: &str) -> Self {
         let mut report = support::watches(&self.revision, lock, 1, &[]);
         let recorded = self.watches.as_array().unwrap().iter().map(|watch| {

@@ -8,7 +8,7 @@ use zooscope_protocol::{FindingCode, Severity};
 use crate::support::{after_seconds, assert_contains, at, expect_finding, framed};
 use crate::test_tree::TestTree;
 
-/// It is due when it is created.
+/// The name of a delayed item that is due as soon as it is created.
 const DELAYED: &str = "queue-|18BCFE56800|0000000000";
 const PLAIN: &str = "queue-0000000000";
 const KAZOO: &str = "entry-100-0000000000";

@@ -15,7 +15,7 @@ use crate::restricted::NameRules;
 use crate::support::{all_queues, at, declarations, expect_finding, overview};
 use crate::test_tree::{TestTree, hex};
 
-/// The console keeps 1,000, and lets 250 more gather before it forgets any.
+/// The console keeps 1,000 free locks, and lets 250 more accumulate before it forgets any.
 const MAX_KEPT: usize = 1_250;
 
 struct Run {

@@ -1,4 +1,4 @@
-//! Locks and queues whose clients do something else than their names suggest. Each fault has a healthy twin.
+//! Tests locks and queues whose clients behave differently from what the znode names suggest. Each fault is paired with a similar healthy case.
 
 use std::fmt::Display;
 use std::sync::Arc;
@@ -44,7 +44,7 @@ impl Run {
         }
     }
 
-    /// Four sessions have taken turns of a second at one znode.
+    /// Starts with a single-znode lock that four sessions have held in turn, for a second each.
     fn with_single_lock(path: &str, name: fn(i64) -> String) -> Self {
         let mut run = Self::new();
         for session in (1..=4).cycle().take(32) {
@@ -60,7 +60,7 @@ impl Run {
         self.now = self.zk.after(&self.now);
     }
 
-    /// Returns the znode.
+    /// Adds a contender, and returns the path of its znode.
     fn join(&mut self, label: &str, session: i64, data: &str) -> String {
         let znode = format!("{label}{:010}", self.next_number);
         self.next_number += 1;
@@ -83,7 +83,7 @@ impl Run {
         }
     }
 
-    /// Every server lists its watches.
+    /// Applies a report in which every server lists its watches.
     fn report(&mut self, lock: &str, watched: Watches<'_>) {
         let mut report = watches(&self.now, lock, 0, watched);
         report.at = self.zk.now();
@@ -124,7 +124,7 @@ impl Run {
         self.delete(LOCK);
     }
 
-    /// Each znode lasts for `ms`, and the next one follows at once.
+    /// Lets the sessions hold the lock in turn. Each hold lasts for `ms`, and the next one follows at once.
     fn hand_over(&mut self, sessions: &[i64], ms: i64) {
         for session in sessions.iter().cycle().take(40) {
             self.create(LOCK, *session, &worker(*session));
@@ -222,7 +222,7 @@ fn past_holders_that_watch_are_blocked() {
     run.wait(65_000);
     assert_eq!(run.verdicts(), [UNSURE]);
 
-    // The holder and a session that has never held the lock watch it, too.
+    // The lock is watched by its holder, and by a session that has never held it.
     run.report(LOCK, &[(LOCK, &[1, 9])]);
     assert_eq!(run.verdicts(), [UNSURE]);
 
@@ -271,7 +271,7 @@ fn watchers_of_an_earlier_hold_do_not_count() {
     assert_eq!(run.verdicts(), [UNSURE]);
 }
 
-/// Returns the znode of a holder that others pass for over a minute. With `is_timeout`, they watch it while they stay.
+/// Lets other contenders come and go behind one holder for over a minute, and returns the holder's znode. With `is_timeout`, they watch the holder while they are in line.
 fn pass_long_holder(run: &mut Run, label: &dyn Fn(u32) -> String, is_timeout: bool) -> String {
     let join =
         |run: &mut Run, session| run.join(&label(run.next_number), session, &worker(session));
@@ -331,7 +331,7 @@ fn watch_of_an_earlier_attempt_blocks_no_reader() {
     let mut run = Run::new();
     let holder = pass_long_holder(&mut run, &|_| "/l/lock-r_".to_owned(), false);
 
-    // Session 2 has once timed out as a writer, and now reads beside session 3.
+    // Session 2 timed out as a writer earlier, and now reads at the same time as session 3.
     for _ in 0..30 {
         let readers = [2, 3].map(|session| run.join("/l/lock-r_", session, &worker(session)));
         for reader in readers {

@@ -1,4 +1,4 @@
-//! Locks that are known only by how they change hands, and the healthy things that resemble them. All thresholds are the defaults.
+//! Tests locks that are recognised only by how they change hands, and healthy patterns that resemble them. All thresholds are the defaults.
 
 use zooscope_model::{Input, Revision, views};
 use zooscope_protocol::tree::recipe::DeclaredKind;
@@ -17,7 +17,7 @@ type Verdict = (FindingCode, Severity);
 const OVERDUE: Verdict = (FindingCode::HeldLong, Severity::Warn);
 const STUCK: Verdict = (FindingCode::HeldLong, Severity::Critical);
 
-/// A tree whose every change the console sees.
+/// A tree in which the console sees every change.
 struct Scene {
     zk: TestTree,
     now: Revision,
@@ -34,7 +34,7 @@ impl Scene {
         }
     }
 
-    /// `#` stands for a sequence number, and `?` for an id. Session 0 creates a persistent znode.
+    /// Creates a znode. In `form`, `#` stands for a sequence number and `?` for an id. Session 0 creates a persistent znode.
     fn create(&mut self, form: &str, session: i64) -> String {
         let path = form
             .replace('#', &format!("{:010}", self.numbers))
@@ -112,7 +112,7 @@ fn numbered_lock_is_found_by_any_name() {
         "/invoice/lock-#",
         "/invoice/write-#",
     ] {
-        // Without a lock's name it is a guess. `write-` is the name in ZooKeeper's recipe for shared locks.
+        // Unless its name suggests a lock, the lock is only a guess. `write-` is the name in ZooKeeper's recipe for shared locks.
         let stuck = if form.contains("lock") || form.contains("write") {
             STUCK
         } else {
@@ -164,7 +164,7 @@ fn lock_of_one_znode_is_overdue_after_30_seconds() {
         assert_eq!(scene.verdicts_after(29), [], "{form}");
         assert_eq!(scene.verdicts_after(1), [OVERDUE], "{form}");
 
-        // So large a tree takes another way through the first scan.
+        // The first scan takes a different code path for a tree of this size.
         (0..1_000).for_each(|number| scene.zk.dir(&format!("/other/{number}")));
         scene.restart();
         assert_eq!(scene.verdicts(), [OVERDUE], "{form}");

@@ -1,4 +1,4 @@
-//! A held lock stays as it is while its waiters leave and the server deletes empty containers.
+//! Tests that a held lock looks the same while its waiters leave and the server deletes empty containers.
 
 use std::path::Path;
 
@@ -13,7 +13,7 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, guid, hex};
 
-/// What an operator can see of a lock's first holder, and do to it.
+/// What an operator can see of a lock's first holder, and which actions on it are possible.
 #[derive(Debug, PartialEq)]
 struct Hold {
     holder: ZnodePath,
@@ -65,7 +65,7 @@ fn last_waiter(revision: &Revision) -> Option<ZnodePath> {
     locks.find_map(|mut lock| Some(lock.waiters.pop()?.path))
 }
 
-/// The stat does not show a container, so this may be any directory that has lost its children.
+/// Returns a directory that may be an empty container. The stat does not identify containers, so this is any directory that has lost its children.
 fn empty_directory(tree: &Tree) -> Option<ZnodePath> {
     tree.walk().find_map(|(path, znode)| {
         let is_empty = znode.child_count() == 0 && znode.stat().children_created() > 0;
@@ -137,7 +137,7 @@ fn curator_semaphore_is_one_lock_between_all_steps() {
     let first = (Hold::at(&now, &at("/s")), lock_at(&now, "/s").held_since);
     assert_eq!(first.0.as_ref().unwrap().release, None);
 
-    // Each step creates a znode or deletes it: the server deletes `locks`, and a second client gives up.
+    // Each step creates its znode, or deletes it if it exists. So the server deletes `locks`, and a second client gives up.
     let locks = || "/s/locks".to_owned();
     for znode in [
         locks(),

@@ -11,7 +11,7 @@ use zooscope_protocol::{Content, Declaration, Stat, View, Zxid};
 use crate::declared::declared_revision;
 use crate::support::{at, declaration, declarations, record, view_content, within_cpu_time};
 
-/// For one input. It is meant to catch an explosion, not to measure speed.
+/// The time limit for one input. It is meant to catch an explosion, not to measure speed.
 const MAX_CPU_TIME: Duration = Duration::from_secs(2);
 
 fn is_refused(change: impl Fn(&mut Declaration)) -> bool {
@@ -36,7 +36,7 @@ fn large_regular_expressions_are_refused() {
         "64 KiB"
     );
 
-    // Short texts that are large when compiled.
+    // These patterns are short, but become large when compiled.
     for large in [
         r"((\w{50}){50}){50}(?<sequence>\d+)",
         r"\w{1000}{1000}(?<sequence>\d+)",
@@ -48,7 +48,7 @@ fn large_regular_expressions_are_refused() {
         );
     }
 
-    // Engines with linear time do not support these.
+    // Regex engines that run in linear time do not support these patterns.
     for unsupported in [
         r"(a)\1(?<sequence>\d+)",
         r"(?=a)(?<sequence>\d+)",

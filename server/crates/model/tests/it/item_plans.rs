@@ -152,7 +152,7 @@ fn requeue_to_head_lowers_number_or_priority() {
     assert!(codes(&plan.work.guards).contains(&"name_is_free"));
     assert!(!codes(&plan.warnings).contains(&"priority_changes"));
 
-    // The first item has another priority, so the item gets a lower one.
+    // The first item has a different priority, so the moved item gets a lower priority value.
     let urgent = format!("{queue}/entries/entry-005-0000000007");
     let more = with_znode(&kazoo, &urgent, 900, b"x");
     let plan = head(&more, queue, 2).unwrap();
@@ -351,7 +351,7 @@ fn give_back(
     try_plan(revision, &Action::GiveBack(GiveBack { target, to, force }))
 }
 
-/// A fixture, a queue whose first item is taken, its claim, and the session of the consumer.
+/// Each case has a fixture, a queue whose first item is taken, the claim on that item, and the session of the consumer.
 const TAKEN_ITEMS: [(&str, &str, &str, i64); 2] = [
     (
         "kazoo-2.11-locking-queue",
@@ -742,7 +742,7 @@ fn likely_and_application_queues_refuse_actions() {
     }
 
     assert_eq!(target.path.parent(), ZnodePath::parse(queue).ok());
-    // The server refuses this unless a rule of the policy allows it.
+    // The console's server refuses a plan with this warning unless a policy rule allows it.
     let deletion = try_plan(&recorded, &Action::DeleteTree(target)).unwrap();
     assert!(codes(&deletion.warnings).contains(&"protection"));
 }

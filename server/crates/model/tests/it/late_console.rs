@@ -1,4 +1,4 @@
-//! What the counters and times of a lock tell a console that starts during an incident. Each stuck lock has elections as twins.
+//! Tests what a console that starts during an incident can infer from a lock's counters and times. Each stuck lock is paired with elections that look similar.
 
 use std::collections::VecDeque;
 
@@ -39,7 +39,7 @@ struct History {
     now: i64,
     zxid: i64,
     directory: Stat,
-    /// With their sequence numbers.
+    /// The contenders in line, each with its sequence number.
     line: VecDeque<(u32, Stat)>,
 }
 
@@ -83,7 +83,7 @@ impl History {
         self
     }
 
-    /// A client that has a session queues.
+    /// A client that already has a session joins the line.
     fn join(&mut self) -> &mut Self {
         let stat = Stat {
             ephemeral_owner: self.zxid,
@@ -100,7 +100,7 @@ impl History {
         self.join()
     }
 
-    /// A deletion and the end of a session are both one transaction.
+    /// Removes a contender. That takes one transaction, whether its znode is deleted or its session ends.
     fn leave(&mut self, place: usize) -> &mut Self {
         self.zxid += 1;
         self.line.remove(place).unwrap();
@@ -173,7 +173,7 @@ impl History {
         }
     }
 
-    /// Checks the first look after 70 seconds without a change, and that after a week.
+    /// Checks the verdict of a console that starts after 70 seconds without a change, and of one that starts after a week.
     #[track_caller]
     fn assert_stays(&self, expected: Verdict) {
         for ms in [70 * SECOND, 7 * DAY] {
@@ -252,7 +252,7 @@ fn verdict_lasts_while_the_line_grows_or_its_head_gives_up() {
     let later = first.next(tree, info(ClusterStatus::Live), Timestamp(lock.now));
     assert_eq!(verdicts(&later), [STUCK]);
 
-    // The tree alone no longer tells.
+    // The tree alone no longer shows that this is a lock.
     lock.assert_first_look(UNSURE);
 }
 
@@ -306,7 +306,7 @@ fn election_is_not_critical_after_its_standby_has_crashed() {
             election.daemons(count).standby_crashes(500, crash_ms);
             election.assert_stays(UNSURE);
 
-            // The standby leads now, so its crashes were before the holder.
+            // The former standby is now the leader, so its crashes happened before the present holder's term.
             election.leader_restarts(count - 1, SECOND);
             election.assert_stays(UNSURE);
 

@@ -47,8 +47,9 @@ impl LayoutTree {
         Self(live_revision(tree, Timestamp(1_000)))
     }
 
-    /// Checks the only lock, and that it can be released only if it is certain and belongs to no other application. `members` are the
-    /// holders and the waiters: `a b | c>b` if `a` and `b` hold and `c` waits for `b`.
+    /// Checks the only lock of the tree. Also checks that it can be released only if it is certainly a lock and belongs to no known application.
+    ///
+    /// `members` lists the holders and the waiters: `a b | c>b` means that `a` and `b` hold, and `c` waits for `b`.
     #[track_caller]
     pub(crate) fn check_lock(
         &self,
@@ -105,7 +106,7 @@ impl LayoutTree {
         lock
     }
 
-    /// Checks the only queue, and that its items can be requeued only if it is certain and belongs to no other application.
+    /// Checks the only queue of the tree. Also checks that its items can be requeued only if it is certainly a queue and belongs to no known application.
     #[track_caller]
     pub(crate) fn check_queue(
         &self,

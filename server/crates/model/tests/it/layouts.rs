@@ -63,7 +63,7 @@ fn flink_job_is_not_a_double_barrier() {
 
 #[test]
 fn flink_locks_are_not_a_barrier() {
-    // A Java object begins with these bytes.
+    // A serialised Java object begins with these bytes.
     let flink = |data: &[u8]| {
         let mut zk = TestTree::default();
         zk.create("/flink/c/jobgraphs/j", 0, data);
@@ -102,11 +102,11 @@ fn directory_named_like_semaphore_part_is_a_lock() {
     written.check_lock(path, CLIENT_LOCK, Likely, "lock-0000000000 |");
     let names = "curator.InterProcessSemaphoreV2 or curator.InterProcessSemaphoreMutex";
 
-    // The first waiter creates its lease at once. Without a lease it may be a mutex.
+    // The first waiter of a semaphore creates its lease at once. Without a lease, the layout may be a mutex.
     let first = LayoutTree::parse("/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases");
     first.check_lock("/s", names, Likely, "| _c_{a}-lock-0000000000>leases");
 
-    // A foreign child does not make it a mutex, because its inner lock must not be touched.
+    // A foreign child does not turn the semaphore into a mutex, because its inner lock must still not be touched.
     let with_foreign_child = LayoutTree::parse(
         "/s/locks/_c_{a}-lock-0000000000 @1\n/s/leases/_c_{b}-lease-0000000000 @2\n/s/leases/note",
     );
@@ -130,7 +130,7 @@ fn directory_named_like_semaphore_part_is_a_lock() {
 fn inner_lock_is_never_a_mutex() {
     for (directory, confidence) in [
         ("/x = 3", Certain),
-        // Salt creates it without a limit when a lease is forced.
+        // Salt creates the semaphore's znode without a limit when a lease is forced.
         ("/x", Certain),
         ("/x = 1\n/x/{B} = m0", Certain),
         ("/x = 3\n/x/file", Likely),
@@ -489,7 +489,7 @@ fn mesos_master() {
            /mesos/log_replicas/0000000000 @1"#,
     );
 
-    // The replicas of its log are members, not contenders.
+    // The replicas of Mesos's log are members, not contenders.
     let locks = all_locks(&tree.0);
     assert_eq!(locks.len(), 1);
     assert_eq!(locks[0].recipe.to_string(), "mesos.MasterContender");
@@ -799,18 +799,18 @@ fn unrelated_sequences_are_not_a_lock() {
         "/config/changes/config_change_0000000000 = {}\n/config/changes/config_change_0000000001 = {}",
         "/app/log/record-0000000000 = x\n/app/log/record-0000000001 = y",
         "/mesos/log_replicas/0000000000 @1\n/mesos/log_replicas/0000000001 @2",
-        // One member.
+        // A single member is not enough for a lock.
         "/workers/worker-0000000000 @1",
-        // ClickHouse's blocks.
+        // ClickHouse uses this name for blocks.
         "/ch/temp/abandonable_lock-0000000000 @1",
         "/ch/block_numbers/202601/block-0000000000 @1",
-        // A lock directory with a foreign child.
+        // This directory looks like a lock, but has a foreign child.
         "/locks/x/0000000000 @1\n/locks/x/config",
-        // BookKeeper's ledgers, whose digits are ids.
+        // The digits in BookKeeper's ledgers are ids, not sequence numbers.
         "/ledgers/underreplication/ledgers/0000/0000/0000/0000/urL0000000123",
-        // Several znodes of one session.
+        // These znodes all belong to one session.
         "/services/orders/a @1\n/services/orders/b @1",
-        // Znodes named like those of applications, without the expected siblings.
+        // These znodes are named like those of known applications, but lack the expected siblings.
         "/x/controller @1\n/x/leader @1\n/x/master @1\n/x/sub/y",
     ] {
         assert_nothing_found(&LayoutTree::parse(tree).0);

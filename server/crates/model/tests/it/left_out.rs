@@ -1,4 +1,4 @@
-//! Subtrees that the mirror leaves out: their patterns, their totals, and the verdicts beside them.
+//! Tests subtrees that the mirror leaves out: their patterns, their totals, and the findings next to them.
 
 use std::sync::Arc;
 

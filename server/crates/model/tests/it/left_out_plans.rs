@@ -12,10 +12,10 @@ use crate::search::{paths, search_all};
 use crate::support::{at, codes, live_revision, lock_at, target, try_plan, with_tree};
 use crate::test_tree::TestTree;
 
-/// The test tries each directory as a top for each znode, so it takes quadratic time.
+/// The size limit for a recording in this test. The test leaves out each directory in turn for each znode, so it takes quadratic time.
 const MAX_RECORDED_ZNODES: u64 = 120;
 
-/// From the weakest to the strongest.
+/// What stands in the way of an action, from the weakest to the strongest.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 enum Barrier {
     None,
@@ -68,7 +68,7 @@ fn refusal(revision: &Revision, action: &Action) -> Option<RefusalCode> {
     try_plan(revision, action).err()
 }
 
-/// The actions on all znodes that are refused or need a rule, each with its barrier.
+/// Tries the actions on all znodes, and returns those that are refused or need a policy rule, each with its barrier.
 fn barred_actions(whole: &Revision) -> Vec<(Action, Barrier)> {
     let znodes = whole.tree.walk().skip(1);
     let actions = znodes.flat_map(|(path, _)| {
@@ -133,7 +133,7 @@ fn only_a_top_that_may_have_marks_protects_its_siblings() {
     let protected = (Barrier::NeedsRule, Barrier::Refused, true, Some(at("/app")));
     assert_eq!(outcome("/app/brokers"), protected);
 
-    // `core` could have the marks of Vault, but it has no children.
+    // `core` could contain the znodes that identify Vault, but it has no children.
     for pattern in ["/app/logs", "/app/core", "/app/brokers/*/**"] {
         let unprotected = (Barrier::None, Barrier::None, false, None);
         assert_eq!(outcome(pattern), unprotected, "{pattern}");

@@ -1,4 +1,4 @@
-//! The lists of locks come from indexes. Here they are compared with lists that are made from each lock's own view.
+//! Compares the lists of locks, which come from indexes, with lists that are built from each lock's own view.
 
 use std::sync::Arc;
 
@@ -31,7 +31,7 @@ enum Step {
     Publish,
 }
 
-/// One family can grow large enough for folding. The contenders below `/elections` are those of Curator, which may be candidates.
+/// Generates a step. One family can grow large enough to be shown as one row. The contenders below `/elections` have Curator's names, so they may be candidates.
 fn step() -> impl Strategy<Value = Step> {
     let lock = prop_oneof![
         4 => (0..16).prop_map(|number| format!("/locks/order-{number}")),

@@ -225,7 +225,7 @@ fn reader_does_not_take_over_from_a_reader() {
     assert_eq!(rows[1], "w0 no longer holds the lock (Held for 2.0 s)");
 }
 
-/// kazoo's client waits in the inner lock, and leaves that once it has its lease.
+/// A kazoo client waits in the inner lock, and leaves the inner lock once it has its lease.
 #[test]
 fn client_of_a_semaphore_waits_and_gets_a_lease() {
     let inner = |number| format!("/s-__lock__/{}__lock__{number:010}", hex(number));

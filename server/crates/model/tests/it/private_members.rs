@@ -25,7 +25,7 @@ fn with_private(tree: &Tree, paths: &[ZnodePath], has_owners: bool, now: Timesta
     tree
 }
 
-/// The same revision, if the console may read only the directories.
+/// Returns the same revision as a console would see it that may read only the directories.
 fn with_private_leaves(revision: &Revision, has_owners: bool) -> Revision {
     let is_member = |path: &ZnodePath| {
         path.name().len() >= 32 || path.name().ends_with(|c: char| c.is_ascii_digit())

@@ -23,7 +23,7 @@ const UUIDS: [&str; 3] = [
     "3e99de5a-6a44-4a37-b8a3-ffb1190076aa",
 ];
 
-/// Names that identify a recipe, or an application beside them.
+/// Names that identify a recipe, or that identify an application when they appear together.
 const FIXED_NAMES: [&str; 25] = [
     "ready",
     "sentinel",
@@ -372,7 +372,7 @@ mod heavy {
             }
             for lock in 0..4 {
                 let sessions: Vec<i64> = contenders.iter().filter(|(at, _)| *at == lock).map(|(_, session)| *session).collect();
-                // In a possible election, the order of the requests would matter, too.
+                // Use a layout that is certainly a lock. In a possible election, the order of the requests would matter too.
                 zk.go(&format!("/l/{lock}"), &sessions);
             }
             let revision = zk.revision();

@@ -51,7 +51,7 @@ impl Run {
         run
     }
 
-    /// One item has arrived and one has left in each second of a minute.
+    /// Starts after a minute in which one item has arrived and one has left in each second.
     fn busy(prefix: &str) -> Self {
         let mut run = Self::new(prefix);
         run.flow(60, 1, 1);
@@ -102,7 +102,7 @@ impl Run {
         self.flow(seconds, 0, 0);
     }
 
-    /// Returns the item and its claim.
+    /// Claims an item, and returns the paths of the item and of its claim.
     fn claim(&mut self) -> (String, String) {
         let item = self.waiting.pop_front().unwrap();
         let claim = match self.prefix.as_str() {

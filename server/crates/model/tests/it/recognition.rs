@@ -317,7 +317,7 @@ fn curator_semaphore_has_pending_lease() {
 
 #[test]
 fn wedged_curator_semaphore_is_recognised() {
-    // One tree shows a holder and a waiter. Only time shows that the semaphore is wedged.
+    // A single tree shows only a holder and a waiter. It takes time to see that the semaphore is wedged.
     let [lock] = all_locks(&fixture("curator-5.7-semaphore-wedged"))
         .try_into()
         .unwrap();
@@ -739,7 +739,7 @@ fn clickhouse_queues_and_election_allow_no_action() {
     assert_eq!(election.holders[0].identity.as_deref(), Some("r1"));
     assert!(election.protection.is_some() && election.findings.is_empty());
 
-    // Nobody consumes the log, the blocks and the mutations of a table.
+    // No client consumes the log, the blocks or the mutations of a table.
     let queues = all_queues(&recorded.revision);
     let found: Vec<_> = queues
         .iter()

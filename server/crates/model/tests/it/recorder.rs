@@ -23,7 +23,7 @@ use crate::test_tree::{TestTree, guid, hex};
 
 type Znodes = BTreeMap<ZnodePath, RecordedZnode>;
 
-/// Checks that each znode is recorded as it was before, and updates it.
+/// Applies recorded changes, and checks that the `before` of each change matches the znode so far.
 pub(crate) fn apply(changes: RecordedChanges, znodes: &mut Znodes) {
     for change in changes.znodes {
         assert_eq!(
@@ -106,7 +106,7 @@ fn recorded_fixtures_have_the_same_views() {
     }
 }
 
-/// Where clients of several libraries contend. `{n}` is a number that is never used twice, `{hex}` and `{guid}` are made from it.
+/// The contenders of several libraries. `{n}` is a number that is never used twice, and `{hex}` and `{guid}` are derived from it.
 const CONTENDERS: [&str; 12] = [
     "/l/kazoo/{hex}__lock__{n}",
     "/l/kazoo/{hex}__rlock__{n}",
@@ -326,7 +326,7 @@ fn queue_sample_is_hidden_if_its_items_may_be() {
     assert_eq!(views::queue_paths(&masked, "", QueueSort::Path).len(), 2);
 }
 
-/// May hide items of all queues below one directory.
+/// Rules that may hide items in any queue below one directory.
 struct SubtreeRules {
     hides: &'static str,
     is_below: bool,

@@ -116,7 +116,7 @@ fn only_listening_holders_are_asked_to_release() {
     );
     assert_contains(&refused.why.to_string(), "does not watch its own znode");
 
-    // Without the reports of all servers after the lock was acquired, the holder may listen.
+    // The holder may have a listener, unless all servers have reported their watches since it acquired the lock.
     let partial = incomplete(watches(&revision, path.as_str(), 5, &[]));
     assert!(remedy(&with_report(&revision, partial), path, RemedyKind::Revoke).offered);
 
@@ -408,7 +408,7 @@ fn non_holders_are_refused_with_reason() {
         assert!(detail.contains(expected), "{expected}: {detail}");
     }
 
-    // A foreign child that would become the holder.
+    // Here a foreign child would become the holder.
     let mut zk = TestTree::default();
     zk.curator("/l", &[1, 2]);
     zk.dir("/l/0-note");
@@ -537,7 +537,7 @@ fn evict_releases_all_locks_of_session() {
         .unwrap();
     assert_eq!(first_delete, 4, "the pins precede the transaction");
 
-    // A likely lock is excluded.
+    // A lock that is only likely is excluded from the eviction.
     let [excluded] = planned.excluded.as_slice() else {
         panic!("{:?}", planned.excluded)
     };
@@ -613,7 +613,7 @@ fn wedged_semaphore_is_fixed_by_pending_lease() {
         ["pending_lease_acquired", "queues_again"]
     );
 
-    // The supposed holder may also be pending.
+    // The apparent holder may also have a pending lease.
     let holder = first_lock(&now).holders.remove(0);
     let planned = release(&now, holder.path.as_str()).unwrap();
     assert!(
@@ -665,7 +665,7 @@ fn stuck_kazoo_reader_is_fixed_by_later_writer() {
         RefusalCode::NotAllowed
     );
 
-    // The session may watch the writer because of its other contender.
+    // The session's watch on the writer may belong to its other contender.
     zk.ephemeral(&name("lock", 3), 2);
     let several = zk.after(&now);
     let several = with_same_reports(&several, "/l", &[(&writer, &[2])]);

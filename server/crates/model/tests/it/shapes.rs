@@ -150,7 +150,7 @@ fn watched_znode_is_a_likely_lock() {
             _ => assert!(codes(&release.unwrap().warnings).contains(&"uncertain_lock")),
         }
 
-        // The next holder is shown before any report.
+        // The next holder is shown without waiting for a new report.
         zk.delete(path);
         let free = zk.after(&found);
         assert_nothing_found(&free);

@@ -12,7 +12,7 @@ use crate::support::{
 };
 use crate::test_tree::{TestTree, guid, hex};
 
-/// A kazoo contender comes and goes between two revisions, every two seconds.
+/// Lets a kazoo contender come and go between two revisions, every two seconds.
 fn try_lock(zk: &mut TestTree, mut now: Revision, directory: &str, seconds: u32) -> Revision {
     for number in 100..100 + seconds / 2 {
         let name = format!("{directory}/{}__lock__{number:010}", hex(number));

@@ -69,7 +69,7 @@ pub(crate) fn watches(
     }
 }
 
-/// The same report, if no server has answered.
+/// Changes a report so that no server has answered.
 pub(crate) fn incomplete(mut report: SessionReport) -> SessionReport {
     report
         .watches
@@ -218,7 +218,7 @@ pub(crate) fn framed(data: &[u8]) -> Vec<u8> {
     [&[0, 1, 0, 1, 1], &length[..], data, &[2]].concat()
 }
 
-/// Its creation time in milliseconds equals its czxid.
+/// Returns a record whose creation time in milliseconds equals its czxid.
 pub(crate) fn record(czxid: i64, ephemeral_owner: i64, data: &[u8]) -> Record {
     let ctime = Timestamp(czxid);
     let data_length = i32::try_from(data.len()).unwrap();

@@ -117,7 +117,7 @@ impl TestTree {
         }
     }
 
-    /// Adds contenders to a Curator mutex. All have the same address.
+    /// Adds contenders to a Curator mutex. All contenders have the same address.
     pub(crate) fn curator(&mut self, lock: &str, sessions: &[i64]) {
         for (number, session) in sessions.iter().enumerate() {
             let name = format!("{lock}/_c_{}-lock-{number:010}", guid(self.zxid as u32 + 1));
@@ -125,7 +125,7 @@ impl TestTree {
         }
     }
 
-    /// Adds contenders to a lock of go-zookeeper, whose layout is evidence for a lock.
+    /// Adds contenders to a go-zookeeper lock, whose layout shows that it is a lock and not an election.
     pub(crate) fn go(&mut self, lock: &str, sessions: &[i64]) {
         for (number, session) in sessions.iter().enumerate() {
             let object = hex(self.zxid as u32 + 1);

@@ -34,7 +34,7 @@ impl Console {
         }
     }
 
-    /// Reads the tree so long after the last time.
+    /// Reads the tree `after_ms` after the previous read.
     fn see(&mut self, after_ms: i64) {
         self.see_tree(self.zk.tree.clone(), after_ms);
     }
@@ -57,7 +57,7 @@ impl Console {
         self.zk.delete(path);
     }
 
-    /// Those since the last call.
+    /// Returns the sums of a lock since the last call.
     fn sums(&mut self, lock: &str) -> LockSums<Arc<ClientKey>> {
         let all = self.profiler.take(self.revision.at, self.revision.at);
         let own = all.into_iter().find(|(path, _)| *path == at(lock));
@@ -87,7 +87,7 @@ fn lease(number: u32) -> String {
     format!("/s/leases/_c_{}-lease-{number:010}", guid(number))
 }
 
-/// A lock with so many contenders, each in a session of its own.
+/// Creates a lock with `count` contenders, each in a session of its own.
 fn line(count: u32) -> Console {
     let mut zk = TestTree::default();
     (0..count).for_each(|number| zk.ephemeral(&contender(number), i64::from(number) + 1));
@@ -237,7 +237,7 @@ fn request_that_no_event_ends_does_not_wait_for_ever() {
     assert_eq!((sums.total.waited_ms, sums.busy_ms), (0, 1_000));
 }
 
-/// The names, or else the hosts, under which a session's turns are counted, with their numbers.
+/// Returns the client names, or else the hosts, under which a session's turns are counted, each with its number of turns.
 fn clients_after(names: impl Iterator<Item = String>, masks: Masks) -> Vec<(String, u64)> {
     let mut console = Console::with_masks(TestTree::default(), masks);
     let client = ClientInfo {

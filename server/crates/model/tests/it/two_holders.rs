@@ -20,7 +20,7 @@ struct Scene {
 }
 
 impl Scene {
-    /// Session 1 has the write lock, and a writer of `next_session` waits. Returns their znodes, too.
+    /// Starts with session 1 holding the write lock, and a writer of `next_session` waiting. Also returns both znodes.
     fn with_writers(next_session: i64) -> (Self, String, String) {
         let mut scene = Self::default();
         scene.now = scene.zk.revision();

@@ -78,7 +78,7 @@ fn both_hold_if_two_reports_show_no_watch() {
     assert_eq!(finding.severity, Severity::Critical);
     assert_contains(&finding.statement.to_string(), "Both hold it");
 
-    // An unknown application may poll.
+    // The contenders of an unknown application may poll instead of setting watches.
     let unknown = lock_of(&["kazoo", "ticket"]).revision();
     let unknown = with_same_reports(&unknown, "/l", &[]);
     assert_eq!(severity(&unknown), Some(Severity::Warn));

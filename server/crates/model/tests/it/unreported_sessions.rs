@@ -1,4 +1,4 @@
-//! Nothing is concluded about a session whose server has not reported, or whose report is older than its znode.
+//! Tests that the console concludes nothing about a session whose server has not reported, or whose report is older than the session's znode.
 
 use std::sync::Arc;
 
@@ -21,7 +21,7 @@ fn contenders() -> (TestTree, [String; 3]) {
     (zk, paths)
 }
 
-/// Two reports in which the server of one session has applied only this transaction, or has not answered.
+/// Applies two reports in which the server of `session` has applied only transaction `zxid`, or has not answered if `zxid` is `None`.
 fn with_limited_reports(
     now: &Revision,
     lock: &str,

@@ -1,4 +1,4 @@
-//! Lock or election, the usual hold, and faults of leaders. Each fault has a healthy twin.
+//! Tests how locks are told from elections, the usual hold time, and faults of leaders. Each fault is paired with a similar healthy case.
 
 use std::sync::Arc;
 
@@ -68,7 +68,7 @@ impl Run {
         self.change(|zk| zk.delete(znode));
     }
 
-    /// Each takes one second.
+    /// Runs `count` holds of one second each.
     fn short_holds(&mut self, lock: &str, prefix: Prefix, count: u32) {
         for _ in 0..count {
             let holder = self.join(lock, prefix, 1);
@@ -604,7 +604,7 @@ fn semaphore_whose_holders_wait_for_more_leases_is_held_too_long() {
 
 const NO_LEADER: (FindingCode, Severity) = (FindingCode::LeaderExpired, Severity::Warn);
 
-/// The servers tell the cause some seconds after the deletion.
+/// Deletes a znode, and reports three seconds later that its session expired, as the servers would.
 fn expire(run: &mut Run, znode: &str) {
     let czxid = target(&run.now, znode).czxid;
     run.leave(znode);
@@ -679,7 +679,7 @@ fn solr_leader_without_its_candidate_is_reported() {
     run.change(|zk| zk.ephemeral(LEADER, 1));
     run.wait(60);
 
-    // A failover, in which the old leader's znode stays for a while.
+    // In this failover, the old leader's znode stays for a while.
     run.leave(&candidates[0]);
     run.wait(25);
     run.leave(LEADER);
@@ -841,7 +841,7 @@ fn members_that_have_shut_down_need_no_leader() {
     run.wait(40);
     assert_eq!(run.verdicts(), []);
 
-    // It has no data, and waits for a primary to copy.
+    // This member has no data, and waits for a primary from which to copy it.
     report_state(&mut run, 3, "uninitialized", "stopped");
     run.wait(40);
     assert_eq!(run.verdicts(), [(FindingCode::NoLeader, Severity::Warn)]);

@@ -159,7 +159,7 @@ fn persistent_waiter_is_no_phantom() {
     let waiting = with_same_reports(&zk.revision(), "/l", &[(&first, &[2])]);
     assert_eq!(find(&waiting, FindingCode::PhantomWaiter), None);
 
-    // No znode waits for the last one.
+    // Session 9 watches the last contender, but has no znode of its own.
     let watched: Watches<'_> = &[(&first, &[2]), (&last, &[9])];
     let phantom = with_same_reports(&zk.revision(), "/l", watched);
     let finding = expect_finding(&phantom, FindingCode::PhantomWaiter);

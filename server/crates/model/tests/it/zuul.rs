@@ -128,7 +128,7 @@ fn node_requests_follow_their_relative_priority() {
     record.stat.version += 1;
     zk.tree.put(&revised, record);
     zk.kazoo("/b/requests-lock/100-0000000002", &[9]);
-    // The lock of a request that is gone.
+    // This lock belongs to a request that is gone.
     zk.kazoo("/b/requests-lock/100-0000000007", &[9]);
 
     let revision = updated(&zk, &revision);
