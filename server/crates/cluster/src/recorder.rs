@@ -79,7 +79,7 @@ pub use summed_range::SummedRange;
 pub use timeline::LockRecords;
 pub(crate) use writer::RecordingThread;
 
-/// Revisions that wait to be recorded. If there are more, they are dropped and leave a gap.
+/// The maximum number of revisions that wait to be recorded. Further revisions are dropped, which leaves a gap in the recording.
 const MAX_QUEUED_REVISIONS: usize = 1_024;
 const MAX_READERS: usize = 2;
 
@@ -93,7 +93,7 @@ pub struct Recorder {
     periods: Arc<Mutex<Periods>>,
     growth: Mutex<Growth>,
     readers: Arc<Semaphore>,
-    /// The recording thread adds up the turns, and the summary saves them.
+    /// The contention statistics. The recording thread adds to them, and the summary saves them.
     pub(crate) sums: Mutex<Collector>,
     /// The recording thread adds the holds whose session expired, and the monitor takes them for its incidents.
     pub(crate) expired: Mutex<Vec<EndedHold>>,
@@ -102,7 +102,7 @@ pub struct Recorder {
     pub(crate) writes: WriteTimer,
     /// The most recently read revisions.
     cache: Mutex<VecDeque<Arc<Revision>>>,
-    /// Set if the cluster shows a data directory. Earlier revisions then come from there.
+    /// The reader of the data directory, if the cluster shows files instead of a live ensemble. Earlier revisions then come from this reader.
     files: Option<Arc<FilesReader>>,
 }
 
@@ -138,7 +138,7 @@ impl Recorder {
         recorder
     }
 
-    /// A recorder without a thread. With `files`, it begins with an empty recording.
+    /// Creates a recorder without starting its thread. If `files` is set, the recorder begins with an empty recording.
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
@@ -178,7 +178,7 @@ impl Recorder {
         self.removed.lock().add(znode, czxid, action);
     }
 
-    /// Like [`Self::record_removal`], for a removal marker. Returns `false` if this console has already named its user.
+    /// Like [`Self::record_removal`], for a deletion that is known from a removal marker, which names no user. Returns `false` if this console has already recorded the deletion.
     pub(crate) fn record_marked_removal(
         &self,
         znode: &ZnodePath,
@@ -193,7 +193,7 @@ impl Recorder {
         is_new
     }
 
-    /// The sums of contention since the cluster's start. They are up to a second old, and are not redacted.
+    /// Returns the contention counters since the cluster was started. They are up to a second old, and are not redacted.
     pub fn counters(&self) -> ContentionCounters {
         self.sums.lock().counters()
     }
@@ -223,7 +223,7 @@ impl Recorder {
         }
     }
 
-    /// The revision at a time. It has the thresholds of the newest one.
+    /// Returns the revision at a past time, with the thresholds of the newest revision.
     ///
     /// # Errors
     /// If `at` is in the future, before the recording, not written yet, or in a file that cannot be read.
@@ -240,7 +240,7 @@ impl Recorder {
             return Err(ReadRefusal::FilesNotReadYet.into());
         }
 
-        // Each attempt that fails leaves one file less.
+        // The loop ends, because each failed attempt sets one damaged file aside.
         loop {
             if let Some(revision) = self.read_revision(at, newest).await? {
                 return Ok(revision);
@@ -258,7 +258,7 @@ impl Recorder {
             return Ok(cached);
         }
 
-        // The tree of a time is known before its timelines.
+        // The tree at a given time is available before the timelines for that time are recorded, so the missing recording does not count as a gap.
         let gap = if at >= files.recorded_since() {
             self.gap_at(at)
         } else {
@@ -287,7 +287,7 @@ impl Recorder {
         cache.push_front(revision);
     }
 
-    /// `None` if the file of this time turns out to be damaged.
+    /// Reads the revision at a past time. Returns `None` if the file for that time turns out to be damaged.
     async fn read_revision(
         &self,
         at: Timestamp,
@@ -344,10 +344,10 @@ impl Recorder {
         Ok(Some(revision))
     }
 
-    /// The time of the nearest change of one lock, or of any. Znodes that `is_visible` rejects are skipped.
+    /// Returns the time of the next or previous change of `lock`, or of any lock if it is `None`. Znodes that `is_visible` rejects are skipped.
     ///
     /// # Errors
-    /// If a file cannot be read. A damaged one is set aside instead.
+    /// If a file cannot be read. A damaged file is set aside, and causes no error.
     pub async fn nearest_change(
         &self,
         from: Timestamp,
@@ -375,7 +375,7 @@ impl Recorder {
                 }
             }
 
-            // Otherwise the state before the first change could not be reached.
+            // The start of the recording counts as a change, so that the user can step back to the state before the first real change.
             if direction == Direction::Previous {
                 return Ok(files.last().map(|oldest| oldest.since));
             }
@@ -428,7 +428,7 @@ impl Recorder {
             return Ok(None);
         };
 
-        // Reading may have found a damaged file.
+        // The gaps are determined after the read, which may have found a damaged file and so added a gap.
         records.gaps = self.gaps_of(&directory, from, to);
         records.all_gaps = self.gaps_of(&directory, Timestamp(i64::MIN), Timestamp(i64::MAX));
         records.thinned = self.thinned(from, to);
@@ -437,7 +437,7 @@ impl Recorder {
         Ok(Some(records))
     }
 
-    /// The gaps of one lock or queue, which include the times when it was left out.
+    /// Returns the gaps in the recording of one lock or queue, including the periods in which its subtree was left out of the mirror.
     pub fn gaps_of(
         &self,
         directory: &ZnodePath,
@@ -459,7 +459,7 @@ impl Recorder {
         without_overlaps(gaps)
     }
 
-    /// Waits a few seconds for the writer, which commits once a second. Returns whether it has reached this time.
+    /// Waits up to a few seconds for the writer, which commits once a second. Returns whether the recording has been written up to the time `at`.
     pub async fn wait_until_written(&self, at: Timestamp) -> bool {
         const POLL_INTERVAL: Duration = Duration::from_millis(50);
         const MAX_POLLS: usize = 60;
@@ -478,7 +478,7 @@ impl Recorder {
         false
     }
 
-    /// The file that describes a time.
+    /// Returns the file that covers the time `at`.
     async fn file_at(&self, at: Timestamp) -> Result<RecordedFile, Refusal> {
         if at > self.clock.now() {
             return Err(ReadRefusal::TimeInFuture.into());
@@ -513,7 +513,7 @@ impl Recorder {
             )
     }
 
-    /// The time by which saved data expires. Nothing of a data directory does.
+    /// Returns the current time for the purpose of expiring saved data. For a data directory, it returns the earliest time, so that nothing expires.
     pub(crate) fn retention_time(&self) -> Timestamp {
         match self.files {
             Some(_) => Timestamp::default(),
@@ -531,7 +531,7 @@ impl Recorder {
         self.all_gaps().into_iter().rfind(|gap| gap.contains(at))
     }
 
-    /// The top of the subtree in which the children of `directory` were left out at this time.
+    /// Returns the root of the left-out subtree that contained the children of `directory` at the time `at`, if there was one.
     pub fn left_out_top(&self, directory: &ZnodePath, at: Timestamp) -> Option<ZnodePath> {
         self.periods.lock().file_at(at)?.leave_out.top_of(directory)
     }
@@ -553,12 +553,12 @@ impl Recorder {
         files.find_map(|file| file.leave_out.top_of(directory))
     }
 
-    /// The holds that remain of this time. `None` unless it was thinned out.
+    /// Returns which holds were kept when the recording of this time was thinned out, or `None` if it has full detail.
     pub fn kept_at(&self, at: Timestamp) -> Option<KeptHolds> {
         self.periods.lock().file_at(at)?.kept
     }
 
-    /// Whether a part of a range lacks short holds.
+    /// Returns whether any part of a time range was thinned out, and so lacks short holds.
     pub fn is_thinned(&self, from: Timestamp, to: Timestamp) -> bool {
         !self.thinned(from, to).is_empty()
     }

@@ -20,32 +20,32 @@ use self::texts::{TextReader, TextWriter};
 pub(super) const MAX_ROWS: usize = 4_096;
 
 const NUMBER_COLUMNS: usize = 20;
-/// The higher bits of that column have `Row::timed_out`, which is nearly always 0.
+/// The number of bits for flags in the flags column. The higher bits of that column store `Row::timed_out`, which is nearly always 0.
 const FLAG_BITS: u32 = 16;
 
-/// The first columns rise slowly, so they store the difference from the row before.
+/// The number of leading columns that store the difference from the previous row, because their values rise slowly.
 const RISING_COLUMNS: usize = 4;
-/// A shorter column does not pay for a Huffman code of its own.
+/// The size from which a column gets its own Huffman code. For a shorter column, that would cost more than it saves.
 const MIN_SEPARATE_BYTES: usize = 256;
-/// In the column of locks, instead of the directory of the row.
+/// The value in the column of locks which means that the lock is the znode's parent directory.
 const PARENT: &str = ".";
 
 /// Describes a znode from `since` until `until`. If its data changes, a new row begins.
 #[derive(Debug, Clone, Default, PartialEq)]
 pub(super) struct Row {
-    /// Counts the rows of a file in the order in which they began.
+    /// The row's number within its file. Rows are numbered in the order in which they began.
     pub(super) id: i64,
     pub(super) path: ZnodePath,
-    /// A block keeps only the fields that a `RecordedZnode` has.
+    /// The znode's stat and data. A block stores only the fields that a `RecordedZnode` has.
     pub(super) record: Record,
-    /// For a claim or an item, its queue.
+    /// The lock to which the znode belongs, or its queue if the znode is a claim or an item.
     pub(super) lock: Option<ZnodePath>,
     pub(super) is_claim: bool,
-    /// Whether it describes an item that left at `since`, or counts missed items. See `item_rows`.
+    /// Whether the row describes an item that left its queue at `since`, or a count of missed items. See the module `item_rows`.
     pub(super) is_item: bool,
-    /// The id in the table `value` of a `LockRecipe`.
+    /// The id under which the znode's `LockRecipe` is stored in the table `value`.
     pub(super) recipe: Option<i64>,
-    /// The id in the table `value` of a `RecordedName`.
+    /// The id under which the znode's `RecordedName` is stored in the table `value`.
     pub(super) name: Option<i64>,
     pub(super) since: Timestamp,
     pub(super) until: Option<Timestamp>,
@@ -56,22 +56,22 @@ pub(super) struct Row {
     /// Whether the console saw the znode's creation and its acquisition of the lock.
     pub(super) is_observed: bool,
     pub(super) end: Option<ContenderEnd>,
-    /// If this is not 0, the row describes no znode. It is a [`TurnCount`] of the lock at `path`.
+    /// If this is not 0, the row does not describe a znode, but stores a [`TurnCount`] for the lock at `path`.
     pub(super) missed: u32,
 }
 
-/// Turns of one kind at a lock, in about a second.
+/// The number of turns of one kind that clients took at a lock within about a second.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 pub(super) struct TurnCount {
-    /// When the last of them was counted.
+    /// The time at which the last of these turns was counted.
     pub(super) at: Timestamp,
     pub(super) kind: CountedTurn,
-    /// At least 1.
+    /// The number of turns, which is at least 1.
     pub(super) count: u32,
 }
 
 impl TurnCount {
-    /// The rows of earlier versions are not observed, so their outcome is unknown.
+    /// Decodes a count from its row. Earlier versions of the console did not set `is_observed` in these rows, so their outcome is unknown.
     pub(super) fn of(row: &Row) -> Self {
         let kind = match (row.is_observed, row.timed_out) {
             (false, _) => CountedTurn::Missed(TurnOutcome::Unknown),
@@ -110,12 +110,12 @@ impl Row {
         self.missed == 0
     }
 
-    /// `until`, or the latest of all times if the row has not ended.
+    /// Returns `until`, or the maximum timestamp if the row has not ended.
     pub(super) fn last_time(&self) -> Timestamp {
         self.until.unwrap_or(Timestamp(i64::MAX))
     }
 
-    /// `session` is the index of its owner among the sessions of the block.
+    /// Returns the row's values for the numeric columns. `session` is the index of the znode's owner among the sessions of the block.
     fn numbers(&self, session: i64) -> [i64; NUMBER_COLUMNS] {
         let stat = &self.record.stat;
         let offset = |at: Option<Timestamp>| at.map_or(0, |at| at.0.wrapping_sub(self.since.0));
@@ -159,7 +159,7 @@ impl Row {
         ]
     }
 
-    /// The inverse of [`Self::numbers`]. It takes its part from the start of `data`.
+    /// The inverse of [`Self::numbers`]. It removes the row's data from the start of `data`.
     fn from_numbers(
         numbers: [i64; NUMBER_COLUMNS],
         (path, lock): (ZnodePath, Option<ZnodePath>),
@@ -231,7 +231,7 @@ impl Row {
     }
 }
 
-/// A code from 1, and the session that deleted the znode or 0.
+/// Encodes how a contender ended as two numbers: a code that starts at 1, and the id of the session that deleted the znode, or 0.
 pub(super) fn end_numbers(end: ContenderEnd) -> (i64, i64) {
     match end {
         ContenderEnd::Released => (1, 0),
@@ -258,7 +258,7 @@ pub(super) fn end_of(code: i64, deleter: i64) -> Option<ContenderEnd> {
     }
 }
 
-/// Rows compress best in the order of their ids.
+/// Compresses rows into a block. They compress best if they are sorted by id.
 pub(super) fn encode(rows: &[&Row]) -> io::Result<Vec<u8>> {
     let mut sessions = Vec::from_iter(rows.iter().map(|row| row.record.stat.ephemeral_owner));
     sessions.sort_unstable();
@@ -300,7 +300,7 @@ pub(super) fn encode(rows: &[&Row]) -> io::Result<Vec<u8>> {
     compress(&columns)
 }
 
-/// `None` if the block is damaged. zlib's checksum covers all of it.
+/// Decodes a block, or returns `None` if it is damaged. zlib's checksum covers the whole block.
 pub(super) fn decode(block: &[u8]) -> Option<Vec<Row>> {
     let mut bytes = Vec::new();
     ZlibDecoder::new(block).read_to_end(&mut bytes).ok()?;
@@ -361,7 +361,7 @@ fn take_column<'a>(bytes: &mut &'a [u8]) -> Option<&'a [u8]> {
     Some(column)
 }
 
-/// Most columns have one value in all rows. So the repetitions of the last value are only counted.
+/// Encodes a column of numbers. Repetitions of the last value are counted instead of stored, because most columns have the same value in all rows.
 fn encode_numbers(numbers: &[i64]) -> io::Result<Vec<u8>> {
     let last = numbers.last();
     let last_other = numbers.iter().rposition(|number| Some(number) != last);

@@ -1,7 +1,6 @@
-//! Keeps the recording within `history.max_mib`, and forecasts how far it will reach.
+//! Keeps the recording within `history.max_mib`, and forecasts how far back it will reach.
 //!
-//! While there is room, nothing is thinned out. Otherwise the last day's holds come first, then the long holds of older days, then their
-//! contended holds, and last the items of queues.
+//! While there is room, nothing is thinned out. When space runs short, the order of priority is: all holds of the last day, the long holds of older days, the contended holds of older days, and finally the items of queues.
 
 use std::collections::VecDeque;
 use std::path::Path;
@@ -23,29 +22,29 @@ use super::periods::{
 use super::{Recorder, summary_database, thinning};
 
 const CHECK_INTERVAL: Duration = Duration::from_secs(5);
-/// Thinning begins this far above the free space at which files are deleted.
+/// Thinning begins when the free disk space is this far above the level at which files are deleted.
 const DISK_MARGIN_BYTES: u64 = 64 * 1024 * 1024;
 const GROWTH_SAMPLE_MS: u64 = 60_000;
 
 /// The next step towards a smaller recording.
 #[derive(Debug, PartialEq, Eq)]
 enum Step {
-    /// With the index of the file.
+    /// Removes the queue items from the file with this index.
     DropItems(usize),
     Thin(usize, KeptHolds),
     DeleteOldest,
 }
 
-/// The bytes that were written until each minute of the last day.
+/// The total number of bytes written to the recording, sampled once a minute for the last day.
 #[derive(Debug, Default)]
 pub(super) struct Growth {
     samples: VecDeque<(Timestamp, u64)>,
-    /// The first minute does not count: it has the snapshot of a new file, and SQLite's logs reach their size.
+    /// The time at which measuring began. The first minute is not counted, because a new file begins with a full snapshot, and SQLite's logs grow to their usual size.
     started: Option<Timestamp>,
 }
 
 impl Recorder {
-    /// Thinning a file takes seconds, so the recording thread cannot do it.
+    /// Periodically shrinks the recording to its size limit. This runs in its own task, because thinning a file takes seconds and would stall the recording thread.
     pub(super) async fn enforce_limit(self: Arc<Self>, stop: CancellationToken) {
         let mut ticks = clock::ticks(CHECK_INTERVAL);
         while stop.run_until_cancelled(ticks.tick()).await.is_some() {
@@ -55,7 +54,7 @@ impl Recorder {
         }
     }
 
-    /// Thins out or deletes closed files until the recording fits. Blocks.
+    /// Thins out or deletes closed files until the recording fits into its limit. This function blocks.
     pub(super) fn fit_into_limit(&self, stop: &CancellationToken) {
         let bytes = folder_bytes(&self.folder);
         let periods = self.periods.lock();
@@ -70,7 +69,7 @@ impl Recorder {
         while !stop.is_cancelled() && !self.has_room() && self.shrink() {}
     }
 
-    /// The rest of the limit takes what is written while a file is thinned out, and the copy of that file.
+    /// Returns the part of the size limit that the recording may fill. The rest is reserved for the temporary copy of a file that is being thinned out, and for what is recorded in the meantime.
     fn usable_bytes(&self) -> u64 {
         self.max_bytes() / 16 * 15
     }
@@ -87,7 +86,7 @@ impl Recorder {
         self.is_within_limit() && free_bytes(&self.folder) >= MIN_FREE_BYTES + DISK_MARGIN_BYTES
     }
 
-    /// Takes one step. Returns whether another one may help.
+    /// Thins out or deletes one file. Returns whether another call may free more space.
     fn shrink(&self) -> bool {
         let mut periods = self.periods.lock();
         if periods.delete_unreadable(&self.folder) {
@@ -99,7 +98,7 @@ impl Recorder {
         let (index, kept) = match next_step(closed, size, self.max_bytes(), self.clock.now()) {
             Step::DropItems(index) => (index, None),
             Step::Thin(index, kept) => (index, Some(kept)),
-            // The recording thread deletes files if the disk gets still fuller.
+            // A nearly full disk is no reason to delete a file here. The recording thread does that if the disk gets even fuller.
             Step::DeleteOldest => return !self.is_within_limit() && periods.delete_oldest(),
         };
 
@@ -123,17 +122,17 @@ impl Recorder {
         if periods.files.iter().any(|file| file.path == path) {
             periods.freed_bytes += size_before.saturating_sub(file_bytes(&path));
         } else {
-            // It was deleted in the meantime, and the copy has brought it back.
+            // The file was deleted in the meantime, and the thinned copy has recreated it.
             remove_file(&path);
         }
         true
     }
 
-    /// The limit also holds if a file cannot be thinned out. Returns whether another step may help.
+    /// Handles a file that could not be thinned out, and deletes the oldest file if that is needed to stay within the limit. Returns whether another step may free more space.
     fn give_up_thinning(&self, path: &Path, earlier: &RecordedFile, error: &Error) -> bool {
         let mut periods = self.periods.lock();
         let Some(file) = periods.files.iter_mut().find(|file| file.path == path) else {
-            // It was deleted in the meantime.
+            // The file was deleted in the meantime.
             return true;
         };
         file.kept = earlier.kept;
@@ -151,7 +150,7 @@ impl Recorder {
         folder_bytes(&self.folder) > self.max_bytes() && periods.delete_oldest()
     }
 
-    /// `None` until the growth has been measured.
+    /// Forecasts how far back the recording will reach. Returns `None` until its growth has been measured.
     pub(super) fn forecast(&self) -> Option<RecordingForecast> {
         let bytes_per_day = self.growth.lock().bytes_per_day()?;
         let keep_ms = u64::from(self.limits.keep_days) * DAY_MS.unsigned_abs();
@@ -171,11 +170,11 @@ impl Recorder {
         };
         let full_detail_ms = full_detail_beside(thinned_bytes);
 
-        // Files with contended holds can still shrink, so they only give a lower bound.
+        // The forecast uses the most thinned files. Files that still have contended holds can shrink further, so they only give a lower bound for the reach.
         let sparsest = thinned.iter().filter_map(|file| file.kept).min();
         thinned.retain(|file| file.kept == sparsest);
 
-        // The thinned files may grow to half of the limit, and take that room from the full detail.
+        // The thinned files may grow to half of the limit, which leaves less room for the files with full detail.
         let half = self.max_bytes() / 2;
         let thinned_ms = density(&thinned).map_or(0, |rate| lasts_ms(half, rate));
         let final_ms = full_detail_beside(half) + thinned_ms;
@@ -191,7 +190,7 @@ impl Recorder {
     }
 }
 
-/// Bytes per day. `None` without files.
+/// Returns how many bytes these files take per recorded day, or `None` if they cover no time.
 fn density(files: &[RecordedFile]) -> Option<f64> {
     let bytes: u64 = files.iter().map(|file| file_bytes(&file.path)).sum();
     let lengths = files.iter().map(|file| file.since.millis_until(file.until));
@@ -200,14 +199,14 @@ fn density(files: &[RecordedFile]) -> Option<f64> {
     (millis > 0).then(|| bytes as f64 * DAY_MS as f64 / millis as f64)
 }
 
-/// `closed` is sorted from oldest to newest.
+/// Chooses how to shrink the recording next. `closed` must be sorted from oldest to newest.
 fn next_step(
     closed: &[RecordedFile],
     size: impl Fn(&RecordedFile) -> u64,
     max_bytes: u64,
     now: Timestamp,
 ) -> Step {
-    // The newest closed file is spared, because the open one may have no items yet.
+    // The newest closed file keeps its queue items, because the open file may not have any yet.
     let mut older = closed.iter().take(closed.len().saturating_sub(1));
     if let Some(index) = older.position(|file| file.item_rows > Some(0) && !file.is_damaged) {
         return Step::DropItems(index);
@@ -227,7 +226,7 @@ fn next_step(
         return Step::Thin(index, KeptHolds::Long);
     }
 
-    // Not even a day fits beside the long holds, so each gets half of the room.
+    // Not even one day of full detail fits beside the long holds, so thinned files and full files each get half of the limit.
     let thinned = closed.iter().filter(|file| file.kept.is_some());
     let thinned_bytes: u64 = thinned.map(size).sum();
     match oldest(None, i64::MAX) {
@@ -268,7 +267,7 @@ mod tests {
 
     use super::*;
 
-    /// Each file has its age in hours and one byte.
+    /// Returns the next step for files of one byte each, which are given by their age in hours.
     fn step(files: &[(i64, Option<KeptHolds>)], max_bytes: u64) -> Step {
         next_step(&closed(files), |_| 1, max_bytes, Timestamp(0))
     }

@@ -1,4 +1,4 @@
-//! The sums of the turns at each lock, in columns of time. They outlast the recording, and answer for any range of 14 days.
+//! Statistics of waiting and holding at each lock, summed up in time buckets that are called columns. They are kept longer than the detailed recording, and cover any range within the last 14 days.
 
 mod collector;
 mod columns;

@@ -19,12 +19,12 @@ pub(super) struct Tenure {
     /// Whether the console saw both the arrival and the acquisition.
     pub(super) is_start_observed: bool,
     pub(super) is_end_observed: bool,
-    /// False at a lock of one znode, whose clients create it only when they get the lock.
+    /// Whether the contender's wait is visible. It is not at a single-znode lock, whose clients create the znode only when they get the lock.
     pub(super) shows_wait: bool,
 }
 
 impl Tenure {
-    /// Whether it already held the lock when the console first saw it.
+    /// Returns whether the contender already held the lock when the console first saw it.
     fn was_found_holding(&self) -> bool {
         !self.is_start_observed && self.acquired == Some(self.joined)
     }
@@ -37,14 +37,14 @@ struct Sample {
     is_lower_bound: bool,
 }
 
-/// What was recorded of a lock in a range that does not reach into the future.
+/// The recorded history of a lock in a time range that does not reach into the future.
 #[derive(Debug)]
 pub(super) struct Observation<'a> {
     pub(super) from: Timestamp,
     pub(super) to: Timestamp,
     pub(super) gaps: &'a [RecordingGap],
     pub(super) tenures: Vec<Tenure>,
-    /// `None` if they cannot be counted.
+    /// The counts of turns that were too short to be recorded, or `None` if they cannot be counted.
     pub(super) missed: Option<&'a [TurnCount]>,
 }
 
@@ -52,7 +52,7 @@ impl Observation<'_> {
     pub(super) fn durations(&self) -> LockDurations {
         let hold = |tenure: &Tenure| {
             let is_observed = tenure.is_start_observed && tenure.is_end_observed;
-            // A hold that began and ended between two revisions has no length.
+            // The length of a hold is unknown if it began and ended between two revisions.
             let is_brief = tenure.joined < tenure.acquired? && tenure.acquired == tenure.ended;
             self.sample(tenure.acquired?, tenure.ended, is_observed)
                 .filter(|_| !is_brief)
@@ -79,7 +79,7 @@ impl Observation<'_> {
             waited_histogram: histogram(&waited),
             held: percentiles(held),
             waited: percentiles(waited),
-            // With most recipes the first waiter holds as soon as the holder is gone.
+            // Hand-over times are omitted if they are all zero. With most recipes, the first waiter holds the lock as soon as the holder is gone.
             hand_over: percentiles(self.hand_overs()).filter(|hand_over| hand_over.max_ms > 0),
         }
     }
@@ -88,7 +88,7 @@ impl Observation<'_> {
         let seconds = self.from.millis_until(self.to).div_ceil(COLUMNS * 1_000);
         let column_ms = seconds.max(1) * 1_000;
 
-        // Aligned columns keep their values while the range follows the present.
+        // Columns are aligned to their width, so that their values stay stable while the range moves with the current time.
         let offset = self.from.0.rem_euclid(column_ms.cast_signed());
         let from = Timestamp(self.from.0.saturating_sub(offset));
         let columns = |counts: Vec<(Timestamp, u64)>| {
@@ -133,7 +133,7 @@ impl Observation<'_> {
         })
     }
 
-    /// `None` if the time from `start` to `end` is outside the range.
+    /// Measures the time from `start` to `end`, or returns `None` if that time is outside the range.
     fn sample(
         &self,
         start: Timestamp,
@@ -145,7 +145,7 @@ impl Observation<'_> {
             return None;
         }
 
-        // An end in a gap is only noticed after the gap.
+        // An end during a gap is only noticed after the gap, so the duration is only known up to the start of the gap.
         let is_around = |gap: &&RecordingGap| {
             gap.since < last_seen && gap.until.is_none_or(|until| last_seen <= until)
         };
@@ -179,7 +179,7 @@ impl Observation<'_> {
     }
 }
 
-/// The percentiles and the histogram of durations that were seen whole.
+/// Returns the percentiles and the histogram of durations that were observed from start to end.
 pub(super) fn distribution(millis: impl Iterator<Item = u64>) -> (Option<Percentiles>, Vec<u32>) {
     let samples = Vec::from_iter(millis.map(|millis| Sample {
         millis,
@@ -200,7 +200,6 @@ fn histogram(samples: &[Sample]) -> Vec<u32> {
     counts
 }
 
-/// `None` without samples.
 fn percentiles(mut samples: Vec<Sample>) -> Option<Percentiles> {
     samples.sort_unstable();
     samples.first()?;

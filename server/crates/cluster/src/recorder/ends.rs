@@ -1,6 +1,6 @@
-//! Finds out why the znodes of a live cluster were deleted. ZooKeeper's events do not tell.
+//! Determines why the znodes of a live cluster were deleted, which ZooKeeper's events do not say.
 //!
-//! The tree tells if the session has other znodes. The servers' reports tell whether it is gone, and for a long or contended hold, why.
+//! The tree shows whether the session still has other znodes. The servers' session reports show whether the session is gone, and for a long or contended hold, also why.
 
 use std::collections::{HashMap, HashSet};
 use std::time::Duration;
@@ -16,12 +16,12 @@ mod tests;
 
 /// How long after the deletion of its znodes a server may still list a session that has ended.
 const LISTING_DELAY_MS: u64 = 1_000;
-/// How much the console may be wrong about the time of an expiry, apart from the server's rounding.
+/// The tolerance for the console's estimate of when a session expires, in addition to the server's rounding.
 const EXPIRY_TOLERANCE_MS: i64 = 2_000;
-/// How long a sighting is kept, and how long a hold waits for a report.
+/// How long the last sighting of a session is kept, and how long an ended hold waits for a session report.
 const MAX_AGE_MS: u64 = 120_000;
 const MAX_INTERVAL: Duration = Duration::from_secs(60);
-/// A large ensemble is queried less often, because a server is busy while it answers.
+/// The interval between queries grows by this much for each line of `dump`. A large ensemble is queried less often, because a server is busy while it answers.
 const INTERVAL_PER_DUMP_LINE: Duration = Duration::from_micros(250);
 const MAX_AWAITED: usize = 10_000;
 
@@ -44,7 +44,7 @@ pub(crate) struct EndedHold {
 
 #[derive(Debug)]
 pub(super) struct KnownEnd {
-    /// In the file that is being written.
+    /// The id of the contender's row in the file that is being written.
     pub(super) row: Option<i64>,
     pub(super) hold: EndedHold,
     pub(super) cause: ContenderEnd,
@@ -57,7 +57,7 @@ struct DeletedZnode {
     session: Option<SessionId>,
     /// The last transaction that changed the children of its parent.
     pzxid: Option<Zxid>,
-    /// Whether its session was watched before its end.
+    /// Whether the console was polling the state of the znode's session before the deletion.
     is_followed: bool,
 }
 
@@ -65,7 +65,7 @@ struct DeletedZnode {
 #[derive(Debug, Clone, Copy)]
 struct Sighting {
     at: Timestamp,
-    /// `None` if the leader did not answer.
+    /// The time at which the session would expire, or `None` if the leader did not answer.
     expires: Option<Timestamp>,
     is_silent: bool,
 }
@@ -84,7 +84,7 @@ enum Verdict {
 }
 
 impl EndedHold {
-    /// `None` unless the znode was deleted, or replaced by another.
+    /// Returns the hold that a change ends, if the znode was deleted or replaced by another.
     pub(super) fn of(change: &ZnodeChange, at: Timestamp) -> Option<Self> {
         let successor = change
             .after
@@ -130,7 +130,7 @@ impl EndTracker {
         });
     }
 
-    /// Call it when a new file begins.
+    /// Clears the row ids, which are only valid within one file. Call this when a new file begins.
     pub(super) fn forget_rows(&mut self) {
         let awaited = self.awaited.iter_mut().map(|(znode, _)| znode);
         for znode in self.recent.iter_mut().flatten().chain(awaited) {
@@ -143,7 +143,7 @@ impl EndTracker {
             .retain(|_, sighting| sighting.at.millis_until(report.at) < MAX_AGE_MS);
 
         for (session, client) in &report.clients {
-            // A follower that is cut off keeps the connection of an expired session, so it cannot stand in for the leader.
+            // Once the leader has reported a session, a connection alone no longer counts as a sighting. A follower that is cut off keeps the connection of an expired session.
             let known = self.sightings.get(session);
             let needs_leader = known.is_some_and(|known| known.expires.is_some());
             if client.expires.is_some() || !needs_leader && client.connected == Some(true) {
@@ -157,8 +157,7 @@ impl EndTracker {
         }
     }
 
-    /// The causes that have become known. Call it once a second, so that the mirror has read all znodes that were deleted together.
-    /// `removed` returns the znodes that actions have deleted.
+    /// Returns the causes of deletions that have become known since the last call. Call it once a second: that delay lets the mirror read all znodes that were deleted together. `removed` returns the znodes that console actions have deleted.
     pub(super) fn take(
         &mut self,
         newest: &Revision,
@@ -178,7 +177,7 @@ impl EndTracker {
         for (znode, cause) in deleted.into_iter().zip(causes) {
             let needs_report = match cause {
                 None => znode.is_followed,
-                // A client that deletes its znodes in one multi looks the same in the tree.
+                // A report must confirm this, because the tree looks the same if a client deletes its znodes in one multi.
                 Some(ContenderEnd::SessionEnded) => true,
                 Some(cause) => {
                     known.push(znode.end(cause));
@@ -202,7 +201,7 @@ impl EndTracker {
         known
     }
 
-    /// How often the sessions must be queried: as often as the followed holders ping. `None` if no hold needs them.
+    /// Returns how often the sessions must be queried, which is as often as the tracked holders ping. Returns `None` if no hold needs the queries.
     pub(super) fn session_interval(&self, newest: &Revision, now: Timestamp) -> Option<Duration> {
         let report = &newest.session_report;
         if !report.sources.is_empty() && report.clients.is_empty() && !report.are_sessions_paused()
@@ -244,7 +243,7 @@ impl DeletedZnode {
         }
     }
 
-    /// `None` while a later report may tell.
+    /// Decides from the session reports how the hold ended. Returns `None` if a later report is needed.
     fn verdict(
         &self,
         sightings: &HashMap<SessionId, Sighting>,
@@ -258,7 +257,7 @@ impl DeletedZnode {
 
         let sighting = sightings.get(&session);
         if let Some(later) = sighting.filter(|sighting| is_after_end(sighting.at)) {
-            // A silent client has sent no request, so another one has deleted its znode.
+            // A silent client has sent no request, so another client must have deleted its znode.
             return Some(if later.is_silent {
                 Verdict::Unknown
             } else {
@@ -274,7 +273,7 @@ impl DeletedZnode {
 }
 
 impl Sighting {
-    /// For a session that is gone. It has expired only if its client was silent, and its hold ended when the expiry was due.
+    /// Decides why a session is gone. It counts as expired only if its client was silent, and its hold ended when the expiry was due.
     fn verdict(&self, ended: Timestamp) -> Verdict {
         let Some(expires) = self.expires else {
             return Verdict::Gone;
@@ -284,7 +283,7 @@ impl Sighting {
         let is_early = after_expiry_ms < -EXPIRY_TOLERANCE_MS;
         let is_late = after_expiry_ms > MAX_TICK_MS + EXPIRY_TOLERANCE_MS;
 
-        // A server expires no session early, so only the clocks may differ.
+        // A server never expires a session early, so the tolerance only has to cover differences between the clocks.
         let was_due = after_expiry_ms >= -EXPIRY_TOLERANCE_MS / 2;
 
         if self.is_silent && was_due && !is_late {
@@ -298,7 +297,7 @@ impl Sighting {
 }
 
 impl Verdict {
-    /// `in_tree` is `SessionEnded` if the znode was deleted together with others of its session.
+    /// Combines this verdict with the cause that the tree suggests. `in_tree` is `SessionEnded` if the znode was deleted together with other znodes of its session.
     fn cause(self, in_tree: Option<ContenderEnd>) -> Option<ContenderEnd> {
         match (self, in_tree) {
             (Self::Alive, _) => Some(ContenderEnd::Released),

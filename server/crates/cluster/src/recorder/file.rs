@@ -1,7 +1,6 @@
-//! A file of the recording: its tables, and how they are written.
+//! Defines the tables of a recording file, and writes them.
 //!
-//! Once a second, the rows that have changed are appended to the table `journal`. When that has grown, the rows that have ended move to
-//! `block` for good, and the journal starts again with the others. So each row is in one block, or its last entry in the journal counts.
+//! Once a second, the rows that have changed are appended to the table `journal`. When the journal has grown large enough, the rows that have ended move permanently to the table `block`, and the journal is rewritten with the remaining rows. So each row is either in one block, or defined by its last entry in the journal.
 
 #[cfg(test)]
 mod tests;
@@ -25,17 +24,17 @@ use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 use super::block::{self, MAX_ROWS, Row, TurnCount};
 use super::lock_filter;
 
-/// Blocks fill small pages better.
+/// The SQLite page size. It is small, so that blocks waste less space in partly filled pages.
 const PAGE_BYTES: u32 = 1_024;
 /// The length of SQLite's write-ahead log, which counts towards the size of the recording.
 const MAX_LOG_PAGES: u32 = 128;
-/// The journal grows by at least this many rows before it starts again, because small blocks compress badly.
+/// The journal must grow by at least this many rows before its ended rows move to blocks, because small blocks compress badly.
 const MIN_JOURNAL_ROWS: usize = 2_048;
-/// An entry of the journal takes as much room as this many rows, apart from its own.
+/// The fixed overhead of one journal entry, expressed as a number of rows.
 const ROWS_PER_ENTRY: usize = 4;
-/// How long an ended row stays in the journal. By then, the cause of most ends is known.
+/// How long a row stays in the journal after it has ended. By then, the cause of the end is usually known.
 const CAUSE_DELAY_MS: u64 = 3_000;
-/// Longer rows get blocks of their own. Otherwise most blocks would overlap any moment.
+/// Rows that last longer than this go into separate blocks. Otherwise, most blocks would span a long time, and would have to be read for any moment.
 const MAX_SHORT_ROW_MS: u64 = 180_000;
 
 pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
@@ -43,7 +42,7 @@ pub(super) const SCHEMA: DatabaseSchema = DatabaseSchema {
     steps: &[TABLES, CLIENT_NAMES, LOCATIONS, BLOCKS, LEAVE_OUT, ITEMS],
 };
 
-/// Times are those of the console's clock in milliseconds, except `ctime`. `mtime` counts from `ctime`.
+/// The first version of the tables. Times are in milliseconds by the console's clock, except for `ctime`. `mtime` is relative to `ctime`.
 const TABLES: &str = "
 CREATE TABLE period (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT) STRICT;
 CREATE TABLE gap (since INTEGER NOT NULL, until INTEGER NOT NULL, cause TEXT NOT NULL) STRICT;
@@ -60,18 +59,20 @@ CREATE TABLE znode (
 ) STRICT;
 ";
 
-/// The id in `value` of a `RecordedName` as JSON.
+/// Adds the column `client_name`, which refers to a `RecordedName` that is stored as JSON in the table `value`.
 const CLIENT_NAMES: &str = "ALTER TABLE znode ADD COLUMN client_name INTEGER;";
 
 /// The `Location` of each session as JSON. A session belongs to one process, so it has one location for all its holds.
 const LOCATIONS: &str =
     "CREATE TABLE location (session INTEGER PRIMARY KEY, location TEXT NOT NULL) STRICT;";
 
-/// Replaces `znode` and `missed`. A file that had its rows there keeps only its period, as a gap.
+/// Replaces the tables `znode` and `missed` by compressed blocks. A file in the old format loses its rows, and its whole period becomes a gap.
 ///
-/// `znodes` is a compressed block of rows. `block` also has the range of their times, whether they are the znodes of locks, and a filter
-/// of their locks. `cause` has the ends that became known after their row had moved to a block. A value may have several ids.
-/// `period.thinned` is `NULL` while the file has all its rows.
+/// - The columns `znodes` hold a compressed block of rows.
+/// - `block` also has the time range of its rows, whether they describe the znodes of locks, and a Bloom filter of their locks.
+/// - `cause` has the causes of ends that became known after the row had moved to a block.
+/// - The same value may be stored in `value` under several ids.
+/// - `period.thinned` is `NULL` while the file has all its rows.
 const BLOCKS: &str = r#"
 DROP TABLE znode;
 DROP TABLE missed;
@@ -91,11 +92,12 @@ CREATE TABLE block (
 CREATE TABLE cause (znode INTEGER PRIMARY KEY, code INTEGER NOT NULL, deleter INTEGER NOT NULL) STRICT;
 "#;
 
-/// The patterns of `leave_out` as JSON. A change of them starts a new file.
+/// Adds a column for the patterns of the setting `leave_out`, as JSON. When these patterns change, a new file is started.
 const LEAVE_OUT: &str = "ALTER TABLE period ADD COLUMN leave_out TEXT;";
 
-/// `block.kind` is 2 for items, 1 for the znodes of locks, and else 0. A new column would lie behind the rows, and be slow to read.
-/// `period.items` counts the rows of items, and is `NULL` if the file lacks its items and short claims.
+/// Adds queue items. `block.kind` is 2 for items, 1 for the znodes of locks, and 0 otherwise. It reuses an existing column, because a new column would be stored after the large blob, and be slow to read.
+///
+/// `period.items` counts the item rows, and is `NULL` if the file lacks its items and short claims.
 const ITEMS: &str = "
     ALTER TABLE block RENAME COLUMN has_recipes TO kind;
     ALTER TABLE period ADD COLUMN items INTEGER;
@@ -105,7 +107,7 @@ const ITEMS: &str = "
 #[derive(Debug)]
 pub(super) struct RecordingFile {
     connection: Connection,
-    /// The rows that are in no block yet, by id.
+    /// The rows that have not moved to a block yet, by id.
     rows: BTreeMap<i64, Row>,
     /// The ids of the rows that have not ended.
     open: HashMap<ZnodePath, i64>,
@@ -113,14 +115,14 @@ pub(super) struct RecordingFile {
     changed: BTreeSet<i64>,
     last_id: i64,
     pub(super) item_rows: u32,
-    /// By how many rows the journal has grown since it started again.
+    /// The number of rows by which the journal has grown since it was last rewritten.
     journal_rows: usize,
     values: RefCell<KnownValues>,
-    /// When the period was last written.
+    /// The end of the file's period, as it was last written to the file.
     written_until: Timestamp,
 }
 
-/// The ids in `value` of the values that were written last.
+/// A cache of the recently written values, with their ids in the table `value`.
 #[derive(Debug, Default)]
 struct KnownValues {
     ids: HashMap<Box<[u8]>, i64>,
@@ -148,7 +150,7 @@ impl BlockKind {
     }
 }
 
-/// What a row passes on to the next row of its znode.
+/// The state that one row of a znode passes on to the next row of the same znode.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct ZnodeRow {
     since: Timestamp,
@@ -157,7 +159,7 @@ pub(super) struct ZnodeRow {
 }
 
 impl ZnodeRow {
-    /// The row of a znode that exists already.
+    /// Creates the state for a znode that already existed when the console first saw it.
     pub(super) fn existing(at: Timestamp, holds: bool) -> Self {
         Self {
             since: at,
@@ -188,7 +190,7 @@ pub(crate) enum Error {
 }
 
 impl RecordingFile {
-    /// `cause` is why the file does not continue the one before it.
+    /// Creates a recording file. If there is a gap between the previous file and this one, `cause` is its cause.
     pub(super) fn create(
         path: &Path,
         since: Timestamp,
@@ -257,7 +259,7 @@ impl RecordingFile {
             return Ok(());
         }
 
-        // Starting again writes all rows, so it waits for a number of changes in proportion to them.
+        // Rewriting the journal writes all current rows, so it is only done after a proportional number of changes.
         self.journal_rows += changed.len() + ROWS_PER_ENTRY;
         if self.journal_rows < MIN_JOURNAL_ROWS.max(self.rows.len() / 2) {
             return self.append_to_journal(changed.iter().filter_map(|id| self.rows.get(id)));
@@ -345,7 +347,7 @@ impl RecordingFile {
         Ok(())
     }
 
-    /// Gives a row the next id, and returns that.
+    /// Adds a row under the next free id, and returns that id.
     fn add_row(&mut self, row: Row) -> i64 {
         self.last_id += 1;
         let id = self.last_id;
@@ -423,7 +425,7 @@ impl RecordingFile {
         self.execute(sql, [id, code, deleter])
     }
 
-    /// A row that the next commit will write. `None` if it is in a block.
+    /// Returns a row for modification, and marks it to be written by the next commit. Returns `None` if the row has already moved to a block.
     fn edit(&mut self, id: i64) -> Option<&mut Row> {
         let row = self.rows.get_mut(&id)?;
         self.changed.insert(id);
@@ -497,7 +499,7 @@ impl RecordingFile {
             .transpose()
     }
 
-    /// The id of a value. It is written again only after many others.
+    /// Returns the id of a value in the table `value`, and inserts the value unless it is cached. The cache is bounded, so a value can be inserted more than once.
     fn intern(&self, value: &[u8]) -> rusqlite::Result<i64> {
         const MAX_KNOWN_BYTES: usize = 4 * 1024 * 1024;
 
@@ -537,7 +539,7 @@ impl RecordingFile {
 pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection, Error> {
     private::open(path).map_err(|source| FileError::new("create", path, source))?;
 
-    // The first write fixes the size of the pages.
+    // The page size must be set before the first write, which makes it permanent.
     let empty = Connection::open(path)?;
     empty.pragma_update(None, "page_size", page_bytes)?;
     empty.pragma_update(None, "journal_mode", "wal")?;
@@ -547,9 +549,9 @@ pub(super) fn create_database(path: &Path, page_bytes: u32) -> Result<Connection
     Ok(SCHEMA.open(path, "normal")?)
 }
 
-/// Writes rows that will not change any more. Rows of one kind share their blocks.
+/// Compresses rows that will no longer change into blocks. Each block has only rows of one kind.
 pub(super) fn insert_blocks(connection: &Connection, mut rows: Vec<Row>) -> rusqlite::Result<()> {
-    /// A busy queue gets blocks of its own, so that the readers of other queues can skip them.
+    /// A queue with at least this many items gets its own blocks, so that queries for other queues can skip them.
     const MIN_ITEMS_OF_BUSY_QUEUE: usize = 256;
 
     let mut item_counts: HashMap<Option<ZnodePath>, usize> = HashMap::new();
@@ -596,7 +598,7 @@ fn encode(rows: &[&Row]) -> rusqlite::Result<Vec<u8>> {
     block::encode(rows).map_err(|error| rusqlite::Error::ToSqlConversionFailure(error.into()))
 }
 
-/// Whether one row can describe both. Members of groups write their data again and again, so only the first value is kept.
+/// Returns whether one row can describe both states of a znode. Members of groups rewrite their data all the time, so only their first value is kept.
 fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
     let old = &before.record;
     let new = &after.record;
@@ -618,7 +620,7 @@ fn is_same_version(before: &RecordedZnode, after: &RecordedZnode) -> bool {
                 == (new.stat.version, &new.data, new.readable))
 }
 
-/// Serialising these types cannot fail.
+/// Converts a value to JSON. The types that are passed here always serialize successfully.
 fn to_json(value: &impl Serialize) -> String {
     serde_json::to_string(value).unwrap_or_default()
 }

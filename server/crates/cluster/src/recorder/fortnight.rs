@@ -1,7 +1,6 @@
-//! Fourteen days of locks, fed to the recorder and the monitor with a simulated clock.
+//! Feeds fourteen days of locks to the recorder and the monitor, with a simulated clock.
 //!
-//! `ZOOSCOPE_FORTNIGHT_STEP` sets the seconds between two groups of holds, and must divide 60. With 1, that is a fiftieth of 150 holds a
-//! second in a fiftieth of 1 GiB, which needs `--release`. Without the variable, the holds are rare and large.
+//! `ZOOSCOPE_FORTNIGHT_STEP` sets the seconds between two groups of holds, and must divide 60. A value of 1 simulates 150 holds per second with a limit of 1 GiB, both scaled down by a factor of 50, and needs `--release`. Without the variable, there are few holds, each with a lot of data.
 
 use std::ops::Range;
 use std::path::Path;
@@ -32,19 +31,19 @@ const END: i64 = START + 14 * DAY_MS;
 const HOLD_MS: i64 = 200;
 const SESSIONS: u64 = 60;
 const INCIDENTS: i64 = 20;
-/// A multiple of each step.
+/// The time between two incidents. It is a multiple of every possible step length.
 const INCIDENT_INTERVAL_MS: i64 = 1_000 * 60_000;
 const STUCK_MS: i64 = 45_000;
-/// The monitor needs a sample each second until it has closed the incident.
+/// How long each incident is simulated second by second. The monitor needs a sample each second until it has closed the incident.
 const INCIDENT_MS: i64 = 90_000;
 
 #[derive(Clone, Copy)]
 struct Load {
     step_ms: i64,
     holds_per_step: u64,
-    /// One in so many holds has a waiter.
+    /// Every n-th hold has a waiter, where n is this number.
     contended_every: u64,
-    /// Random data of each contender, beside its address.
+    /// The number of random bytes in each contender's data, in addition to its address.
     extra_bytes: usize,
     max_mib: u32,
 }
@@ -212,7 +211,7 @@ impl Simulation {
             .unwrap();
     }
 
-    /// Each hold has a new directory.
+    /// Simulates one group of holds, each on a new lock directory.
     fn take_orders(&mut self, at: i64) {
         let mut holders = Vec::new();
         let mut waiters = Vec::new();
@@ -303,12 +302,12 @@ impl Simulation {
         }
     }
 
-    /// The first order of the step that begins at this time.
+    /// Returns the number of the first order lock in the step that begins at this time.
     fn order_at(&self, at: i64) -> u64 {
         ((at - START) / self.load.step_ms).cast_unsigned() * self.load.holds_per_step
     }
 
-    /// `None` if the moment has no such lock.
+    /// Returns the holder of a lock at a past time, or `None` if the recording has no such lock at that time.
     async fn holder(&self, lock: &ZnodePath, at: i64) -> Option<Option<SessionId>> {
         let past = self
             .recorder
@@ -417,7 +416,7 @@ mod heavy {
             Some(seconds) => Load {
                 step_ms: i64::from(seconds) * 1_000,
                 holds_per_step: 3,
-                // The contention map names up to 100 locks in each column at any rate, so its size does not shrink with the load.
+                // Contention is rare here, because the contention map lists up to 100 locks in each column regardless of the load, and so does not scale down.
                 contended_every: 500,
                 // Each hold also has the random bytes of the skipped holds' names, so that the recording still reaches its limit.
                 extra_bytes: usize::from(seconds - 1) * 16,

@@ -1,7 +1,6 @@
-//! Turns an item that has left its queue into a row, and back.
+//! Converts between an item that has left its queue and its row in the recording.
 //!
-//! In the place of the item's data, the row has an [`ItemSummary`] and then its claims, in postcard. A change of these types needs a step
-//! in the schema of the files.
+//! Instead of the item's data, the row holds an [`ItemSummary`] followed by the item's claims, encoded with postcard. Changing these types requires a migration step in the schema of the files.
 
 use std::collections::BTreeMap;
 
@@ -30,20 +29,20 @@ pub(super) struct ItemSummary {
 struct StoredClaim {
     session: Option<SessionId>,
     name: Option<String>,
-    /// The other znodes from which the name is taken.
+    /// The other znodes from which the consumer's name was derived.
     name_sources: Vec<ZnodePath>,
     path: ZnodePath,
-    /// From the creation of the item.
+    /// The time from the creation of the item until this claim.
     taken_after_ms: u64,
     returned: Option<Timestamp>,
     returned_by: Option<StoredAction>,
 }
 
-/// An [`ItemAction`] as JSON, because postcard would store the position of its kind, which changes between versions.
+/// An [`ItemAction`] as JSON. Postcard would store the index of the action's kind, and that index changes between versions.
 #[derive(Debug, Serialize, Deserialize)]
 pub(super) struct StoredAction(String);
 
-/// Leaves out the names that come from masked znodes.
+/// Converts an item that has left its queue into a row, without the names that come from masked znodes.
 pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPattern]) -> Row {
     let removed_by = StoredAction::of(removals, &item.path, item.czxid);
     let stored = |claim: &PastClaim| StoredClaim::new(claim, item, removals, masks);
@@ -82,7 +81,7 @@ pub(super) fn item_row(item: &Departure, removals: &Removals, masks: &[PathPatte
     }
 }
 
-/// Counts the items that were too quick to be read.
+/// Creates a row that counts the items that came and went before the mirror could read them.
 pub(super) fn missed_row(queue: &ZnodePath, at: Timestamp, missed: u32) -> Row {
     Row {
         missed,
@@ -102,14 +101,14 @@ fn queue_row(queue: &ZnodePath, at: Timestamp) -> Row {
 }
 
 impl ItemSummary {
-    /// `None` for a row that only counts.
+    /// Decodes the summary of an item's row. Returns `None` for a row that only counts missed items.
     pub(super) fn of(row: &Row) -> Option<Self> {
         let (summary, _) = postcard::take_from_bytes(&row.record.data).ok()?;
         Some(summary)
     }
 }
 
-/// Leaves out hidden claims and masked names. `None` for a row that only counts.
+/// Decodes an item from its row, without hidden claims and masked names. Returns `None` for a row that only counts missed items.
 pub(super) fn left_item(
     row: &Row,
     addresses: &BTreeMap<SessionId, String>,

@@ -1,4 +1,4 @@
-//! Reads the items that have left a queue, the newest first. A request decodes a limited number of rows, and says how far it got.
+//! Reads the items that have left a queue, the newest first. Each request decodes a limited number of rows, and reports how far back in time it got.
 
 #[cfg(test)]
 mod tests;
@@ -21,18 +21,18 @@ use super::periods::Periods;
 use super::reader::{Scope, for_each_item, read_addresses};
 use super::{Recorder, unless_damaged};
 
-/// An open page asks for the waits again and again.
+/// The row limit for the waiting times is lower than that for a search, because an open page requests them repeatedly.
 const MAX_ROWS_FOR_WAITS: usize = 50_000;
 const MAX_ROWS_FOR_SEARCH: usize = 500_000;
 /// An item is written a little after it has left, so it may be in the next file.
 const MAX_WRITE_DELAY_MS: i64 = 10_000;
 
-/// The items that had left a queue by a time.
+/// A query for the items that had left a queue by the time `at`.
 #[derive(Debug, Clone)]
 pub struct ItemsQuery {
     pub queue: ZnodePath,
     pub at: Timestamp,
-    /// A part of their names, in any case.
+    /// A text that the item's name must contain, ignoring case.
     pub text: String,
     pub chain: Option<u64>,
     pub limit: usize,
@@ -42,17 +42,17 @@ pub struct ItemsQuery {
 struct Scan<'a> {
     scope: Scope<'a>,
     rows_left: usize,
-    /// The rows after this time were visited.
+    /// The time back to which the scan has visited all rows.
     since: Option<Timestamp>,
 }
 
 type Addresses = BTreeMap<SessionId, String>;
 
 impl Recorder {
-    /// Leaves out the items, claims and names that `reader` may not see.
+    /// Returns the items that have left a queue, without the items, claims and names that `reader` may not see.
     ///
     /// # Errors
-    /// If a file cannot be read. A damaged one is set aside instead.
+    /// If a file cannot be read. A damaged file is set aside, and causes no error.
     pub async fn left_items(
         &self,
         query: ItemsQuery,
@@ -96,10 +96,10 @@ impl Recorder {
         .await
     }
 
-    /// The waits of the items that left from `from` until `to`. It includes hidden items.
+    /// Returns the waiting times of the items that left the queue between `from` and `to`. Hidden items are included.
     ///
     /// # Errors
-    /// If a file cannot be read. A damaged one is set aside instead.
+    /// If a file cannot be read. A damaged file is set aside, and causes no error.
     pub async fn item_waits(
         &self,
         queue: ZnodePath,
@@ -146,7 +146,7 @@ fn removal_of(row: &Row) -> Option<ItemRemoval> {
     })
 }
 
-/// Equal actions in quick succession are the steps of a job.
+/// Returns the most recent actions that removed items. Equal actions in quick succession are the steps of one job, and count as one.
 fn last_actions(removals: &[ItemRemoval]) -> Vec<ItemRemoval> {
     const MAX_ACTIONS: usize = 20;
     const MAX_STEP_MS: u64 = 2_000;
@@ -172,7 +172,7 @@ impl<'a> Scan<'a> {
         }
     }
 
-    /// Returns the time back to which it got. `None` if no part of the range has its items.
+    /// Visits the rows, the newest first, and returns the time back to which the scan got. Returns `None` if items were not recorded for any part of the range.
     fn run(
         mut self,
         periods: &Mutex<Periods>,
@@ -229,7 +229,7 @@ impl<'a> Scan<'a> {
     }
 }
 
-/// `None` unless the console saw a consumer end the item's wait.
+/// Returns the point for an item in the chart of waiting times. Returns `None` unless the console saw a consumer take the item.
 fn dot_of(row: &Row) -> Option<ItemDot> {
     let item = ItemSummary::of(row).filter(|item| row.is_observed && item.removed_by.is_none())?;
     Some(ItemDot {
@@ -240,7 +240,7 @@ fn dot_of(row: &Row) -> Option<ItemDot> {
     })
 }
 
-/// The sample depends on each dot's own values, so that most dots stay while the range follows the present.
+/// Chooses a sample of the points for the chart. Whether a point is chosen depends on its own values, so most points stay while the range moves with the current time.
 fn choose_dots(dots: Vec<ItemDot>) -> Vec<ItemDot> {
     const MAX_RETURNING: usize = 500;
     const MAX_LONGEST: usize = 50;

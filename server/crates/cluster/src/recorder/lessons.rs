@@ -4,7 +4,7 @@ use rusqlite::{Connection, Transaction, params};
 use zooscope_model::Lessons;
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-/// Writes what differs from `saved`. Also deletes the paths that have expired by `retention_time`.
+/// Writes the lessons that differ from `saved`, and deletes the lessons that have expired at `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     lessons: &Lessons,

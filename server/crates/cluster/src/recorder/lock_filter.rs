@@ -8,7 +8,7 @@ use zooscope_protocol::ZnodePath;
 
 use super::block::Row;
 
-/// With one byte for each lock, 2 % of the other locks pass.
+/// The number of hash functions. With one byte of filter per lock, this gives about 2 % false positives.
 const HASH_COUNT: usize = 5;
 const MIN_BYTES: usize = 8;
 
@@ -29,19 +29,19 @@ pub(super) fn of_rows(rows: &[&Row]) -> Vec<u8> {
     filter
 }
 
-/// `false` only if no row of the filter belongs to the lock.
+/// Returns whether the block of this filter may have rows of the lock. False positives are possible, but false negatives are not.
 pub(super) fn may_contain(filter: &[u8], lock: &ZnodePath) -> bool {
     filter.is_empty()
         || bits(hash(lock), filter.len()).all(|(index, mask)| filter[index] & mask != 0)
 }
 
-/// FNV-1a.
+/// Hashes a lock's path with FNV-1a.
 fn hash(lock: &ZnodePath) -> u64 {
     let step = |hash: u64, byte| (hash ^ u64::from(byte)).wrapping_mul(0x100_0000_01b3);
     lock.as_str().bytes().fold(0xcbf2_9ce4_8422_2325, step)
 }
 
-/// The index and the mask of each bit of a hash. Knuth's linear congruential generator derives them.
+/// Returns the byte index and the bit mask of each filter bit for a hash. They are derived with Knuth's linear congruential generator.
 fn bits(mut state: u64, bytes: usize) -> impl Iterator<Item = (usize, u8)> {
     (0..HASH_COUNT).map(move |_| {
         state = state

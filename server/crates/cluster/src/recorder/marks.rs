@@ -6,7 +6,7 @@ use zooscope_protocol::cluster::ensemble::{EnsembleMark, MarkKind};
 
 use super::summary_database::KEEP_MS;
 
-/// A range with more marks gets the newest.
+/// If a range has more marks than this, only the newest are returned.
 const MAX_MARKS: u32 = 500;
 const KINDS: [(MarkKind, &str); 5] = [
     (MarkKind::SlowWrites, "slow_writes"),
@@ -16,7 +16,7 @@ const KINDS: [(MarkKind, &str); 5] = [
     (MarkKind::ServerOutage, "server_outage"),
 ];
 
-/// A mark that has grown replaces its earlier form. Also deletes those that have expired by `retention_time`.
+/// Saves marks, replacing the earlier version of a mark that has been extended. Also deletes the marks that have expired at `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     marks: &[EnsembleMark],

@@ -18,7 +18,7 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use super::file::SCHEMA;
 use super::thinned_copy;
 
-/// Left free for the audit log, because actions fail if it cannot be written.
+/// The disk space that the recording leaves free for the audit log, because actions fail if that log cannot be written.
 pub(super) const MIN_FREE_BYTES: u64 = 512 * 1024 * 1024;
 
 /// The extension of files that cannot be read.
@@ -28,13 +28,13 @@ pub(super) const DAY_MS: i64 = 24 * 60 * 60 * 1_000;
 
 #[derive(Debug, Default)]
 pub(super) struct Periods {
-    /// Sorted from oldest to newest.
+    /// The recording files, sorted from oldest to newest.
     pub(super) files: Vec<RecordedFile>,
-    /// Why nothing is recorded now.
+    /// The current gap, if nothing is being recorded now.
     pub(super) open_gap: Option<RecordingGap>,
     /// The number of revisions that were not recorded.
     pub(super) dropped: u64,
-    /// What thinning and deleting have freed since the console started.
+    /// The number of bytes that thinning and deleting files have freed since the console started.
     pub(super) freed_bytes: u64,
 }
 
@@ -46,20 +46,20 @@ pub(super) struct RecordedFile {
     pub(super) until: Timestamp,
     /// The cause of the gap before this file.
     pub(super) cause: Option<GapCause>,
-    /// The gaps within its period.
+    /// The gaps within the period of this file.
     pub(super) gaps: Vec<RecordingGap>,
-    /// Whether it was set aside. Its whole period is then a gap.
+    /// Whether the file was found damaged and set aside. Its whole period then counts as a gap.
     pub(super) is_damaged: bool,
-    /// `None` if it has every hold. It is set before the file is thinned out, so check it after a read.
+    /// Which holds remain after thinning, or `None` if the file has all holds. The field is set before the file is thinned out, so check it after reading the file.
     pub(super) kept: Option<KeptHolds>,
-    /// `None` if it lacks its items and its short claims, because it is thinned out or from an older version.
+    /// The number of rows for queue items. It is `None` if the file lacks its items and short claims, because it was thinned out or written by an older version.
     pub(super) item_rows: Option<u32>,
-    /// The subtrees that it lacks.
+    /// The subtrees that were left out of the mirror while this file was written.
     pub(super) leave_out: LeaveOut,
 }
 
 impl RecordedFile {
-    /// Whether an upgrade has discarded its rows. It then has no last known state, unlike other gaps.
+    /// Returns whether an upgrade has discarded the rows of this file. Unlike other gaps, such a period has no last known state to show.
     pub(super) fn is_older_format(&self) -> bool {
         let mut causes = self.gaps.iter().map(|gap| gap.cause.code());
         causes.any(|cause| cause == GapCauseCode::OlderFormat)
@@ -67,7 +67,7 @@ impl RecordedFile {
 }
 
 impl Periods {
-    /// Reads the periods of all files. Those that cannot be read leave a gap. Damaged ones are renamed.
+    /// Reads the periods of all files in the folder. An unreadable file leaves a gap, and a damaged file is also renamed.
     pub(super) fn load(folder: &Path) -> Self {
         let paths = numbers(folder)
             .into_iter()
@@ -95,7 +95,7 @@ impl Periods {
         }
     }
 
-    /// The path of a new file. Its number is the highest, even if the files before it cannot be read.
+    /// Returns the path for a new file. Its number is higher than that of any existing file, including unreadable ones.
     pub(super) fn next_path(&self, folder: &Path) -> PathBuf {
         let last = self.files.last().map(|file| number(&file.path));
         let last = last.max(numbers(folder).pop_last()).unwrap_or_default();
@@ -123,7 +123,7 @@ impl Periods {
             .any(|file| file.path == path && !file.is_damaged)
     }
 
-    /// The intact files that begin by a time. Those from a clock that was ahead begin after the present.
+    /// Returns the intact files that begin no later than `now`. A file can begin in the future if it was written while the clock was ahead.
     pub(super) fn readable_files(&self, now: Timestamp) -> Vec<RecordedFile> {
         self.files
             .iter()
@@ -132,7 +132,7 @@ impl Periods {
             .collect()
     }
 
-    /// The intact file that covers a time, or the last one before it. If the clock was set back, the newer one counts.
+    /// Returns the intact file that covers a time, or else the last file before that time. If files overlap because the clock was set back, the newer file wins.
     pub(super) fn file_at(&self, at: Timestamp) -> Option<&RecordedFile> {
         let earlier = self
             .files
@@ -141,17 +141,17 @@ impl Periods {
         earlier.max_by_key(|file| file.until.min(at))
     }
 
-    /// `None` unless this file is thinned out.
+    /// Returns which holds remain in this file, or `None` if it was not thinned out.
     pub(super) fn kept_in(&self, path: &Path) -> Option<KeptHolds> {
         self.files.iter().find(|file| file.path == path)?.kept
     }
 
-    /// The oldest first. Successive files that have kept the same holds are one period.
+    /// Returns the thinned periods, the oldest first. Consecutive files that were thinned to the same level form one period.
     pub(super) fn thinned(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.kept)
     }
 
-    /// Like [`Self::thinned`], for claims. The short ones go with the items.
+    /// Like [`Self::thinned`], for the claims of queues. Short claims are dropped together with the items.
     pub(super) fn thinned_claims(&self) -> Vec<ThinnedPeriod> {
         self.periods_with(|file| file.item_rows.is_none().then_some(KeptHolds::Long))
     }
@@ -173,7 +173,7 @@ impl Periods {
         periods
     }
 
-    /// The start of the oldest file after which none is thinned out or discarded by an upgrade.
+    /// Returns the time since which the recording has full detail, with no file thinned out or discarded by an upgrade.
     pub(super) fn full_since(&self) -> Option<Timestamp> {
         let newest_first = self.files.iter().rev();
         let full = newest_first.take_while(|file| file.kept.is_none() && !file.is_older_format());
@@ -247,7 +247,7 @@ impl Periods {
     /// The files that cannot be read, the oldest first.
     fn unreadable_files(&self, folder: &Path) -> Vec<PathBuf> {
         let mut numbers = numbers(folder);
-        // The newest one may be intact: the recording thread lists a new file only after it has written its snapshot.
+        // The newest file may be intact although it is not in the index: the recording thread adds a new file only after writing its snapshot.
         numbers.pop_last();
         for file in &self.files {
             numbers.remove(&number(&file.path));
@@ -271,7 +271,7 @@ impl Periods {
             return false;
         };
 
-        // One that cannot be deleted must not be tried for ever.
+        // The result is `false` if the deletion fails, so that the caller does not retry it forever.
         self.delete(path);
         self.unreadable_files(folder).len() < files.len()
     }
@@ -296,7 +296,7 @@ impl Periods {
     pub(super) fn make_room(&mut self, folder: &Path, keep_days: u32, now: Timestamp) -> bool {
         let oldest = Timestamp(now.0 - i64::from(keep_days) * DAY_MS);
 
-        // A file from a wrong clock may stay for long, and must not keep those after it.
+        // All closed files are checked, not just the first. A file that was written while the clock was ahead may not expire for a long time, and must not keep later files from expiring.
         let closed = self.closed_files().iter();
         let expired = closed.filter(|file| file.until < oldest);
         for path in Vec::from_iter(expired.map(|file| file.path.clone())) {
@@ -312,8 +312,7 @@ impl Periods {
     }
 }
 
-/// Sorts gaps, and cuts from each the time that an earlier one covers. An empty gap remains, because it marks a clock
-/// that was set back.
+/// Sorts gaps, and trims each one so that it does not overlap an earlier gap. A gap of zero length is kept, because it marks that the clock was set back.
 pub(super) fn without_overlaps(mut gaps: Vec<RecordingGap>) -> Vec<RecordingGap> {
     gaps.sort_by_key(|gap| gap.since);
 
@@ -358,7 +357,7 @@ fn open_upgraded(path: &Path) -> rusqlite::Result<Connection> {
     if version != 0 && version != i64::from(SCHEMA.version()) {
         drop(file);
         let file = SCHEMA.open(path, "normal")?;
-        // A step may have deleted most rows. Their room is also freed when the file is thinned.
+        // A migration may have deleted most rows. If reclaiming their space fails here, it is reclaimed when the file is thinned out.
         file.execute_batch("VACUUM").ok();
         return Ok(file);
     }
@@ -411,7 +410,7 @@ fn parse_json<T: DeserializeOwned>(json: &str) -> rusqlite::Result<T> {
     })
 }
 
-/// Other errors may be temporary, for example while the disk is full.
+/// Returns whether an error shows that the file is damaged. Other errors may be temporary, for example while the disk is full.
 pub(super) fn is_damage(error: &rusqlite::Error) -> bool {
     matches!(error.sqlite_error_code(), Some(ErrorCode::DatabaseCorrupt | ErrorCode::NotADatabase))
         // The tables are strict, so a value of the wrong type is damage too.
@@ -438,19 +437,19 @@ fn file_path(folder: &Path, number: u32) -> PathBuf {
     folder.join(format!("{number:06}.db"))
 }
 
-/// Also true for its journal, and after it was set aside.
+/// Returns whether a path is a recording file, including its SQLite journal and a file that was set aside as damaged.
 pub(crate) fn is_period_file(path: &Path) -> bool {
     number(path) > 0
 }
 
-/// 0 if the name is not a number.
+/// Returns the number in a file's name, or 0 if the name is not a number.
 fn number(path: &Path) -> u32 {
     path.file_stem()
         .and_then(|stem| stem.to_str()?.parse().ok())
         .unwrap_or_default()
 }
 
-/// 0 if the file is missing.
+/// Returns the size of a file, or 0 if it is missing.
 pub(super) fn file_bytes(path: &Path) -> u64 {
     path.metadata().map_or(0, |metadata| metadata.len())
 }

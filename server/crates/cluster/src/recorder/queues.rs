@@ -35,7 +35,7 @@ struct Column {
     consumers: Option<u64>,
 }
 
-/// Weighted by time.
+/// A mean in which each value is weighted by its duration.
 #[derive(Debug, Clone, Copy, Default)]
 struct Mean {
     sum: f64,
@@ -48,15 +48,15 @@ pub(super) struct QueueColumns {
     to: Timestamp,
     column_ms: u64,
     columns: Vec<Column>,
-    /// Sorted from oldest to newest.
+    /// The gaps in the recording, sorted from oldest to newest.
     gaps: Vec<RecordingGap>,
 }
 
 impl Recorder {
-    /// A queue from `from` until `to`. Without a queue, or for a path that was none, all values are unknown.
+    /// Returns the history of a queue between `from` and `to`. All values are unknown if `queue` is `None`, or if the path was not a queue.
     ///
     /// # Errors
-    /// If a file cannot be read. A damaged one is set aside instead.
+    /// If a file cannot be read. A damaged file is set aside, and causes no error.
     pub async fn queue_history(
         &self,
         queue: Option<ZnodePath>,
@@ -88,7 +88,7 @@ impl Recorder {
 
 impl QueueColumns {
     pub(super) fn new(from: Timestamp, to: Timestamp, gaps: Vec<RecordingGap>) -> Self {
-        // Earlier times could overflow.
+        // The start is clamped, because very early times could overflow.
         let from = from.max(Timestamp(0));
         let span_ms = from.millis_until(to);
         let column_ms = span_ms.div_ceil(MAX_COLUMNS).max(MIN_COLUMN_MS);
@@ -134,7 +134,7 @@ impl QueueColumns {
         Ok(())
     }
 
-    /// Adds a sample for the recorded parts of the time from `at` until the `next` one.
+    /// Adds a sample that is valid from `at` until `next_at`, skipping the gaps in that time.
     fn add(&mut self, text: Option<&str>, at: Timestamp, next_at: Timestamp, next: Option<&str>) {
         let mut since = at.max(self.from);
         let until = next_at.min(self.to);
@@ -215,13 +215,13 @@ impl Sample {
         serde_json::from_str(text).ok()
     }
 
-    /// The last time at which its oldest item is known to have been in the queue. The item ages only until then.
+    /// Returns the last time at which this sample's oldest item is known to have been in the queue. The item's age is only counted up to that time.
     fn oldest_last_seen(&self, at: Timestamp, next_at: Timestamp, next: Option<Self>) -> Timestamp {
         if next.is_some_and(|next| next.oldest == self.oldest) {
             return next_at;
         }
 
-        // A queue gets no sample while it does not change. But a moving one may have been skipped, if many others moved, too.
+        // An unchanged queue gets no new samples, so its item was still there one round before the next sample. That does not hold for a busy queue, whose samples may have been skipped because many other queues changed too.
         let is_moving = self.out_rate.is_some_and(|rate| rate > 0.0);
         let previous_round = Timestamp(next_at.0.saturating_sub_unsigned(SAMPLE_INTERVAL_MS));
         if is_moving {

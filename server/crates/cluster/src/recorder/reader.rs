@@ -21,7 +21,7 @@ use zooscope_protocol::{Declaration, Queue, SessionId, Timestamp, ZnodePath};
 use super::block::{self, Row, TurnCount};
 use super::lock_filter;
 
-/// A row with the values that it refers to.
+/// A row of the recording, with its references to the table `value` resolved.
 #[derive(Debug, Clone)]
 pub(super) struct ZnodeRecord {
     pub(super) path: ZnodePath,
@@ -31,17 +31,17 @@ pub(super) struct ZnodeRecord {
     pub(super) acquired: Option<Timestamp>,
     pub(super) end: Option<ContenderEnd>,
     pub(super) is_observed: bool,
-    /// `false` if the znode ended between two files.
+    /// Whether the end of the znode was recorded. This is `false` if the znode ended between two files.
     pub(super) is_end_observed: bool,
 }
 
-/// Decides which blocks are read. They may have other rows too.
+/// Selects the blocks to read. Those blocks may also contain rows outside the scope.
 #[derive(Debug, Clone, Copy)]
 pub(super) struct Scope<'a> {
-    /// Rows that exist at some time from `from` up to and including `to`.
+    /// The start of the time range. The scope covers rows that exist at some time from `from` up to and including `to`.
     pub(super) from: Timestamp,
     pub(super) to: Timestamp,
-    /// Only the rows of this lock and its contenders. Those of the lock itself may have ended before `from`.
+    /// Restricts the scope to this lock and its contenders. The rows of the lock's own znode are included even if they ended before `from`.
     pub(super) lock: Option<&'a ZnodePath>,
 }
 
@@ -53,14 +53,14 @@ impl Scope<'_> {
     };
 }
 
-/// No reader needs both items and other rows.
+/// The kind of rows to read. No query needs both queue items and other rows.
 #[derive(Debug, Clone, Copy, PartialEq, Eq)]
 enum RowKind {
     Items,
     Others,
 }
 
-/// A block, with the range of the times of its rows.
+/// The id of a block, and the time range that its rows cover.
 #[derive(Debug)]
 struct BlockRange {
     id: i64,
@@ -89,7 +89,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
     let exists = |row: &Row| row.since <= at && row.until.is_none_or(|until| until > at);
     for record in read_znodes(&file, &scope, exists)? {
         let mut znode = record.znode;
-        // These may describe a later state of the same znode.
+        // A row is updated in place, so these two times may be later than the requested moment.
         znode.held_since = znode.held_since.filter(|since| *since <= at);
         znode.stalled_since = znode.stalled_since.filter(|since| *since <= at);
         moment.znodes.insert(record.path, znode);
@@ -112,7 +112,7 @@ pub(super) fn read_moment(file: &Path, at: Timestamp) -> rusqlite::Result<Record
 #[derive(Debug)]
 pub(super) struct LockFile {
     pub(super) contenders: Vec<ZnodeRecord>,
-    /// The lock at the end of the range.
+    /// The state of the lock at the end of the range.
     pub(super) moment: RecordedMoment,
     pub(super) missed: Vec<TurnCount>,
 }
@@ -194,7 +194,7 @@ fn nearest_depth_change(
     Ok(at.map(Timestamp))
 }
 
-/// The times of up to `count` such changes, the nearest first.
+/// Returns up to `count` times at which a visible contender joined or ended, the nearest first.
 pub(super) fn change_times(
     file: &Connection,
     from: Timestamp,
@@ -342,7 +342,7 @@ fn read_rows(
     Ok(rows)
 }
 
-/// Rows move from the journal to blocks, so the file that is being written must be read in one transaction. Skips items.
+/// Visits the rows of the blocks in a scope and of the journal, except for queue items. If the file is still being written, call this within one transaction, because rows move from the journal to blocks.
 pub(super) fn for_each_row(
     file: &Connection,
     scope: &Scope<'_>,
@@ -358,7 +358,7 @@ pub(super) fn for_each_row(
         .try_for_each(visit)
 }
 
-/// Visits the rows of items block by block, until `visit` breaks. Those of one queue come newest first.
+/// Visits the rows of queue items block by block, until `visit` breaks. The items of each queue come newest first.
 pub(super) fn for_each_item(
     file: &Connection,
     scope: &Scope<'_>,
@@ -409,7 +409,7 @@ fn read_block(file: &Connection, id: i64) -> rusqlite::Result<Vec<Row>> {
     statement.query_row([id], decode)
 }
 
-/// The last state of each row that is in no block.
+/// Returns the latest state of each row that has not moved to a block yet.
 fn read_journal(file: &Connection, kind: RowKind) -> rusqlite::Result<Vec<Row>> {
     let mut statement = file.prepare_cached("SELECT znodes FROM journal ORDER BY id")?;
 
@@ -423,7 +423,7 @@ fn read_journal(file: &Connection, kind: RowKind) -> rusqlite::Result<Vec<Row>> 
     Ok(rows.into_values().collect())
 }
 
-/// Its error counts as damage of the file.
+/// Decodes a stored block. A failure is treated as damage to the file.
 fn decode(stored: &rusqlite::Row<'_>) -> rusqlite::Result<Vec<Row>> {
     block::decode(&stored.get::<_, Vec<u8>>(0)?).ok_or_else(|| {
         rusqlite::Error::FromSqlConversionFailure(0, Type::Blob, "a block is damaged".into())
@@ -442,7 +442,7 @@ impl<'a> RecordBuilder<'a> {
     pub(super) fn record(&mut self, row: Row) -> rusqlite::Result<ZnodeRecord> {
         let end = self.late_cause(&row)?.or(row.end);
 
-        // A consumer does not wait, and its claim may be recognised only later.
+        // A claim counts as acquired from its start: a consumer does not wait, and the console may recognize the claim only later.
         let (lock, queue, acquired) = match row.is_claim {
             true => (None, row.lock, Some(row.since)),
             false => (row.lock, None, row.acquired),
@@ -485,7 +485,7 @@ impl<'a> RecordBuilder<'a> {
     }
 }
 
-/// Parses the JSON with an id in the table `value`, unless it is `known`.
+/// Reads and parses the JSON with this id from the table `value`. `known` caches the results.
 fn read_value<T: DeserializeOwned + Clone>(
     file: &Connection,
     id: Option<i64>,

@@ -1,19 +1,19 @@
-//! The last znodes that actions have deleted. The recorder finds here who has ended a hold or moved an item.
+//! Remembers the znodes that console actions have deleted recently. The recorder looks up here who ended a hold or moved an item.
 
 use std::collections::{HashMap, HashSet, VecDeque};
 
 use zooscope_protocol::history::item_history::ItemAction;
 use zooscope_protocol::{ZnodePath, Zxid};
 
-/// More than a job deletes in the seconds until its items are recorded.
+/// The number of remembered deletions. It is more than a job can delete in the few seconds before its items are recorded.
 const MAX_REMOVALS: usize = 50_000;
 const MAX_NEWEST: usize = 1_000;
 
-/// Each znode has its czxid, because a successor may have the same path.
+/// The recent deletions, keyed by path and czxid, because a later znode may have the same path.
 #[derive(Debug, Default)]
 pub(super) struct Removals {
     actions: HashMap<(ZnodePath, Zxid), ItemAction>,
-    /// The newest first.
+    /// The keys of `actions`, the newest first.
     order: VecDeque<(ZnodePath, Zxid)>,
 }
 

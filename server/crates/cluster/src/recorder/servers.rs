@@ -1,5 +1,4 @@
-//! Saves the past of the servers in the summary database: their roles and findings with each change, and their figures in columns of
-//! time.
+//! Saves the history of the servers in the summary database. Roles and findings are saved whenever they change, and metrics are saved in time columns.
 
 use std::collections::BTreeMap;
 use std::sync::Arc;
@@ -26,12 +25,12 @@ const COLUMNS: [(i64, i64); 3] = [
     (COARSE_MS, KEEP_MS),
 ];
 const MAX_COLUMNS: u64 = 360;
-/// How long a state is valid without another round.
+/// How long a saved state remains valid if no further round follows.
 const MAX_AGE_MS: i64 = 10_000;
-/// Later times could overflow.
+/// The latest time that a query may use. Later times could overflow.
 const MAX_TIME: i64 = i64::MAX / 4;
 
-/// Also deletes everything that has expired by `retention_time`.
+/// Saves the states of the ensemble, and deletes everything that has expired at `retention_time`.
 pub(crate) fn save(
     transaction: &Transaction<'_>,
     states: &[Arc<Ensemble>],
@@ -66,7 +65,7 @@ fn for_each_metric(sql: impl Fn(Metric) -> String) -> String {
     Metric::ALL.map(sql).join(", ")
 }
 
-/// Leaves only the fields that rarely change.
+/// Moves a server's metrics into the table `load`, so that only the fields that rarely change remain in `server`.
 fn move_figures(
     transaction: &Transaction<'_>,
     server: &mut EnsembleServer,
@@ -120,7 +119,7 @@ fn column_start(at: i64, width: i64) -> i64 {
     at - at.rem_euclid(width)
 }
 
-/// The last state up to a time, without figures. Its `at` is when it was last seen.
+/// Returns the last saved state up to a time, without its metrics. The field `at` of the result is when that state was last seen.
 pub(crate) fn last_state(
     connection: &Connection,
     at: Timestamp,
@@ -138,7 +137,7 @@ pub(crate) fn last_state(
     }))
 }
 
-/// `None` if the console was not running.
+/// Returns the state of the ensemble at a past time, or `None` if the console was not running then.
 pub(crate) fn state_at(
     connection: &Connection,
     at: Timestamp,
@@ -164,7 +163,7 @@ pub(crate) fn state_at(
     Ok(Some(state))
 }
 
-/// Without marks.
+/// Returns the metrics of the servers in a time range, without the marks for elections and outages.
 pub(crate) fn history(
     connection: &Connection,
     from: Timestamp,
@@ -181,7 +180,7 @@ pub(crate) fn history(
     Ok(history)
 }
 
-/// A round that takes longer leaves a column empty. The figures of the round before it are still the newest then.
+/// Fills the columns that a slow round left empty with the values of the previous round, which were still the newest at that time.
 fn fill_late_rounds(history: &mut LoadHistory) {
     const MAX_FILLED: usize = 2;
 
@@ -261,7 +260,7 @@ fn read_columns(
     })
 }
 
-/// Whether no column of this width since this time has expired.
+/// Returns whether all columns of this width since `from` are still stored.
 fn has_columns(connection: &Connection, width: i64, from: i64) -> rusqlite::Result<bool> {
     let oldest = |width: i64| {
         connection.query_row(

@@ -1,4 +1,4 @@
-//! Saves the small data that outlasts the recording of holds, and answers the queries about it.
+//! Saves the compact data that is kept longer than the detailed recording of holds, and answers queries about it.
 
 use std::sync::Arc;
 use std::time::{Duration, Instant};
@@ -30,10 +30,10 @@ use crate::options::Options;
 const INTERVAL: Duration = Duration::from_secs(1);
 const SAVE_INTERVAL: Duration = Duration::from_secs(10);
 const EXPLAIN_INTERVAL: Duration = Duration::from_secs(30);
-/// A reader of contention saves the newest sums first, but not more often than this.
+/// A query for contention first saves the newest sums, but at most once in this interval.
 const MIN_SAVE_INTERVAL: Duration = Duration::from_millis(500);
 
-/// Contention, lessons, released holders, elections, outages and the states of the servers. Most are kept for 14 days.
+/// The long-term history of a cluster: contention, lessons, released holders, elections, outages and the states of the servers. Most of it is kept for 14 days.
 #[derive(Debug)]
 pub struct Summary {
     cluster: String,
@@ -42,12 +42,12 @@ pub struct Summary {
     ensemble: EnsembleWatcher,
     /// Redacts released holders before they are saved.
     masks: Masks,
-    /// The monitor keeps its incidents there, too.
+    /// The summary database, in which the monitor also keeps its incidents.
     pub(crate) database: SummaryDatabase,
     saved: Mutex<Saved>,
-    /// Locked while the states of the ensemble are saved, which keeps them in order.
+    /// When the states of the ensemble were last saved. The mutex is held during a save, which keeps the states in order.
     servers_saved_at: Mutex<Option<Instant>>,
-    /// The same for the sums of contention.
+    /// When the contention sums were last saved. The mutex is held during a save, which keeps the sums in order.
     sums_saved_at: Mutex<Option<Instant>>,
     explained_at: Mutex<Option<Instant>>,
 }
@@ -60,7 +60,7 @@ struct Saved {
 }
 
 impl Summary {
-    /// Also gives the mirror the lessons and the released holders of earlier runs.
+    /// Opens the summary database, and passes the lessons and released holders of earlier runs to the mirror.
     pub(crate) fn open(
         options: &Options,
         mirror: &Mirror,
@@ -98,7 +98,7 @@ impl Summary {
         Ok(Arc::new(summary))
     }
 
-    /// Returns nothing after an error, so that the console starts anyway.
+    /// Reads from the database. After an error, it logs the error and returns the default value, so that the console starts anyway.
     pub(crate) fn read_or_log<T: Default>(
         &self,
         subject: &str,
@@ -144,7 +144,7 @@ impl Summary {
         self.explain_overloads(Instant::now());
     }
 
-    /// Saves the parts that are due, from the revision that is the newest at this time.
+    /// Saves the data that is due for saving. `revision` must be the newest revision at the time `now`.
     pub(crate) fn save_revision(&self, revision: &Revision, now: Instant) {
         let mut saved = self.saved.lock();
         self.save_released_holders(revision, &mut saved);
@@ -156,7 +156,7 @@ impl Summary {
         }
     }
 
-    /// Does nothing if they were saved less than `interval` ago.
+    /// Saves the contention sums, unless they were saved less than `interval` ago.
     pub(crate) fn save_sums(&self, interval: Duration) {
         let Some(_saving) = self.begin_saving(&self.sums_saved_at, interval) else {
             return;
@@ -170,10 +170,10 @@ impl Summary {
         }
     }
 
-    /// Gives the mirror the main causes for the findings of overloaded locks. Those findings do not wait for them.
+    /// Determines the main causes of waiting at overloaded locks, and passes them to the mirror. The findings about those locks appear even before their causes are known.
     pub(crate) fn explain_overloads(&self, now: Instant) {
         const MAX_LOCKS: usize = 100;
-        /// The cause may be older than the first timeout, and is compared with the time before it.
+        /// How far before the start of an overload the analysis begins. The cause may predate the first timeout, and is compared with the time before it.
         const LEAD_MS: i64 = 30 * 60 * 1_000;
 
         let revision = self.mirror.current();
@@ -193,7 +193,7 @@ impl Summary {
         }
     }
 
-    /// `None` unless a save is due. Readers save too, and must not queue up behind a disk that hangs.
+    /// Locks `saved_at` if a save is due. Returns `None` at once if the disk hangs, because queries also trigger saves, and must not queue up behind it.
     fn begin_saving<'a>(
         &self,
         saved_at: &'a Mutex<Option<Instant>>,
@@ -260,19 +260,19 @@ impl Summary {
         }
     }
 
-    /// Call it before the folder of a stopped cluster is renamed. Windows refuses that while a file in it is open.
+    /// Closes the database file. Call this before the folder of a stopped cluster is renamed, which Windows refuses while a file in it is open.
     pub(crate) fn close(&self) {
         self.database.close();
     }
 
-    /// Empty if nothing was recorded.
+    /// Returns the last saved state of the ensemble, or an empty state if none was saved.
     pub(crate) fn last_ensemble(&self) -> Ensemble {
         let read = |connection: &Connection| servers::last_state(connection, Timestamp(i64::MAX));
         self.read_or_log("states of the servers", read)
             .unwrap_or_default()
     }
 
-    /// The servers at a time in the past, or `None` if the console was not running. Waits for SQLite.
+    /// Returns the state of the servers at a past time, or `None` if the console was not running then. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -282,7 +282,7 @@ impl Summary {
             .read(|connection| servers::state_at(connection, at))
     }
 
-    /// The figures of the servers in a range. Waits for SQLite.
+    /// Returns the metrics of the servers in a time range. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -297,8 +297,7 @@ impl Summary {
         })
     }
 
-    /// The elections and outages in a range, the oldest first. Waits for SQLite, so call it outside the async runtime. If the
-    /// database cannot be read, that is logged and there are none.
+    /// Returns the elections and outages in a time range, the oldest first. This call blocks on SQLite, so make it outside the async runtime. If the database cannot be read, the error is logged and the result is empty.
     pub fn marks(&self, from: Timestamp, to: Timestamp) -> Vec<EnsembleMark> {
         let marks = self
             .database
@@ -331,7 +330,7 @@ impl Summary {
         Ok(map)
     }
 
-    /// Who waits at a lock, at a family or at all visible locks, and why. Waits for SQLite.
+    /// Returns which clients wait, and why, at one lock, at a family of locks, or at all visible locks. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -352,7 +351,7 @@ impl Summary {
         Ok(profile)
     }
 
-    /// The sums of one lock, for a range that may have too many turns for its timeline. Waits for SQLite.
+    /// Returns the contention sums of one lock, for a range that may have too many turns to show them individually in the timeline. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.
@@ -366,7 +365,7 @@ impl Summary {
         Ok(SummedRange::new(lock, sums))
     }
 
-    /// The statistics of the family of a lock, or of a pattern. They are empty if a member may be hidden. Waits for SQLite.
+    /// Returns the statistics of a lock family, given one of its locks or its pattern. They are empty if any lock of the family may be hidden from the reader. This call blocks on SQLite.
     ///
     /// # Errors
     /// If SQLite cannot read the database.

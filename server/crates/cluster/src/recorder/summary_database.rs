@@ -80,7 +80,7 @@ CREATE TABLE coverage (
 INSERT INTO coverage (width, start, recorded_ms) SELECT DISTINCT width, start, width FROM wait;
 ";
 
-/// Earlier versions counted the servers by their roles whenever they showed a state.
+/// Adds the field `count` to each saved state. Earlier versions did not store it, but counted the servers by their roles when they displayed a state.
 const SERVER_COUNT: &str = "
 UPDATE ensemble SET state = json_set(state, '$.count', json((
     SELECT json_object(
@@ -103,22 +103,21 @@ CREATE TABLE family (
 ) STRICT, WITHOUT ROWID;
 ";
 
-/// `role` is JSON. `longest_ms` is `NULL` in the rows of earlier versions.
+/// Adds three columns to `hold`. `role` is JSON, and `longest_ms` is `NULL` in the rows of earlier versions.
 const ROLES: &str = "
 ALTER TABLE hold ADD COLUMN longest_ms INTEGER;
 ALTER TABLE hold ADD COLUMN earlier_longest_ms INTEGER NOT NULL DEFAULT 0;
 ALTER TABLE hold ADD COLUMN role TEXT;
 ";
 
-/// Incidents also gain `seen_at` and `severity_reason`, which are optional.
+/// Adds the column `known_since` to `hold`. In the same version, incidents gained the optional fields `seen_at` and `severity_reason`.
 const KNOWN_SINCE: &str = "ALTER TABLE hold ADD COLUMN known_since INTEGER;";
 
-/// Earlier versions paused no queries.
+/// Adds an empty field `paused` to each saved state, because earlier versions never paused queries.
 const PAUSED: &str =
     "UPDATE ensemble SET state = json_set(state, '$.paused', json('{}')) WHERE json_valid(state);";
 
-/// `alert.record` is JSON. Earlier versions kept its fields in the incidents, of which the newest continued the alert. Without receivers
-/// they announced nothing, but Prometheus knew each open incident that was not muted.
+/// Moves alerts into their own table, where `alert.record` is JSON. Earlier versions stored an alert's fields in its incidents, and the newest of those had the current state. Without receivers, they announced nothing, but Prometheus still saw each open incident that was not muted, so those become alerts too.
 pub(crate) const ALERTS: &str = "
 CREATE TABLE alert (id INTEGER PRIMARY KEY, record TEXT NOT NULL) STRICT;
 INSERT OR REPLACE INTO alert SELECT coalesce(record ->> 'announced_as', id), json_object(
@@ -140,9 +139,11 @@ UPDATE incident SET record = json_remove(
 ) WHERE json_valid(record);
 ";
 
-/// `lesson.record` is JSON. Earlier versions kept the times of a queue under invented paths. Their longest duration becomes three peaks
-/// at different times of day, so that it stays ordinary. The longest hold of a lock may have been a hang, and counts once.
-/// Incidents also lose three types, see `upgrade_findings`.
+/// Replaces the table `hold` by `lesson`, where `lesson.record` is JSON.
+///
+/// Earlier versions stored the durations of a queue under made-up paths. The longest of those durations becomes three peaks at different times of day, so that it still counts as normal. The longest hold of a lock may have been a hang, so it becomes only one peak.
+///
+/// In the same version, three types of incidents were removed; see `upgrade_findings`.
 const LESSONS: &str = "
 CREATE TABLE lesson (path TEXT PRIMARY KEY, used_at INTEGER NOT NULL, record TEXT NOT NULL) STRICT, WITHOUT ROWID;
 WITH RECURSIVE number (n) AS (SELECT 0 UNION ALL SELECT n + 1 FROM number WHERE n < 14),
@@ -175,16 +176,16 @@ INSERT INTO lesson SELECT path, max(at), json_set(
 DROP TABLE hold;
 ";
 
-/// Incidents gain the optional fields `rules` and `is_ended_by_setting`.
+/// This step changes no table. In this version, incidents gained the optional fields `rules` and `is_ended_by_setting`.
 const SETTINGS: &str = "";
 
 /// The peaks of a lesson become its examples, which the model joins to incidents when it reads them. Incidents gain the optional fields
 /// `gone_at`, `has_recurred` and `lesson`.
 const EXAMPLES: &str = r#"UPDATE lesson SET record = replace(record, '"peaks":', '"examples":');"#;
 
-/// `turns` has one row for each column of time and each lock, or for the others of a family. `sums` is a `LockSums`, and `key` a
-/// `ClientKey`, in postcard's format. `coverage.bytes` is the room of the column's rows. `contention::upgrade` then moves the rows of
-/// `wait` and `family` here, and drops those tables. Incidents gain the type `overloaded`.
+/// Adds the table `turns`, which has one row per time column for each lock, or for the remaining locks of a family. `sums` is a `LockSums` and `client.key` is a `ClientKey`, both encoded with postcard. `coverage.bytes` is the total size of a column's rows.
+///
+/// Afterwards, `contention::upgrade` moves the rows of `wait` and `family` into `turns`, and drops those tables. In the same version, incidents gained the type `overloaded`.
 const TURNS: &str = "
 CREATE TABLE turns (
     width INTEGER NOT NULL, start INTEGER NOT NULL, place INTEGER NOT NULL, is_others INTEGER NOT NULL, sums BLOB NOT NULL,
@@ -197,7 +198,7 @@ ALTER TABLE coverage ADD COLUMN bytes INTEGER NOT NULL DEFAULT 0;
 
 /// By default the write-ahead log grows to 1,000 pages, which is more than the database has in its first days.
 const MAX_LOG_PAGES: u32 = 48;
-/// Long enough for the recorder to try again, and for the incidents about the disk to be resolved.
+/// The delay before the cluster restarts to reopen a file that has become usable. It is long enough for the recorder to retry, and for the incidents about the disk to be resolved.
 const REOPEN_DELAY: Duration = Duration::from_secs(20);
 
 #[derive(Debug)]
@@ -207,7 +208,7 @@ pub(crate) struct SummaryDatabase {
     connection: Mutex<Connection>,
     /// Why the last write failed. Only the first failure is logged.
     write_error: Mutex<Option<Verbatim>>,
-    /// Set while `connection` has no file.
+    /// The state of the file while it is not open, and `connection` is an in-memory database.
     unopened: Mutex<Option<Unopened>>,
     was_replaced: AtomicBool,
     writes: WriteTimer,
@@ -216,7 +217,7 @@ pub(crate) struct SummaryDatabase {
 #[derive(Debug)]
 enum Unopened {
     Failing(Verbatim),
-    /// The file can be opened since this time. Its incidents have other numbers than those in memory, so the cluster must start again.
+    /// The file has been usable again since this time. The cluster must restart to open it, because the incidents in the file are numbered differently from those in memory.
     Usable(Instant),
 }
 
@@ -227,7 +228,7 @@ impl Unopened {
 }
 
 impl SummaryDatabase {
-    /// Moves a damaged or too old database away. If the disk cannot be used, the data is kept in memory until the cluster stops.
+    /// Opens the database. A file that is damaged or too old is renamed and replaced. If the disk cannot be used, the data is kept in memory until the cluster stops.
     pub(crate) fn open(data_dir: &Path, cluster: &str, clock: &Clock) -> rusqlite::Result<Self> {
         let path = data_dir
             .join("history")
@@ -269,14 +270,14 @@ impl SummaryDatabase {
         &self,
         query: impl Fn(&Connection) -> rusqlite::Result<T>,
     ) -> rusqlite::Result<T> {
-        // Readers must not use up all threads while a write hangs.
+        // The wait for the lock is limited, so that readers do not use up all threads while a write hangs.
         let connection = self.connection.try_lock_for(MAX_WRITE_TIME);
         let busy = rusqlite::ffi::Error::new(rusqlite::ffi::SQLITE_BUSY);
         let mut connection = connection.ok_or(rusqlite::Error::SqliteFailure(busy, None))?;
         self.run(&mut connection, |connection| query(connection))
     }
 
-    /// Why changes are not saved. `None` if they are. It never waits for the disk.
+    /// Returns the reason why changes are not being saved, or `None` if saving works. This call never waits for the disk.
     pub(crate) fn error(&self) -> Option<Verbatim> {
         match &*self.unopened.lock() {
             Some(Unopened::Failing(error)) => Some(error.clone()),
@@ -288,7 +289,7 @@ impl SummaryDatabase {
         self.writes.error().is_some()
     }
 
-    /// Finds out whether a file that could not be opened has become usable. Blocks.
+    /// Checks whether a file that could not be opened has become usable. This call blocks.
     pub(super) fn retry_file(&self) {
         let is_failing = matches!(*self.unopened.lock(), Some(Unopened::Failing(_)));
         if is_failing && open_file(&self.path).is_ok() {
@@ -301,7 +302,7 @@ impl SummaryDatabase {
         matches!(*self.unopened.lock(), Some(Unopened::Usable(since)) if since.elapsed() >= REOPEN_DELAY)
     }
 
-    /// Later changes stay in memory.
+    /// Closes the file. Later changes are only kept in memory.
     pub(crate) fn close(&self) {
         if let Ok(in_memory) = open_in_memory() {
             *self.connection.lock() = in_memory;
@@ -313,7 +314,7 @@ impl SummaryDatabase {
         self.was_replaced.swap(false, Ordering::Relaxed)
     }
 
-    /// If the work finds a bad page, it is repeated with a new file.
+    /// Runs `work` on the connection. If the file turns out to be damaged, it is replaced by a new one, and `work` runs again.
     fn run<T>(
         &self,
         connection: &mut Connection,
@@ -321,7 +322,7 @@ impl SummaryDatabase {
     ) -> rusqlite::Result<T> {
         match work(connection) {
             Err(error) if is_damage(&error) => {
-                // Close the old file first, because SQLite then deletes the journal of that name.
+                // The old file is closed first, because on closing, SQLite deletes the journal, which has the same name for the new file.
                 *connection = open_in_memory()?;
                 self.was_replaced.store(true, Ordering::Relaxed);
                 *connection = replace_file(&self.path, &self.clock)
@@ -332,7 +333,7 @@ impl SummaryDatabase {
         }
     }
 
-    /// Returns whether everything was written. Otherwise nothing was.
+    /// Runs `change` in one transaction, and returns whether that transaction was committed.
     pub(crate) fn write(&self, change: impl Fn(&Transaction<'_>) -> rusqlite::Result<()>) -> bool {
         let _running = self.writes.start();
         failpoint::reach_blocking("summary-write");
@@ -365,7 +366,7 @@ impl SummaryDatabase {
 }
 
 fn open_file(path: &Path) -> rusqlite::Result<Connection> {
-    // If this fails, SQLite cannot open the file and returns an error.
+    // Errors are ignored here, because SQLite then fails to open the file and reports its own error.
     if let Some(folder) = path.parent() {
         create_private_folder(folder).ok();
     }

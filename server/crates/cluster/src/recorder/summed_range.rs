@@ -1,12 +1,12 @@
-//! The figures of a lock's timeline for a range that has too many turns to read them one by one.
+//! Computes the statistics of a lock's timeline from the contention sums, for a range that has too many turns to read them one by one.
 
 use zooscope_model::contention::{Cell, ClientName, LockSums, Place, SumsRange};
 use zooscope_protocol::history::{LockDurations, LockThroughput, LockTimeline};
 use zooscope_protocol::{Timestamp, ZnodePath};
 
-/// Reading so many turns takes about half a second.
+/// The maximum number of turns that are read individually. Reading this many takes about half a second.
 const MAX_READ_TURNS: u64 = 20_000;
-/// The end of a wide range keeps its contenders, so that the present ones have their lanes.
+/// The maximum length of the final part of a wide range for which individual contenders are still read, so that the current contenders appear in the timeline.
 const MAX_DETAIL_MS: u64 = 60_000;
 const DETAIL_TURNS: u64 = 200;
 
@@ -29,12 +29,12 @@ impl SummedRange {
         }
     }
 
-    /// Whether the recording should not be asked for the whole range.
+    /// Returns whether the range has too many turns to read them all from the recording.
     pub fn is_wide(&self) -> bool {
         self.sums.total.requests() > MAX_READ_TURNS
     }
 
-    /// The start of the last part of a range that ends at `to`, which has only some hundred turns.
+    /// Returns the time from which individual contenders are read. It is chosen so that only a few hundred turns lie between that time and `to`.
     pub fn detail_start(&self, to: Timestamp) -> Timestamp {
         let last = self.cells.iter().rev().take(2);
         let busiest = last.map(|cell| cell.sums.total.requests()).max();
@@ -42,7 +42,7 @@ impl SummedRange {
         Timestamp(to.0.saturating_sub_unsigned(detail_ms.clamp(1, MAX_DETAIL_MS)))
     }
 
-    /// Widens the timeline of the last part, so that it begins at `from`. The caller sets its gaps.
+    /// Extends the timeline of the range's final part back to `from`, using the sums for its statistics. The caller must set the gaps.
     pub fn widen(&self, timeline: LockTimeline, from: Timestamp) -> LockTimeline {
         let range = &self.range;
         let figures = range.figures(&self.sums, range.all_columns(), true);

@@ -1,4 +1,4 @@
-//! Replaces a closed file of the recording by a smaller one that has only some of its rows. Readers treat both alike.
+//! Replaces a closed recording file by a smaller copy that has only some of its rows. The copy has the same format, so readers need no special handling.
 
 use std::collections::HashSet;
 use std::fs::File;
@@ -15,20 +15,19 @@ use super::reader::{RecordBuilder, Scope, ZnodeRecord, for_each_row};
 
 /// The extension of a copy that is not complete yet.
 pub(super) const EXTENSION: &str = "thinning";
-/// Each table takes at least one page, and most copies have few rows.
+/// The SQLite page size of a copy. It is small, because each table takes at least one page, and most copies have few rows.
 const PAGE_BYTES: u32 = 512;
 
-/// What the kept rows refer to.
+/// The values and sessions that the kept rows refer to.
 #[derive(Debug, Default)]
 struct References {
     values: HashSet<i64>,
     sessions: HashSet<i64>,
 }
 
-/// Keeps the znodes that `keep` accepts, with their clients, and all samples of queues, but no items. `thinned` goes into the table
-/// `period`. If it is `None`, the counts of missed contenders stay too.
+/// Replaces a file by a copy that has the znodes that `keep` accepts, their clients, and all queue samples, but no queue items. `thinned` is stored in the table `period`. If it is `None`, the counts of missed contenders are kept too.
 ///
-/// After an error or a crash, the file is unchanged. It must not be deleted meanwhile.
+/// After an error or a crash, the original file is unchanged. The file must not be deleted while this runs.
 pub(super) fn replace(
     file: &Path,
     thinned: Option<&str>,
@@ -52,7 +51,7 @@ fn write_copy(
 ) -> Result<(), Error> {
     let source = open_read_only(file)?;
 
-    // Without a write-ahead log, readers leave no index of 32 KiB beside the file.
+    // The copy uses no write-ahead log, because readers would leave a 32 KiB index file beside it.
     let mut copy = create_database(path, PAGE_BYTES)?;
     copy.pragma_update(None, "journal_mode", "memory")?;
     let copy = copy.transaction()?;
@@ -152,13 +151,13 @@ fn copy_table(
 }
 
 fn install(copy: &Path, file: &Path) -> Result<(), Error> {
-    // The files of a recording that no cluster uses expire by this time.
+    // The modification time is preserved, because it determines when the files expire if no cluster uses the recording any more.
     let modified = file.metadata().and_then(|file| file.modified());
     modified
         .and_then(|time| File::options().write(true).open(copy)?.set_modified(time))
         .map_err(|source| FileError::new("replace", file, source))?;
 
-    // SQLite would apply the log that a crash has left to the copy. Emptying it waits for the readers that use it.
+    // If a crash has left a write-ahead log, it must be emptied first, or SQLite would apply it to the copy. The checkpoint waits for readers that still use the log.
     let log = file.with_extension("db-wal");
     if log.metadata().is_ok_and(|log| log.len() > 0) {
         let source = SCHEMA.open(file, "normal")?;

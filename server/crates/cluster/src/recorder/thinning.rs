@@ -1,7 +1,6 @@
 //! Chooses the rows that remain when a file is thinned out, and reads moments from such a file.
 //!
-//! A waiter without its holder would look like the holder. So a contender that is kept for its own sake, an *anchor*, keeps all
-//! contenders of its lock that it has met. A thinned moment shows a lock only if its line is known to be complete, or has no waiter.
+//! If a waiter were kept without its holder, it would look like the holder. So each contender that is worth keeping, called an *anchor*, also keeps all contenders of its lock that overlap it in time. A thinned moment shows a lock only if all its contenders are known to be there, or if it has no waiter.
 
 use std::collections::{BTreeSet, HashSet};
 use std::hash::BuildHasher as _;
@@ -18,19 +17,19 @@ use super::file::Error;
 use super::reader::{self, Scope, ZnodeRecord};
 use super::thinned_copy;
 
-/// The anchors of a file. A file can have a million locks, so they are known by hashes. A collision only keeps more rows.
+/// The anchors of a file. Locks are identified by hashes, because a file can have a million of them. A collision only causes more rows to be kept.
 #[derive(Debug, Default)]
 struct Anchors {
     hasher: RandomState,
-    /// Sorted, and without overlaps within a lock.
+    /// The periods in which each lock has an anchor. They are sorted, and the periods of one lock do not overlap.
     windows: Vec<Window>,
-    /// The locks at which a client has waited. At the others, no holder explains another contender.
+    /// The locks at which a client has waited. At other locks, no holder needs to be kept to explain a waiter.
     contended: HashSet<u64>,
-    /// The znodes that have earlier rows, because their data has changed.
+    /// The anchors that have earlier rows too, because their data has changed.
     rewritten: HashSet<u64>,
 }
 
-/// A time in which a lock has an anchor. It includes both ends.
+/// A period in which a lock has an anchor. Both ends are inclusive.
 #[derive(Debug, Clone, Copy, PartialEq, Eq, PartialOrd, Ord)]
 struct Window {
     lock: u64,
@@ -38,7 +37,7 @@ struct Window {
     until: Timestamp,
 }
 
-/// Replaces a closed file by one that has only these holds. Reads it twice.
+/// Replaces a closed file by a copy that has only the holds that `kept` selects. The file is read twice.
 pub(super) fn thin_out(file: &Path, kept: KeptHolds) -> Result<(), Error> {
     let mut anchors = Anchors::default();
     reader::for_each_znode(file, |row| anchors.add(&row, kept))?;
@@ -123,7 +122,7 @@ impl Anchors {
     }
 }
 
-/// The lock to which a znode that is no contender may belong.
+/// Returns the lock to which a znode that is not a contender may belong: the znode itself if it is a lock, or else its parent.
 fn owning_lock(path: &ZnodePath, is_lock: bool) -> Option<ZnodePath> {
     match is_lock {
         true => Some(path.clone()),
@@ -131,12 +130,12 @@ fn owning_lock(path: &ZnodePath, is_lock: bool) -> Option<ZnodePath> {
     }
 }
 
-/// A row that continues another one has the time of the acquisition, which is then earlier.
+/// Returns when a contender began. A row that continues an earlier row of the same znode carries over the time of the acquisition, which is then before its own start.
 fn start(row: &ZnodeRecord) -> Timestamp {
     row.acquired.map_or(row.since, |at| at.min(row.since))
 }
 
-/// A row that is open at the end of its file may have lasted for any time.
+/// Returns when a contender ended. A row that is still open at the end of its file may have lasted indefinitely.
 fn end(row: &ZnodeRecord) -> Timestamp {
     row.until.unwrap_or(Timestamp(i64::MAX))
 }
@@ -156,7 +155,7 @@ fn is_anchor(row: &ZnodeRecord, kept: KeptHolds) -> bool {
         || kept == KeptHolds::Contended && has_waited(row)
 }
 
-/// A moment, and which holds it has if it was thinned out. `kept` is called after the read, because the file may have been replaced.
+/// Reads a moment, and also returns which holds were kept if the file was thinned out. `kept` is called after the read, because the file may have been replaced by a thinned copy in the meantime.
 pub(super) fn read_moment(
     file: &Path,
     at: Timestamp,
@@ -189,7 +188,7 @@ pub(super) fn read_moment(
     Ok((moment, Some(kept)))
 }
 
-/// The locks whose holders these contenders show truly. None of them is free.
+/// Returns the locks whose holders can be determined reliably from these contenders. A free lock is never among them.
 fn known_locks(contenders: &[ZnodeRecord], at: Timestamp, kept: KeptHolds) -> BTreeSet<&ZnodePath> {
     let locks_with = |is_wanted: &dyn Fn(&ZnodeRecord) -> bool| -> BTreeSet<&ZnodePath> {
         let wanted = contenders.iter().filter(|row| is_wanted(row));

@@ -22,18 +22,18 @@ pub struct LockRecords {
     /// The end of the range, or the present if that is earlier.
     pub(super) known_until: Timestamp,
     pub(super) gaps: Vec<RecordingGap>,
-    /// Also those outside the range, because contenders outlast it.
+    /// All gaps of the recording, including those outside the range, because contenders can extend beyond the range.
     pub(super) all_gaps: Vec<RecordingGap>,
     pub(super) thinned: Vec<ThinnedPeriod>,
-    /// Those of the whole recording. They replace `thinned` if the path is that of a queue.
+    /// The periods of the whole recording in which short claims were dropped. They are used instead of `thinned` if the path is a queue.
     pub(super) thinned_claims: Vec<ThinnedPeriod>,
-    /// The claims beyond the limit, which only count for the statistics.
+    /// The claims that exceed the limit of the timeline. They are not shown, but count in the statistics.
     short_claims: Vec<Tenure>,
     moment: RecordedMoment,
     contenders: BTreeMap<(ZnodePath, (Zxid, Timestamp)), ZnodeRecord>,
     /// The earlier records of znodes that came back, because ZooKeeper was restored from a backup.
     superseded: Vec<ZnodeRecord>,
-    /// `None` if the caller may not know these counts.
+    /// The counts of turns that were too short to be recorded, or `None` if the caller may not see them.
     missed: Option<Vec<TurnCount>>,
 }
 
@@ -60,7 +60,7 @@ impl LockRecords {
         self.contenders.len() + self.superseded.len()
     }
 
-    /// Whether the range has no znode of the lock.
+    /// Returns whether no znode of the lock was recorded in the range.
     pub fn is_empty(&self) -> bool {
         self.moment.znodes.is_empty()
     }
@@ -80,19 +80,19 @@ impl LockRecords {
             .any(|contender| contender.until.is_none())
     }
 
-    /// Adds the records of the next file. `until` is the end of the one before.
+    /// Adds the records of the next file. `until` is the end of the previous file.
     pub(super) fn add(&mut self, file: LockFile, until: Timestamp) {
         if let Some(missed) = &mut self.missed {
             missed.extend(file.missed);
         }
 
-        // A contender that is not in the next file ended between the two.
+        // Each open contender is provisionally ended at the end of the previous file. That is final unless the next file continues it.
         for contender in self
             .contenders
             .values_mut()
             .filter(|contender| contender.until.is_none())
         {
-            // A file that ends without a connection can have changes from after its last commit.
+            // If the console was disconnected when a file ended, the file can contain changes from after the end of its period.
             let last_seen = contender.acquired.unwrap_or(contender.since);
             contender.until = Some(until.max(last_seen));
             contender.is_end_observed = false;
@@ -158,7 +158,7 @@ impl LockRecords {
 
         let mut claims = Vec::from_iter(std::mem::take(&mut self.contenders));
         claims.retain(|(_, claim)| is_visible(&claim.path));
-        // A claim that still lasts comes first, however young it is.
+        // Claims that have not ended come first, even if they are short so far.
         claims.sort_by_cached_key(|(_, claim)| {
             claim
                 .until
@@ -177,12 +177,12 @@ impl LockRecords {
         }
     }
 
-    /// The lock with all its contenders, as if they had been there at the same time. It provides their identities.
+    /// Returns a revision with the lock and all its contenders, as if they had existed at the same time. It is used to look up their identities.
     pub fn revision(&self) -> Revision {
         Revision::recorded(ClusterInfo::default(), self.to, self.moment.clone())
     }
 
-    /// The timeline with at most `limit` contenders. `members_of` returns a look-up of the members that the caller may see in a revision.
+    /// Builds the timeline with at most `limit` contenders. Given a revision, `members_of` returns a function that looks up the lock members that the caller may see.
     pub fn timeline<F: Fn(&ZnodePath) -> Option<Member>>(
         self,
         limit: usize,
@@ -215,11 +215,11 @@ impl LockRecords {
             missed.retain(|missed| is_full(missed.at));
         }
 
-        // The directory of a single znode also counts its siblings. Short claims are not counted.
+        // The counts of missed turns are unusable in two cases: for a single-znode lock they include its siblings, and for a queue the short claims are not counted.
         let is_single_znode = contenders.keys().any(|(path, _)| *path == lock);
         let missed = missed.as_deref().filter(|_| !is_single_znode && !is_queue);
 
-        // All holders of a single znode have the same path, as have all claims of one item. So each client needs a revision of its own.
+        // All holders of a single-znode lock have the same path, and so do all claims of one item. Each such client therefore needs its own revision.
         let mut clients = BTreeMap::new();
         let mut single_holder = |record: &ZnodeRecord| {
             let znode = &record.znode.record;
@@ -317,7 +317,7 @@ fn continues(earlier: &ZnodeRecord, record: &ZnodeRecord) -> bool {
     !was_gone && !waits_again
 }
 
-/// A waiter that the console found has waited since its znode was created.
+/// Returns when a contender began to wait. If it was already waiting when the console found it, that is the creation time of its znode.
 fn joined(record: &ZnodeRecord, member: &Member) -> Timestamp {
     let was_found_waiting = !record.is_observed && record.acquired != Some(record.since);
     match was_found_waiting && member.has_stat() {
@@ -342,7 +342,7 @@ fn recorded_contender(
     member: Member,
     gaps: &[RecordingGap],
 ) -> RecordedContender {
-    // A holder that is older than the gap, and was first seen after it, may have held the lock before it.
+    // If a holder's znode is older than the gap, but was first seen after it, the holder may have acquired the lock before the gap.
     let may_have_held = |bounds: &TimeBounds| {
         record.acquired == Some(record.since)
             && (!member.has_stat() || member.created < bounds.after)
@@ -352,7 +352,7 @@ fn recorded_contender(
         .and_then(|at| TimeBounds::of_change(at, gaps))
         .filter(|bounds| !may_have_held(bounds));
 
-    // An end between two files has the last time at which the contender was still there.
+    // If a contender ended between two files, `until` is the last time at which it was still there, so it was gone only after that.
     let ended_between = record.until.and_then(|until| {
         let gone = until.0.saturating_add(i64::from(!record.is_end_observed));
         TimeBounds::of_change(Timestamp(gone), gaps)
@@ -382,9 +382,9 @@ fn recorded_contender(
     }
 }
 
-/// A client of a semaphore queues in one directory before it creates its lease in another. Both znodes are one contender.
+/// Merges the two znodes of each semaphore client into one contender. Such a client queues with a request in one directory before it creates its lease in another.
 ///
-/// The threads of a process share their session. But each deletes its request at the moment at which it gets its lease or gives up.
+/// The session alone cannot match them, because the threads of a process share it. They are also matched by time: each thread deletes its request at the moment when it gets its lease or gives up.
 fn merge_semaphore_znodes(
     lock: &ZnodePath,
     contenders: Vec<(ZnodeRecord, Member)>,

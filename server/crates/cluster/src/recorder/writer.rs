@@ -33,21 +33,21 @@ use crate::mirror::Mirror;
 use crate::options::Options;
 
 const COMMIT_INTERVAL: Duration = Duration::from_secs(1);
-/// A thread that woke up for each revision would compete with the stream for a processor.
+/// The interval at which the thread polls for revisions. If it woke up for each revision, it would compete for a processor with the stream of live updates.
 const POLL_INTERVAL: Duration = Duration::from_millis(50);
 /// The pause after an error.
 const RETRY_INTERVAL: Duration = Duration::from_secs(10);
-/// An item is written this long after it has left. By then it is known whether an action has moved it, or it has come right back.
+/// An item is written this long after it has left its queue. By then it is known whether a console action moved it, or whether it came right back.
 const ITEM_DELAY_MS: i64 = 1_000;
 const TICKS_PER_MINUTE: u64 = 60;
 const TICKS_PER_QUEUE_SAMPLE: u64 = 10;
-/// At first the charts have narrow columns, so queues are sampled with each tick.
+/// For this many ticks after the start, queues are sampled at every tick, because the charts still have narrow columns.
 const TICKS_WITH_ALL_SAMPLES: u64 = 5 * TICKS_PER_MINUTE;
 /// How many samples of queues are written in each interval.
 const MAX_SAMPLES: usize = 50;
-/// Files are thinned and deleted as a whole, so each gets only a small share of the room.
+/// Each file gets only this fraction of the size limit, because files are thinned out and deleted as a whole.
 const FILES_PER_RECORDING: i64 = 64;
-/// The range of a file's growth after its snapshot, in bytes. Reading a moment may decode all of a file.
+/// The lower bound for how much a file may grow beyond its initial snapshot, in bytes. There is also an upper bound, because reading one moment may decode a whole file.
 const MIN_FILE_GROWTH: i64 = 256 * 1024;
 const MAX_FILE_GROWTH: i64 = 16 * 1024 * 1024;
 const MAX_FILE_MS: u64 = 24 * 60 * 60 * 1_000;
@@ -57,7 +57,7 @@ pub(crate) struct RecordingThread {
     recorder: Arc<Recorder>,
     mirror: Mirror,
     demand: Demand,
-    /// Znodes whose data is not recorded.
+    /// The patterns of the znodes whose data is not recorded.
     masks: Vec<PathPattern>,
     newest: Arc<Revision>,
     /// The last time at which `newest` was current.
@@ -124,7 +124,7 @@ impl RecordingThread {
     }
 
     pub(super) fn run(mut self, revisions: &Receiver<Arc<Revision>>, stop: &CancellationToken) {
-        /// How old a revision may be when it arrives.
+        /// The longest expected delay between the creation of a revision and its arrival in this thread.
         const MAX_DELAY_MS: i64 = 100;
 
         let recorder = self.recorder.clone();
@@ -160,7 +160,7 @@ impl RecordingThread {
         }
     }
 
-    /// After a pause, this thread may wake up before the mirror has said that it is stale.
+    /// Returns whether the mirror still claims to be live although ZooKeeper has not answered for a while. After the process was suspended, this thread may wake up before the mirror has marked itself as stale.
     fn is_status_overdue(&self, now: Timestamp) -> bool {
         let is_old = |answer: Timestamp| answer.millis_until(now) >= Mirror::MIN_PAUSE_MS;
         self.newest.info.status == ClusterStatus::Live
@@ -203,7 +203,7 @@ impl RecordingThread {
             self.ends.observe(&self.newest.session_report);
         }
 
-        // Incidents need the ends also while no file is written.
+        // The causes of deletions are tracked even while no file is written, because incidents need them.
         if self.recording.is_none() && ends.is_none() && missed == 0 {
             for change in changes.iter().flat_map(|changes| &changes.znodes) {
                 self.ends.add(None, change, Some(&previous), &self.newest);
@@ -222,7 +222,7 @@ impl RecordingThread {
         }
     }
 
-    /// Returns the changes since the previous revision, if both are live.
+    /// Adds the newest revision to the contention sums. Returns the changes since the previous revision, if both are live.
     fn count_turns(&self, previous: &Revision) -> Option<RecordedChanges> {
         let mut sums = self.recorder.sums.lock();
         if self.paused_since().is_some() {
@@ -236,7 +236,7 @@ impl RecordingThread {
             .then(|| RecordedChanges::between(previous, &self.newest))
     }
 
-    /// Writes the changes since the last recorded revision. If that is the previous revision, they are in `changes`.
+    /// Writes the changes since the last recorded revision. The caller passes them in `changes` if it has already computed them from the previous revision.
     fn record(
         &mut self,
         missed: u64,
@@ -288,7 +288,7 @@ impl RecordingThread {
             file.gaps.push(gap.clone());
         }
 
-        // Requests need this lock, so they must not wait for the disk behind it.
+        // The lock is released before writing, because requests need it too, and must not wait for the disk.
         drop(periods);
         if let Some(gap) = &gap {
             recording.file.add_gap(gap)?;
@@ -359,7 +359,7 @@ impl RecordingThread {
 
         let is_live = self.newest.info.status == ClusterStatus::Live;
         if is_live && self.ticks.is_multiple_of(TICKS_PER_MINUTE) {
-            // The recording stores the addresses of clients, and the report shows holders without a session.
+            // Sessions are requested regularly, because the recording stores the addresses of clients, and because the session report reveals holders whose session is gone.
             self.demand.request_sessions_briefly(Instant::now());
         }
 
@@ -422,7 +422,7 @@ impl RecordingThread {
     }
 
     fn write_due_items(&mut self) {
-        // No action changes a data directory, and its last items must not stay behind.
+        // Items from a data directory are written without delay. No action can move them, and the last items would otherwise never be written.
         let delay_ms = match self.recorder.files {
             Some(_) => 0,
             None => ITEM_DELAY_MS,
@@ -615,7 +615,7 @@ impl RecordingThread {
         }
     }
 
-    /// Begins a new file if ZooKeeper went back to an earlier state: in one file, a holder never waits again.
+    /// Begins a new file if ZooKeeper was rolled back to an earlier state. A holder may then be a waiter again, which one file cannot represent.
     fn check_rollback(&mut self) {
         let rollback = self.newest.info.rollback;
         let is_new = |recording: &mut Recording| {
@@ -636,7 +636,7 @@ impl RecordingThread {
             recording.file.commit(recording.until).ok();
             Some(recording.until)
         } else if is_too_large && self.cause == Some(GapCause::Reconfigured) {
-            // New settings explain only the length of a scan.
+            // A change of settings only explains a gap as long as one scan. This gap lasts longer, because the tree does not fit into memory.
             let periods = self.recorder.periods.lock();
             periods.open_gap.as_ref().map(|gap| gap.since)
         } else {
@@ -651,7 +651,7 @@ impl RecordingThread {
         });
     }
 
-    /// Begins a new file if the clock was set: the times in one file never decrease. Returns the present.
+    /// Begins a new file if the system clock was changed, because the times within one file must never decrease. Returns the current time.
     fn check_clock(&mut self) -> ClockReading {
         const MAX_DRIFT_MS: i64 = 1_000;
 
@@ -688,7 +688,7 @@ impl RecordingThread {
 impl Recording {
     fn is_full(&self, max_mib: u32, now: Timestamp) -> Result<bool, Error> {
         let share = i64::from(max_mib) * 1024 * 1024 / FILES_PER_RECORDING;
-        // The next file repeats the snapshot, which must not take most of the room.
+        // A file may grow by at least the size of its snapshot. Each new file repeats the snapshot, and snapshots must not take up most of the recording.
         let max_growth = share
             .clamp(MIN_FILE_GROWTH, MAX_FILE_GROWTH)
             .max(self.first_size);
@@ -697,7 +697,7 @@ impl Recording {
         Ok(growth > max_growth || self.since.millis_until(now) > MAX_FILE_MS)
     }
 
-    /// Writes the addresses of the owners of znodes that differ from the `known` ones.
+    /// Writes the client addresses of the sessions that own znodes, unless the same address is already in `known`.
     fn add_clients(
         &self,
         newest: &Revision,
@@ -716,7 +716,7 @@ impl Recording {
         Ok(())
     }
 
-    /// Writes queues that have changed since their last sample, at most `limit`. Each round begins with other queues.
+    /// Writes samples of at most `limit` queues that have changed since their last sample. Each round starts at a different queue, so that all get their turn.
     fn sample_queues(&mut self, at: Timestamp, round: u64, limit: usize) -> Result<(), Error> {
         let paths = views::queue_paths(&self.revision, "", QueueSort::Path);
         for (deleted, _) in self
@@ -747,7 +747,7 @@ impl Recording {
     }
 }
 
-/// Writes the locations that `earlier` lacks, except those from masked znodes.
+/// Writes the session locations that are new since the revision `earlier`, except those that come from masked znodes.
 fn add_locations(
     file: &RecordingFile,
     revision: &Revision,

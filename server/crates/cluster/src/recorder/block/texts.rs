@@ -2,8 +2,7 @@
 //!
 //! Clients put UUIDs into names. Those are stored apart as 16 bytes, so that the rest of successive names is often the same.
 
-/// Java and Python write UUIDs in these shapes. In a text, the position from 1 of its shape stands for a UUID. No path has such
-/// control characters.
+/// The formats in which Java and Python write UUIDs. In a stored text, each UUID is replaced by one byte: the index of its format, starting at 1. No path contains these control characters.
 const UUID_SHAPES: [&[u8]; 2] = [
     b"xxxxxxxx-xxxx-xxxx-xxxx-xxxxxxxxxxxx",
     b"xxxxxxxxxxxxxxxxxxxxxxxxxxxxxxxx",
@@ -15,7 +14,7 @@ const HEX_DIGITS: &[u8; 16] = b"0123456789abcdef";
 pub(super) struct TextWriter {
     /// How many bytes each text shares with the one before.
     pub(super) shared: Vec<i64>,
-    /// The other bytes of each text, and a zero.
+    /// The remaining bytes of each text, followed by a zero byte.
     pub(super) rests: Vec<u8>,
     pub(super) uuids: Vec<u8>,
     previous: Vec<u8>,
@@ -90,7 +89,7 @@ impl<'a> TextReader<'a> {
     }
 }
 
-/// The marker and the value of the UUID with which a text begins, and the text after it.
+/// If a text begins with a UUID, returns the byte that marks its format, its value, and the rest of the text.
 fn leading_uuid(text: &[u8]) -> Option<(u8, u128, &[u8])> {
     if text.len() < MIN_UUID_LENGTH || !text[0].is_ascii_hexdigit() {
         return None;

@@ -1,4 +1,4 @@
-//! Feeds the profiler with revisions and with the time, and cuts its sums into columns.
+//! Feeds the profiler with revisions and with the current time, and splits its sums into time columns.
 
 use std::collections::VecDeque;
 use std::sync::Arc;
@@ -12,18 +12,18 @@ use super::columns::{Column, SECOND_MS, narrowest_column};
 use super::counters::{ContentionCounters, Counters};
 use crate::options::Options;
 
-/// While the database takes no writes, older columns are dropped, and charts show a gap.
+/// The maximum number of columns that wait to be saved. While the database cannot be written, older columns are dropped, and the charts show a gap.
 const MAX_FINISHED_COLUMNS: usize = 3_600;
 const MAX_FINISHED_SUMS: usize = 200_000;
-/// After a longer step, the clock was set or the console was suspended.
+/// If time advances by more than this in one step, the clock was changed or the console was suspended.
 const MAX_STEP_MS: i64 = 5_000;
 
 #[derive(Debug, Default)]
 pub(crate) struct Collector {
-    /// `None` while the mirror is not live.
+    /// The latest revision, or `None` while the mirror is not live.
     revision: Option<Arc<Revision>>,
     now: Timestamp,
-    /// The end of the files, if they are replayed. Older times then get wider columns.
+    /// The time at which the data directory ends, if one is being replayed. Times long before that end get wider columns.
     replay_end: Option<Timestamp>,
     profiler: Profiler,
     counters: Counters,
@@ -45,7 +45,7 @@ impl Collector {
         self.replay_end = Some(end);
     }
 
-    /// The contenders have not changed until this time.
+    /// Advances the time to `to`, assuming that no contender has changed in between.
     pub(crate) fn advance(&mut self, to: Timestamp) {
         if (0..=MAX_STEP_MS).contains(&to.0.saturating_sub(self.now.0)) {
             self.advance_by_columns(to);
@@ -54,7 +54,7 @@ impl Collector {
         }
     }
 
-    /// Like [`Self::advance`], for a clock that may take long steps. Linear in the number of columns that it crosses.
+    /// Like [`Self::advance`], but also counts long steps of the clock. The cost is linear in the number of columns that the step crosses.
     pub(crate) fn advance_by_columns(&mut self, to: Timestamp) {
         if self.revision.is_none() || to < self.now {
             return self.begin_column(to);
@@ -71,7 +71,7 @@ impl Collector {
         self.now = to;
     }
 
-    /// Stops without counting the time since the last call.
+    /// Stops collecting. The time since the last update is not counted.
     pub(crate) fn pause(&mut self) {
         self.restart(None, self.now);
     }
@@ -103,7 +103,7 @@ impl Collector {
         self.revision = revision;
     }
 
-    /// The columns since the last call, the oldest first. The rest of the running one follows with the next call.
+    /// Returns the columns that were collected since the last call, the oldest first. The current column is cut off now, and the next call returns its remainder.
     pub(crate) fn take(&mut self) -> Vec<Column> {
         self.begin_column(self.now);
         self.finished_sums = 0;

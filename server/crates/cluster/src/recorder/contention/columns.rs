@@ -1,4 +1,4 @@
-//! The widths in which the sums are stored, and the room that each width gets.
+//! Defines the widths of the time columns in which contention sums are stored, and how much space each width gets.
 
 use std::sync::Arc;
 
@@ -15,11 +15,11 @@ pub(super) const HOUR_MS: i64 = 60 * MINUTE_MS;
 pub(super) struct Level {
     pub(super) width: i64,
     pub(super) keep_ms: i64,
-    /// For the rows of one column.
+    /// The maximum size of all rows in one column.
     pub(super) max_bytes: usize,
 }
 
-/// Each width is a multiple of the one before. When all columns are full, their rows have 136 MiB.
+/// The column widths, each a multiple of the previous one. When all columns are full, their rows take 136 MiB.
 pub(super) const LEVELS: [Level; 6] = [
     Level::new(SECOND_MS, 10 * MINUTE_MS, 4),
     Level::new(5 * SECOND_MS, 30 * MINUTE_MS, 12),
@@ -29,14 +29,14 @@ pub(super) const LEVELS: [Level; 6] = [
     Level::new(HOUR_MS, KEEP_MS, 154),
 ];
 
-/// The sums in a column of time, or in a part of it.
+/// The contention sums for one time column, or for a part of that column.
 #[derive(Debug, Clone, Default)]
 pub(crate) struct Column {
     pub(super) start: Timestamp,
     pub(super) width: i64,
-    /// For how long the console was counting.
+    /// How long the console was collecting data within this column.
     pub(super) recorded_ms: u64,
-    /// The number of items in all queues at its end.
+    /// The number of items in all queues at the end of this column.
     pub(super) items: Option<u64>,
     pub(super) locks: Vec<(ZnodePath, LockSums<Arc<ClientKey>>)>,
 }
@@ -69,9 +69,9 @@ pub(super) fn column_start(at: i64, width: i64) -> i64 {
     at - at.rem_euclid(width)
 }
 
-/// The width of the narrowest columns in which a reader at the time `now` can get the time `at`.
+/// Returns the width of the narrowest columns in which the time `at` is still available to a query at the time `now`.
 pub(super) fn narrowest_column(at: Timestamp, now: Timestamp) -> i64 {
-    // A range begins at the start of a column, and the wider column before it must have ended.
+    // A margin is added to the retention, because a range begins at the start of a column, and the wider column before it must have ended.
     let is_kept = |level: &&Level| at.0 >= now.0 - level.keep_ms - HOUR_MS.min(level.keep_ms);
     LEVELS.iter().find(is_kept).map_or(HOUR_MS, |it| it.width)
 }

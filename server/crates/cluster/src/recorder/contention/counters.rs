@@ -1,4 +1,4 @@
-//! The sums since the console's start, for Prometheus. Only some locks get counters of their own, because each is a series.
+//! Contention counters since the console's start, for Prometheus. Only some locks get their own counters, because each lock adds time series.
 
 use std::collections::BTreeMap;
 
@@ -8,23 +8,23 @@ use zooscope_protocol::{PathPattern, Timestamp, ZnodePath};
 
 use super::columns::{Column, HOUR_MS};
 
-/// For the locks of `[[metric]]`, and as many for the others.
+/// The maximum number of locks with their own counters. The limit applies once to the locks that `[[metric]]` configures, and once to all other locks.
 const MAX_PLACES: usize = 50;
 const MIN_STAY_MS: u64 = 24 * HOUR_MS as u64;
-/// In one second. A lock that has never had that much waiting takes no place.
+/// A lock gets its own counters only after it has had this much waiting time within one second.
 const MIN_WAITING_MS: u64 = 100;
 
 #[derive(Debug, Clone, Default)]
 pub struct ContentionCounters {
-    /// Of all locks, without the waiting and holding at possible elections.
+    /// The counters for all locks together. They exclude the time spent waiting and holding at locks that may be elections.
     pub total: Option<LockCounters>,
-    /// By the path of a lock or the pattern of a family. Each counts from when it got its place.
+    /// The counters by lock path or family pattern. Each entry counts from the time at which it was added.
     pub locks: Vec<(ZnodePath, LockCounters)>,
 }
 
 #[derive(Debug, Clone, Copy, Default, PartialEq, Eq)]
 pub struct LockCounters {
-    /// `None` if the waiters cannot be seen.
+    /// The total waiting time, or `None` if the console cannot see the waiters.
     pub waiting_ms: Option<u64>,
     pub holding_ms: u64,
     pub acquisitions: u64,
@@ -128,7 +128,7 @@ impl Places {
         }
     }
 
-    /// After its day, an entry gives way if it is unused, or has had less waiting on average than the newcomer has in its second.
+    /// Returns whether there is room for a new entry, evicting an old one if necessary. An entry can be evicted after one day, if it is unused, or if its average waiting per second is below the newcomer's waiting in this second.
     fn make_room(&mut self, newcomer: LockCounters, at: Timestamp) -> bool {
         if self.0.len() < MAX_PLACES {
             return true;

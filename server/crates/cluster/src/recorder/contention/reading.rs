@@ -16,7 +16,7 @@ use super::crowding::StoredSums;
 use super::store::{decode, place};
 use crate::recorder::summary_database::KEEP_MS;
 
-/// A range with more columns has wider ones. An hour has columns of 15 seconds only where a change must be dated.
+/// The maximum number of columns in a range; a longer range gets wider columns. Only profiles have a higher limit, which gives one hour 15-second columns, so that a change can be dated.
 const MAX_COLUMNS: i64 = 200;
 const MAX_PROFILE_COLUMNS: i64 = 240;
 
@@ -26,22 +26,22 @@ pub(crate) struct RangeQuery<'a> {
     pub(crate) to: Timestamp,
     pub(crate) now: Timestamp,
     pub(crate) reader: &'a dyn Reader,
-    /// It knows which locks have turned out to be elections, and which have not.
+    /// The current state of the cluster, which shows which locks have turned out to be elections.
     pub(crate) present: &'a ClusterState,
 }
 
 #[derive(Debug, Clone, Copy)]
 pub(crate) enum Scope<'a> {
     All,
-    /// All locks, in the narrowest columns for the part of the range that has sums.
+    /// All locks, in the narrowest columns that fit the part of the range that has data.
     Profile,
-    /// Without the other locks, this takes one look-up for each column.
+    /// A single lock. Reading it takes only one look-up for each column.
     Lock(&'a ZnodePath),
     /// The locks with this pattern, and the sum of all others.
     Family(&'a ZnodePath),
 }
 
-/// What a reader may know about a row's place.
+/// The data of one lock or group of locks, and which of its details the reader may see.
 struct VisiblePlace {
     place: Place,
     shows_clients: bool,
@@ -49,7 +49,7 @@ struct VisiblePlace {
     cells: Vec<Cell>,
 }
 
-/// A client's name, if the reader may see its sources, and its host.
+/// A client's name and its host. The name is omitted unless the reader may see the data from which it was derived.
 type Labels = (Option<ClientName>, Option<ClientName>);
 
 pub(crate) fn read_range(
@@ -141,13 +141,13 @@ pub(crate) fn read_range(
     Ok(range)
 }
 
-/// Has the narrowest columns that fit the range.
+/// Creates a range without sums, with the narrowest columns that fit the query.
 fn empty_range(
     database: &Connection,
     query: &RangeQuery<'_>,
     scope: Scope<'_>,
 ) -> rusqlite::Result<SumsRange> {
-    // Earlier times could overflow when they are rounded.
+    // The times are clamped, because very early ones could overflow when they are rounded.
     let now = query.now.0;
     let to = query.to.0.min(now).max(0);
     let mut from = query.from.0.max(now - KEEP_MS).min(to);
@@ -166,7 +166,7 @@ fn empty_range(
         }
     }
 
-    // Earlier versions have kept the distributions of a family in no narrower columns.
+    // Earlier versions of the console did not store a family's distributions in columns narrower than a minute.
     let min_width = match scope {
         Scope::Family(_) => MINUTE_MS,
         _ => 0,
@@ -190,7 +190,7 @@ fn empty_range(
 }
 
 impl VisiblePlace {
-    /// `None` if it is not wanted, or may include a hidden lock.
+    /// Returns `None` if the place is outside the scope of the query, or may include a lock that is hidden from the reader.
     fn of(place: Place, scope: Scope<'_>, reader: &dyn Reader) -> Option<Self> {
         let (top, is_visible) = match &place {
             Place::Lock(path) => (path.clone(), reader.can_see(path)),
@@ -243,7 +243,7 @@ fn read_labels(
     Ok((name, key.host.map(ClientName::from)))
 }
 
-/// The statistics of the family of `path`. They are empty if a member may be hidden.
+/// Returns the statistics of the lock family to which `path` belongs. They are empty if any lock of the family may be hidden from the reader.
 pub(crate) fn family_statistics(
     database: &Connection,
     query: &RangeQuery<'_>,
@@ -269,7 +269,7 @@ pub(crate) fn family_statistics(
 
     Ok(FamilyStatistics {
         recorded_ms: figures.recorded_ms,
-        // Earlier versions did not count the acquisitions at a lock of one znode.
+        // Earlier versions of the console did not count the acquisitions of a lock that consists of a single znode.
         acquisitions: sums.total.acquired.max(sums.holds.count()),
         held: figures.held,
         waited: figures.waited,
@@ -280,7 +280,7 @@ pub(crate) fn family_statistics(
     })
 }
 
-/// The time after `from` whose sums were in a damaged file.
+/// Returns the period after `from` whose sums were lost because their file was damaged.
 pub(crate) fn lost_period(
     database: &Connection,
     from: Timestamp,

@@ -1,4 +1,4 @@
-//! Adds sums to the columns of each width in the summary database.
+//! Saves contention sums in the summary database, adding them to the time columns of each width.
 
 use std::collections::hash_map::Entry;
 use std::collections::{BTreeMap, HashMap, HashSet};
@@ -15,7 +15,7 @@ use super::columns::{Column, HOUR_MS, LEVELS, Level, column_start};
 use super::crowding::{Cells, StoredSums, add_to, fitted, row_bytes};
 use crate::recorder::summary_database::KEEP_MS;
 
-/// The parts that fall into one stored column.
+/// The new data that is added to one stored column.
 #[derive(Default)]
 struct Addition {
     recorded_ms: u64,
@@ -23,7 +23,7 @@ struct Addition {
     cells: Cells,
 }
 
-/// Adds the parts to the columns of each width. Old columns expire by `retention_time`.
+/// Adds the collected partial columns to the stored columns of each width. Columns that have expired at `retention_time` are deleted.
 pub(crate) fn save(
     database: &Connection,
     parts: &[Column],
@@ -60,7 +60,7 @@ pub(crate) fn save(
             let cells = fitted(addition.cells, level.max_bytes);
             add_cells(database, level.width, start, cells)?;
 
-            // A running column has more room, so that a lock can catch up with those that came earlier.
+            // The current column may grow to twice its limit, so that a lock that appears late can catch up with earlier locks before it is trimmed.
             trim_column(database, level, start, 2 * level.max_bytes)?;
         }
     }
@@ -68,7 +68,7 @@ pub(crate) fn save(
     Ok(())
 }
 
-/// The cells of each part. Where an application takes a new lock for each request, those without waiting count only for their family.
+/// Converts each partial column into the cells that are stored. If an application uses a new lock for each request, the locks without waiting are only counted as part of their family.
 fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec<Cells>> {
     const MAX_SINGLE_USES: usize = 100;
     const MAX_SINGLE_CLIENTS: usize = 20;
@@ -99,7 +99,7 @@ fn stored_cells(database: &Connection, parts: &[Column]) -> rusqlite::Result<Vec
             let family = single.get(lock);
             let family = family.filter(|it| families[it].0 > MAX_SINGLE_USES);
 
-            // Thousands of clients may take such locks. None of them matters for the waiting, and their names would fill the file.
+            // Client names are dropped if many clients use such single-use locks. There may be thousands of them, none has waited, and their names would fill the file.
             let has_names = family.is_none_or(|it| families[it].1.len() <= MAX_SINGLE_CLIENTS);
             for client in sums.clients.keys().filter(|_| has_names) {
                 if let Entry::Vacant(unknown) = ids.entry(client) {
@@ -134,9 +134,9 @@ pub(super) fn client_id(
     (database.prepare_cached(sql)?).query_row(values, |row| row.get(0))
 }
 
-/// The start of the stored column that is complete because this one begins.
+/// Returns the start of the previous stored column, if a new column begins at `next` and thereby completes it.
 fn ended_column(database: &Connection, width: i64, next: i64) -> rusqlite::Result<Option<i64>> {
-    // Later columns are from a clock that was ahead.
+    // Columns after `next` are ignored, because they were written while the clock was ahead.
     let sql = "SELECT max(start) FROM coverage WHERE width = ? AND start <= ?";
     let mut statement = database.prepare_cached(sql)?;
     let newest: Option<i64> = statement.query_row([width, next], |row| row.get(0))?;
@@ -144,9 +144,9 @@ fn ended_column(database: &Connection, width: i64, next: i64) -> rusqlite::Resul
     Ok(newest.filter(|newest| *newest < next))
 }
 
-/// Returns whether any sums were deleted.
+/// Deletes the expired columns of one width. Returns whether any sums were deleted.
 fn delete_columns(database: &Connection, level: Level, now: Timestamp) -> rusqlite::Result<bool> {
-    // A range begins with the whole column that contains its start.
+    // One extra column is kept, because a range begins with the whole column that contains its start.
     let before = now.0 - level.keep_ms - level.width;
     let delete = |sql| database.prepare_cached(sql)?.execute([level.width, before]);
 
@@ -164,7 +164,7 @@ fn delete_unused_names(database: &Connection, now: Timestamp) -> rusqlite::Resul
     Ok(())
 }
 
-/// The column that was running during an upgrade keeps its mark.
+/// Adds to the recorded time of a column. An existing row keeps its `has_all_sums`, so that a column that began before an upgrade stays marked as incomplete.
 fn add_coverage(
     database: &Connection,
     width: i64,
@@ -197,7 +197,7 @@ pub(super) fn add_cells(
     let insert = "INSERT OR REPLACE INTO turns (width, start, place, is_others, sums) VALUES (?, ?, ?, ?, ?)";
     let mut insert = database.prepare_cached(insert)?;
 
-    // Rows that arrive in the order of their key fill their pages.
+    // Rows are inserted in the order of their keys, so that SQLite fills its pages completely.
     let mut rows = BTreeMap::new();
     for (place, sums) in cells {
         let id: i64 = place_id.query_row([place.path().as_str()], |row| row.get(0))?;
@@ -228,7 +228,7 @@ pub(super) fn add_cells(
     Ok(())
 }
 
-/// Makes a column fit its room if it has more than `limit` bytes. Each save may have added other locks and clients.
+/// Shrinks a column to the size limit of its width, if it has grown beyond `limit` bytes. Columns grow because each save can add new locks and clients.
 fn trim_column(
     database: &Connection,
     level: Level,
@@ -260,12 +260,12 @@ pub(super) fn place(path: ZnodePath, is_others: bool) -> Place {
     }
 }
 
-/// Serialising the sums and the keys cannot fail.
+/// Serializes sums or a client key, which cannot fail.
 fn encode(value: &impl serde::Serialize) -> Vec<u8> {
     postcard::to_stdvec(value).unwrap_or_default()
 }
 
-/// Its error counts as damage of the file.
+/// Deserializes a value from a row. A failure is treated as damage to the file.
 pub(super) fn decode<T: DeserializeOwned>(
     row: &rusqlite::Row<'_>,
     column: usize,

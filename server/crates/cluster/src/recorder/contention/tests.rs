@@ -17,7 +17,7 @@ use super::counters::Counters;
 use super::*;
 use crate::recorder::summary_database::{KEEP_MS, SummaryDatabase};
 
-/// A multiple of all widths.
+/// The start time of the tests, which is a multiple of every column width.
 const START: i64 = 500_000 * HOUR_MS;
 
 type Sums = LockSums<Arc<ClientKey>>;
@@ -60,7 +60,7 @@ fn profile(range: &SumsRange, path: Option<&ZnodePath>, limit: usize) -> Content
     zooscope_model::contention::profile(range, &query)
 }
 
-/// The session has the number of the client. The name of client 9 comes from its registration.
+/// Creates a client whose session id is `number`. The name of client 9 comes from its registration.
 fn client(number: i64) -> Arc<ClientKey> {
     Arc::new(ClientKey {
         name: Some(format!("pod-{number}")),
@@ -69,7 +69,7 @@ fn client(number: i64) -> Arc<ClientKey> {
     })
 }
 
-/// Each of these clients has waited so long, and has then got the lock.
+/// Creates the sums of a lock at which each given client waited for the given time, and then acquired the lock.
 fn waits(lock: &str, clients: &[(i64, u64)]) -> (ZnodePath, Sums) {
     let mut sums = Sums::default();
     for &(number, waited_ms) in clients {
@@ -85,7 +85,7 @@ fn waits(lock: &str, clients: &[(i64, u64)]) -> (ZnodePath, Sums) {
     (path(lock), sums)
 }
 
-/// Times count from `START`.
+/// Creates a column. `at` is relative to `START`.
 fn column(at: i64, width: i64, locks: Vec<(ZnodePath, Sums)>) -> Column {
     Column {
         recorded_ms: width.cast_unsigned(),
@@ -474,7 +474,7 @@ fn lock_keeps_its_counters_for_a_day() {
     assert_eq!(counters.snapshot().total.unwrap().waiting_ms, Some(48_000));
 }
 
-/// A lock before its two contenders, with both, and with the second.
+/// Returns three revisions of a lock: without contenders, with two, and with only the second.
 fn revisions() -> [Arc<Revision>; 3] {
     let contender = |number: i64| path(&format!("/l/{number:032x}__lock__{number:010}"));
     let record = |czxid, ephemeral_owner| Record {
@@ -574,7 +574,7 @@ mod heavy {
         (0..1_000).map(lock).collect()
     }
 
-    /// Fills some columns of each width in several saves, and multiplies their pages by the number of columns that are kept.
+    /// The size is extrapolated: the test fills a few columns of each width in several saves, and scales their pages to the number of columns that are kept.
     #[test]
     fn fortnight_of_a_thousand_locks_fits_and_adds_up() {
         const COLUMNS: i64 = 12;

@@ -1,4 +1,4 @@
-//! Moves the sums of earlier versions into the present table. SQL cannot write its format, so this follows the steps of the schema.
+//! Moves the contention sums of earlier console versions into the current table. SQL cannot produce the new format, so this runs after the schema migrations.
 
 use rusqlite::Connection;
 use zooscope_model::contention::{ClientKey, Place, TurnSums};
@@ -7,9 +7,9 @@ use zooscope_protocol::{Timestamp, ZnodePath};
 use super::crowding::Cells;
 use super::store::{add_cells, client_id, decode, place};
 
-/// The session of a row that summed up the other sessions of a lock.
+/// The special session id of an old row that summed up the remaining sessions of a lock.
 const OTHER_SESSIONS: i64 = 0;
-/// The session of a row that summed up several locks.
+/// The special session id of an old row that summed up several locks.
 const OTHER_LOCKS: i64 = i64::MIN;
 
 pub(crate) fn needs_upgrade(database: &Connection) -> rusqlite::Result<bool> {
@@ -24,7 +24,7 @@ pub(crate) fn upgrade(database: &Connection) -> rusqlite::Result<()> {
         add_waits(database, column, &mut cells)?;
         add_distributions(database, column, &mut cells)?;
 
-        // The new rows take the pages of the old ones.
+        // The old rows are deleted first, so that the new rows can reuse their pages.
         let delete = "DELETE FROM wait WHERE width = ? AND start = ?";
         database.prepare_cached(delete)?.execute(column)?;
         add_cells(database, column[0], column[1], cells)?;
@@ -67,7 +67,7 @@ fn add_waits(database: &Connection, column: [i64; 2], cells: &mut Cells) -> rusq
     Ok(())
 }
 
-/// They were kept by family, in the columns of a minute and wider. The format of a histogram has not changed.
+/// Adds the histograms of earlier versions, which stored them by family, in columns of a minute or wider. The format of a histogram has not changed.
 fn add_distributions(
     database: &Connection,
     column: [i64; 2],

@@ -7,7 +7,7 @@ use super::*;
 
 const HOLDER: SessionId = SessionId(1);
 
-/// A lock that `HOLDER` has acquired at second 0.
+/// A simulated lock that `HOLDER` acquired at second 0.
 struct Run {
     tracker: EndTracker,
     now: Revision,
@@ -112,9 +112,9 @@ fn session_that_is_gone_is_judged_by_its_last_report() {
         (Some(40), false, Some(ContenderEnd::ReleasedOrClosed)),
         (Some(20), true, Some(ContenderEnd::Expired)),
         (Some(17), true, Some(ContenderEnd::Expired)),
-        // It may have pinged since the report.
+        // The client may have pinged since the report.
         (Some(20), false, None),
-        // It has woken up, or another client has deleted its znode.
+        // The client has woken up, or another client has deleted its znode.
         (Some(30), true, None),
         (Some(22), true, None),
         (Some(10), true, None),

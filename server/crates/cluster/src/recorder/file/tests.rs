@@ -1,4 +1,4 @@
-//! Files with so many holds that their rows move to blocks, compared with the holds that were written.
+//! Writes files with enough holds for their rows to move into blocks, and checks that the same holds are read back.
 
 use std::hash::{DefaultHasher, Hash, Hasher as _};
 use std::path::PathBuf;
@@ -30,7 +30,7 @@ struct Life {
 struct Fleet {
     lives: Vec<Life>,
     file: RecordingFile,
-    /// The seconds up to here are committed.
+    /// The number of seconds that have been committed so far.
     seconds: i64,
     folder: tempfile::TempDir,
 }
@@ -93,7 +93,7 @@ fn member(client: i64) -> Life {
     }
 }
 
-/// The directory and the holder. ZooKeeper deletes the empty containers in no order.
+/// Returns the lock directory and the holder's znode of one hold. ZooKeeper deletes the empty containers in no particular order.
 fn hold(number: i64) -> [Life; 2] {
     let created = number * 1_000 / HOLDS_PER_SECOND + random((number, "created"), 4);
     let since = created + 1 + random((number, "read"), 30);
@@ -134,7 +134,7 @@ fn hold(number: i64) -> [Life; 2] {
 }
 
 impl Fleet {
-    /// Has holds for this many seconds, of which none is written yet.
+    /// Generates the holds for this many seconds, without writing any yet.
     fn new(seconds: i64) -> Self {
         let members = (0..SESSIONS).map(member);
         let holds = (0..seconds * HOLDS_PER_SECOND).flat_map(hold);
@@ -196,7 +196,7 @@ impl Fleet {
         assert!(moment.znodes == expected, "at {at}");
     }
 
-    /// The cause of the end of a lock's only hold.
+    /// Checks the only hold of a lock, and returns the cause of its end.
     fn assert_hold(&self, number: i64) -> Option<ContenderEnd> {
         let [directory, holder] = hold(number);
         let read = read_lock(&self.path(), &directory.path, ALL_TIME).unwrap();
@@ -217,7 +217,7 @@ impl Fleet {
     }
 }
 
-/// `make bench` measures the growth of the whole folder.
+/// This test measures a single file. `make bench` measures the growth of the whole folder.
 #[test]
 fn hold_on_a_new_directory_takes_less_than_40_bytes() {
     let mut fleet = Fleet::new(30);

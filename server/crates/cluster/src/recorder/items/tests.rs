@@ -158,7 +158,7 @@ impl Simulation {
         }
     }
 
-    /// The item waits for a second, and is then claimed.
+    /// Simulates an item that waits for a second, and is then claimed.
     fn process(&mut self, number: i64, claim_ms: i64) {
         self.create(&item(number), 0, "");
         self.publish(1_000);
